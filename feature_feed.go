@@ -235,7 +235,9 @@ func (db *DB) appendPosition(b []byte, pos uint64) []byte {
 		eras = append(eras, era)
 	}
 	var oldest engine.Era
-	end, oldestEnd, gave := pos, pos, 0 // end is the last position of the next era that assigned any
+	end := pos // the last position of the next era that assigned any
+	oldestEnd := pos
+	gave := 0
 	for _, era := range slices.Backward(db.erasUpTo(pos)) {
 		if era.After >= end {
 			continue
@@ -399,8 +401,10 @@ func (w *watcher) read(ctx context.Context, yield func(AnyRecord, error) bool) (
 	log := w.db.pagesOf(w.kind, w.machine.id, EventRange{After: w.after})
 	log.previous = w.previous
 	log.check = func(err error) error {
+		otherMachine := w.number != 0 && log.version.number != w.number
+		headKnown := err == nil || errors.Is(err, ErrNotFound)
 		switch {
-		case w.number != 0 && log.version.number != w.number && (err == nil || errors.Is(err, ErrNotFound)):
+		case otherMachine && headKnown:
 			return errPurged
 		case log.version.number != 0 && log.damage == nil && w.after < log.head.Base:
 			return log.compacted(ctx, log.head.Base)
@@ -409,7 +413,10 @@ func (w *watcher) read(ctx context.Context, yield func(AnyRecord, error) bool) (
 	}
 	err = log.records(ctx, (*logPages).entry, func(rec AnyRecord, err error) bool {
 		seen = true
-		w.number, w.after, w.previous = log.version.number, max(w.after, rec.Seq), log.previous // in case the next page fails
+		// Remember the place, in case the next page fails.
+		w.number = log.version.number
+		w.after = max(w.after, rec.Seq)
+		w.previous = log.previous
 		return yield(rec, err)
 	})
 	if w.number == 0 && log.version.number == 0 && errors.Is(err, ErrNotFound) {

@@ -14,7 +14,10 @@ import (
 
 // clone returns o with strings of its own, for an iterator that outlives the call.
 func (o ListOptions) clone() ListOptions {
-	o.Prefix, o.After, o.Label, o.Phase = strings.Clone(o.Prefix), strings.Clone(o.After), strings.Clone(o.Label), strings.Clone(o.Phase)
+	o.Prefix = strings.Clone(o.Prefix)
+	o.After = strings.Clone(o.After)
+	o.Label = strings.Clone(o.Label)
+	o.Phase = strings.Clone(o.Phase)
 	return o
 }
 
@@ -105,8 +108,12 @@ func (db *DB) checkDerived(k *kind, id string, h *record.Head, st *any) {
 		return
 	}
 	d, err := db.deriveFrom(k, id, h, st)
+	if err != nil {
+		return
+	}
 	samePhase := k.catalog.PhaseKnown(h) || d.Phase == stored.Phase
-	if err != nil || (samePhase && (d.Labels == nil || stored.Labels == nil || slices.Equal(d.Labels, stored.Labels))) {
+	sameLabels := d.Labels == nil || stored.Labels == nil || slices.Equal(d.Labels, stored.Labels)
+	if samePhase && sameLabels {
 		return
 	}
 	k.catalog.Remember(id, h, d)
@@ -199,7 +206,11 @@ func (k *kind) listedByState() bool { return k.phases || k.labels != nil }
 // are stored, although Kind.Phase or Kind.Labels might now return something else. That is expected
 // of a machine that was handed back to the previous release.
 func canBeStale(k *kind, h *record.Head) bool {
-	return (k.listedByState() || h.Phase != "") && !h.Deleted && !h.HandedBack && !k.upcasts(h.Version) && !k.untyped()
+	hasListedValues := k.listedByState() || h.Phase != ""
+	if !hasListedValues || h.Deleted || h.HandedBack {
+		return false
+	}
+	return !k.upcasts(h.Version) && !k.untyped()
 }
 
 // checkRebuilt checks whether the phase and labels in a machine's head agree with r, its freshly

@@ -150,8 +150,12 @@ func (s *projectionSource) newerRecord(ctx context.Context, m *Meta, why error) 
 	if err != nil {
 		return projection.Unreadable, outward(err)
 	}
-	if head.Version.Compare(k.version) > 0 && !(head.Deleted && (k.rolledBack || s.Shared())) { // see hasNewerVersion
-		return projection.Unreadable, outward(why)
+	if head.Version.Compare(k.version) > 0 {
+		// A rollback leaves deleted machines as they are; see hasNewerVersion.
+		leftByRollback := head.Deleted && (k.rolledBack || s.Shared())
+		if !leftByRollback {
+			return projection.Unreadable, outward(why)
+		}
 	}
 	return projection.RolledBack, outwardf("%w: version %s wrote the record, and was rolled back before the projection had read it", ErrNewer, m.Version)
 }

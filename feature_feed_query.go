@@ -251,10 +251,19 @@ func actionOf(rec *AnyRecord) (action string) {
 // matches reports whether a record satisfies the query. It does not test Query.ID or Query.Action.
 func (c *pageCollector) matches(kind string, e *record.Envelope) bool {
 	q := c.q
-	return (q.Kind == "" || q.Kind == kind) && e.Time >= c.low && e.Time <= c.high &&
-		(q.From == "" || q.From == e.From) && (q.To == "" || q.To == e.To) && (q.Name == "" || q.Name == e.Name) &&
-		(q.Actor == "" || q.Actor == e.Actor) && (q.Origin == 0 || q.Origin == Origin(e.Origin)) &&
-		(q.Correlation == "" || q.Correlation == e.Correlation) && (q.Tag == "" || slices.Contains(e.Tags, q.Tag))
+	switch {
+	case q.Kind != "" && q.Kind != kind,
+		e.Time < c.low || e.Time > c.high,
+		q.From != "" && q.From != e.From,
+		q.To != "" && q.To != e.To,
+		q.Name != "" && q.Name != e.Name,
+		q.Actor != "" && q.Actor != e.Actor,
+		q.Origin != 0 && q.Origin != Origin(e.Origin),
+		q.Correlation != "" && q.Correlation != e.Correlation,
+		q.Tag != "" && !slices.Contains(e.Tags, q.Tag):
+		return false
+	}
+	return true
 }
 
 func (c *pageCollector) addDamaged(machine string, err error) {
@@ -316,7 +325,8 @@ func (c *cursor) text(db *DB) string {
 
 func (c *cursor) parse(ctx context.Context, db *DB, text string, query uint32) error {
 	b, err := base64.RawURLEncoding.DecodeString(text)
-	if err != nil || len(b) < 8 || (b[0] != cursorShape && b[0] != cursorShapeOld) {
+	knownShape := len(b) >= 8 && (b[0] == cursorShape || b[0] == cursorShapeOld)
+	if err != nil || !knownShape {
 		return fmt.Errorf("%w: %.40q: pass Page.Next unchanged", ErrBadCursor, text)
 	}
 	old := b[0] == cursorShapeOld

@@ -30,7 +30,7 @@ type pastFile struct {
 func TestHistory_Parted(t *testing.T) {
 	seed := long.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	accepted, refused, known := 0, 0, 0
+	var accepted, refused, known int
 	for range 2000 {
 		records := 0
 		files := []pastFile{{}}
@@ -98,7 +98,8 @@ func commonAtLeast(eras []engine.Era, pos, same uint64) uint64 {
 			continue
 		}
 		ends = append(ends, pos)
-		if pos = eras[i].After; common == 0 && pos < same {
+		pos = eras[i].After
+		if common == 0 && pos < same {
 			common = len(ends)
 		}
 	}

@@ -174,7 +174,9 @@ func (l storedLog) startOfLife(ctx context.Context, latest *record.Head, seq uin
 				begin = 0
 			}
 		}
-		return begin > 0 && (e.Record.Name == deletedName || e.Record.Reason == reasonCreated || e.Record.Reason == reasonForked)
+		endsLife := e.Record.Name == deletedName
+		beginsLife := e.Record.Reason == reasonCreated || e.Record.Reason == reasonForked
+		return begin > 0 && (endsLife || beginsLife)
 	})
 	if found == 0 {
 		return 0, err

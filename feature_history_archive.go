@@ -24,8 +24,10 @@ func (l storedLog) compacted(ctx context.Context, base uint64) error {
 // may be in an archive.
 func (l storedLog) unarchiveAdvice(ctx context.Context, base uint64) string {
 	const remedy = `bring them back with Store.Unarchive or the command "compact -undo"`
-	switch s, err := l.Snapshot(ctx, base); {
-	case err != nil || s == nil || (s.Removed == record.Unmarked && s.OwnReason() == record.SnapshotCompacted):
+	s, err := l.Snapshot(ctx, base)
+	baseUnknown := err != nil || s == nil
+	switch {
+	case baseUnknown, s.Removed == record.Unmarked && s.OwnReason() == record.SnapshotCompacted:
 		return "; if earlier records are archived, " + remedy
 	case s.Removed == record.Archived:
 		return "; earlier records are archived: " + remedy
@@ -210,7 +212,9 @@ func checkSegment(ctx context.Context, log storedLog, s *archive.Segment, base *
 	if err := before.Parse(s.Base, log.Key); err != nil {
 		return err
 	}
-	if s.Kind != log.kind.stored || s.ID != log.id || s.To != base.Seq || before.Seq != s.After || s.After >= s.To {
+	requested := s.Kind == log.kind.stored && s.ID == log.id && s.To == base.Seq
+	consistent := before.Seq == s.After && s.After < s.To
+	if !requested || !consistent {
 		return fmt.Errorf("the archive returned the wrong segment, or an inconsistent one: segment %d to %d of %s %q, whose starting snapshot is at record %d", s.After, s.To, s.Kind, s.ID, before.Seq)
 	}
 	var r replay
@@ -222,7 +226,9 @@ func checkSegment(ctx context.Context, log storedLog, s *archive.Segment, base *
 	if n := len(s.Records); n > 0 {
 		end = s.Records[n-1].Seq
 	}
-	if s.Digest != fmt.Sprintf("%x", base.Digest) || end != s.To || (r.chained && r.chain.At() != base.Digest) {
+	statesOtherDigest := s.Digest != fmt.Sprintf("%x", base.Digest)
+	recordsDiffer := r.chained && r.chain.At() != base.Digest
+	if statesOtherDigest || end != s.To || recordsDiffer {
 		return fmt.Errorf("the segment's records end at %d with digest %x, but should end at %d with digest %x", end, r.chain.At(), s.To, base.Digest)
 	}
 	return nil

@@ -51,7 +51,9 @@ type importer struct {
 }
 
 func (d importer) fill(ctx context.Context) error {
-	m, k, r := d.m, d.m.kind, d.r
+	m := d.m
+	k := m.kind
+	r := d.r
 	if m.seq != r.After {
 		return &ConflictError{Kind: k.name, ID: m.id, Want: r.After, Have: m.seq}
 	}
@@ -66,7 +68,11 @@ func (d importer) fill(ctx context.Context) error {
 		return d.startAt(r.Seq, r.Snapshot)
 	}
 	version := cmp.Or(r.Version, k.packed)
-	if r.First != nil || (d.seq == 0 && (k.upcasts(version) || (k.patched != nil && d.verbatim(version)))) {
+	hasOwnStart := r.First != nil
+	if !hasOwnStart && d.seq == 0 {
+		hasOwnStart = k.upcasts(version) || (k.patched != nil && d.verbatim(version))
+	}
+	if hasOwnStart {
 		if err := d.startFrom(version); err != nil {
 			return err
 		}
@@ -127,7 +133,8 @@ func (d importer) fill(ctx context.Context) error {
 // rollback.
 func (d importer) verbatim(version uint64) bool {
 	k := d.m.kind
-	return k.upcasts(version) || (d.r.History && version != k.packed) || d.detached()
+	historyOfOtherVersion := d.r.History && version != k.packed
+	return k.upcasts(version) || historyOfOtherVersion || d.detached()
 }
 
 // detached reports whether the record or snapshot follows missing records or a rejected move, and so
@@ -140,6 +147,7 @@ var errNoStateAfterGap = errors.New("the machine cannot be replayed: some of its
 
 func (d importer) importRecord(env *record.Envelope) error {
 	k, r := d.m.kind, d.r
+	thirdVersion := env.Version != k.packed && env.Version != d.h.Version // neither the kind's nor the machine's
 	switch {
 	case r.Name == replacedName:
 		return d.importState(env)
@@ -151,7 +159,7 @@ func (d importer) importRecord(env *record.Envelope) error {
 		return d.add(env)
 	case d.verbatim(env.Version), k.untyped() && d.r.History && k.upcasts(d.h.Version): // A minor version may have no migration.
 		return d.importOther(env)
-	case d.seq > 0 && (k.upcasts(d.h.Version) || (env.Version != k.packed && env.Version != d.h.Version)):
+	case d.seq > 0 && (k.upcasts(d.h.Version) || thirdVersion):
 		return fmt.Errorf("%w: the machine is at version %s: migrate it to the kind's current version before importing this event", ErrConflict, unpackVersion(d.h.Version))
 	}
 	return d.importEvent(env)
@@ -163,8 +171,11 @@ func (d importer) importRecord(env *record.Envelope) error {
 func (d importer) add(env *record.Envelope) error {
 	r := d.r
 	d.follow(env)
-	asWritten := (d.verbatim(env.Version) && (r.History || r.To != "")) ||
-		(r.History && (env.Reason == reasonMigrated || env.Name != replacedName || d.m.kind.untyped()))
+	hasPhase := r.History || r.To != ""
+	asWritten := d.verbatim(env.Version) && hasPhase
+	if !asWritten && r.History {
+		asWritten = env.Reason == reasonMigrated || env.Name != replacedName || d.m.kind.untyped()
+	}
 	tail := record.IsStateTail(env.Payload)
 	if !asWritten && !tail {
 		return d.addRecord(env, false)
@@ -191,9 +202,11 @@ func (d importer) add(env *record.Envelope) error {
 // needs no migration.
 func (d importer) ownPhase() error {
 	k, version := d.m.kind, d.h.Version
-	mayBeNewer := d.h.Phase != "" && (d.r.Reason == reasonMigrated || d.r.Name == markedName || d.r.Snapshot != nil)
+	mayBeRollback := d.r.Reason == reasonMigrated || d.r.Name == markedName || d.r.Snapshot != nil
+	mayBeNewer := d.h.Phase != "" && mayBeRollback
 	readAsOwn := version < k.packed && !k.upcasts(version) && d.r.Unknown == nil && !d.detached()
-	if ((mayBeNewer && readAsOwn) || !d.verbatim(version)) && !d.h.Deleted && !k.untyped() {
+	recomputes := (mayBeNewer && readAsOwn) || !d.verbatim(version)
+	if recomputes && !d.h.Deleted && !k.untyped() {
 		phase, err := k.phaseOf(d.value())
 		d.setPhase(phase)
 		return err
@@ -269,7 +282,10 @@ func (d importer) sumKey(name string, content []byte) error {
 // because it was interrupted there, the flag is dropped so that all replays agree.
 func (d importer) keepsUnwalked() bool {
 	encoded := d.h.Snapshot == d.seq || d.m.encoded.current(d.seq)
-	return d.r.History && d.r.Unwalked && (!encoded || d.m.walked || d.m.checkSkipped())
+	if !d.r.History || !d.r.Unwalked {
+		return false
+	}
+	return !encoded || d.m.walked || d.m.checkSkipped()
 }
 
 // importOther adds an event that another version of the kind has stored, or that is detached.
@@ -364,7 +380,9 @@ func (d importer) stateOf(seq, version uint64, stored []byte) (st any, enc []byt
 // state is Record.First if that is set. Otherwise it is the result of New, converted back to that
 // version.
 func (d importer) startFrom(version uint64) error {
-	m, k, r := d.m, d.m.kind, d.r
+	m := d.m
+	k := m.kind
+	r := d.r
 	if d.seq != 0 {
 		return errors.New("only a new machine can be given an initial state")
 	}
@@ -445,7 +463,12 @@ func (d importer) startAt(seq uint64, s *record.Snapshot) error {
 	if d.r.History {
 		made.Phase = s.Phase
 	}
-	made.Time, made.Reason, made.Tags, made.Keys, made.Saved, made.Pinned = s.Time, s.Reason, s.Tags, s.Keys, s.Saved, k.strategy.keepsEvents() && !d.r.Prunable
+	made.Time = s.Time
+	made.Reason = s.Reason
+	made.Tags = s.Tags
+	made.Keys = s.Keys
+	made.Saved = s.Saved
+	made.Pinned = k.strategy.keepsEvents() && !d.r.Prunable
 	d.backdate(s.Time)
 	d.addSnapshot(made)
 	d.skipPolicySnapshot()

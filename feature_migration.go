@@ -247,7 +247,12 @@ func (m *migrator) migrateAll(ctx context.Context, ids []string) error {
 
 // stopsMigration reports whether the error of one machine would also occur for the others.
 func stopsMigration(ctx context.Context, err error) bool {
-	return ctx.Err() != nil || errors.Is(err, ErrStopped) || errors.Is(err, ErrClosed) || errors.Is(err, ErrInDoubt) || errors.Is(err, ErrDiskFull) || errors.Is(err, ErrUnavailable)
+	return ctx.Err() != nil ||
+		errors.Is(err, ErrStopped) ||
+		errors.Is(err, ErrClosed) ||
+		errors.Is(err, ErrInDoubt) ||
+		errors.Is(err, ErrDiskFull) ||
+		errors.Is(err, ErrUnavailable)
 }
 
 // migrate migrates one machine in its own step. With MigrateOptions.Restore, change describes the

@@ -36,16 +36,19 @@ func (m *migrator) reinstate(ctx context.Context, d *draft, r *kindnote.Rollback
 	if n == nil {
 		n = d.newer
 	}
+	hasDroppedValues := n != nil && n.TakenBack == 0 && n.Differs
 	switch {
 	case err != nil:
 		return false, err
 	case n != nil && n.Version > k.packed:
 	case n != nil && n.TakenBack == r.ID():
 		return played, m.restoreNewer(d, n)
-	case n != nil && n.TakenBack == 0 && n.Differs && !m.starting && k.upcasts(d.h.Version):
+	case hasDroppedValues && !m.starting && k.upcasts(d.h.Version):
 		return played, d.migrateHere(By(m.opt.Actor), Because(m.opt.Reason)) // Otherwise the older release could still drop it.
 	}
-	return played || (r.Restore && !d.h.Deleted && d.h.Created <= r.Time && d.h.Active() > r.Time), nil
+	existedAtRollback := !d.h.Deleted && d.h.Created <= r.Time
+	playedSinceRestore := r.Restore && existedAtRollback && d.h.Active() > r.Time
+	return played || playedSinceRestore, nil
 }
 
 // restoreNewer adds the record that makes n the machine's state again.

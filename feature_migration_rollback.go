@@ -32,7 +32,12 @@ func (db *DB) setRollback(k *kind, r *rollback) (before *rollback) {
 	return before
 }
 
-func (r *rollback) blocks() bool { return r != nil && (r.noDown || (r.canceling && r.begun.Restore)) }
+func (r *rollback) blocks() bool {
+	if r == nil {
+		return false
+	}
+	return r.noDown || (r.canceling && r.begun.Restore)
+}
 
 // tryAll is the dry run that precedes a rollback. It returns an error if any machine fails.
 func (m *migrator) tryAll(ctx context.Context) error {
@@ -274,11 +279,18 @@ func (d *draft) newerState(r *rollback, now []byte, up any, takesBack bool) *rec
 		return d.newer
 	}
 	n := &record.Newer{Version: k.packed, State: k.shown(now), Differs: takesBack || !k.hasValues(up, now)}
-	if d.h.Deleted || (!n.Differs && (k.patched == nil || !k.upcasts(r.to.pack()))) {
+	if d.h.Deleted {
+		return nil
+	}
+	needed := n.Differs || (k.patched != nil && k.upcasts(r.to.pack()))
+	if !needed {
 		return nil
 	}
 	if r.restore && n.Differs {
-		n.TakenBack, n.Seq, n.Active, n.Timing = r.begun.ID(), d.seq, d.h.Active(), d.h.Timing
+		n.TakenBack = r.begun.ID()
+		n.Seq = d.seq
+		n.Active = d.h.Active()
+		n.Timing = d.h.Timing
 	}
 	return n
 }
@@ -358,7 +370,9 @@ func (m *migrator) tryBack(ctx context.Context, u *upcaster, r *rebuiltState) (*
 		return c, err
 	}
 	newer := 0 // See newerState.
-	if lossy := !r.head.Deleted && !k.hasValues(st, now); lossy || c.TakenBack > 0 || (k.patched != nil && k.upcasts(old.version)) {
+	lossy := !r.head.Deleted && !k.hasValues(st, now)
+	differs := lossy || c.TakenBack > 0
+	if differs || (k.patched != nil && k.upcasts(old.version)) {
 		newer = len(k.shown(now))
 		if lossy {
 			m.lossy.Add(1)
@@ -465,7 +479,11 @@ func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uin
 				p.later += int(e.Last - e.Seq + 1)
 			}
 		case e.IsSnapshot && snap.Version <= version:
-			found, deleted, p.seq, p.version, p.state = true, snap.Deleted, e.Seq, snap.Version, bytes.Clone(snap.State)
+			found = true
+			deleted = snap.Deleted
+			p.seq = e.Seq
+			p.version = snap.Version
+			p.state = bytes.Clone(snap.State)
 			p.head, p.uncertain = headOf(snap), snap.Newer != nil || snap.OwnReason() == reasonMigrated
 			p.phase, p.byMigration = snap.Phase, snap.OwnReason() == reasonMigrated || snap.OwnReason() == record.SnapshotBeforeMigration
 		case e.IsSnapshot:
@@ -484,7 +502,7 @@ func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uin
 				p.head.FollowTime(env)
 			}
 			return engine.Stop
-		case (env.Reason != reasonMigrated && env.Name != markedName && env.Name != deletedName) || reinstates(env):
+		case countsAsLaterMove(env):
 			p.later++
 		}
 		return nil
@@ -521,6 +539,13 @@ func (db *DB) lastOfVersion(ctx context.Context, k *kind, id string, version uin
 	return p, nil
 }
 
+// countsAsLaterMove reports whether a record of a newer version is a move, or brings back the moves
+// that a canceled rollback had taken.
+func countsAsLaterMove(env *record.Envelope) bool {
+	isMove := env.Reason != reasonMigrated && env.Name != markedName && env.Name != deletedName
+	return isMove || reinstates(env)
+}
+
 // olderPhase returns the older version's name for the phase of up, a state that is about to be
 // rolled back. Only the older build can compute that name, so olderPhase looks at the last state
 // that the older version stored for the machine. If this build puts that state and up in the same
@@ -539,7 +564,11 @@ func (m *migrator) olderPhase(ctx context.Context, u *upcaster, old *olderPoint,
 	}
 	// An earlier rollback may have stored the name of yet another version.
 	env, pos, err := m.db.logOf(k, u.id).Record(ctx, last.seq)
-	if err != nil || env.Reason == reasonMigrated || (pos == 0 && last.byMigration) {
+	if err != nil {
+		return ""
+	}
+	onlyMigrationSnapshot := pos == 0 && last.byMigration
+	if env.Reason == reasonMigrated || onlyMigrationSnapshot {
 		return ""
 	}
 	then := replay{kind: k, id: u.id}
@@ -645,7 +674,11 @@ func (m *migrator) refusal() error {
 // Kind.Without, or be a minor version that this database has skipped. The command rollback lists
 // all such fields for the operator instead, whose consent then covers them.
 func (m *migrator) warnOfExtraField(id string, state []byte) {
-	if m.warned.Load() || (m.previous != nil && (!m.opt.DryRun || m.opt.To.Major == m.kind.version.Major)) {
+	if m.warned.Load() {
+		return
+	}
+	dryRunToOlderMajor := m.opt.DryRun && m.opt.To.Major != m.kind.version.Major
+	if m.previous != nil && !dryRunToOlderMajor {
 		return
 	}
 	var extra []string

@@ -88,8 +88,10 @@ func (db *DB) recoverMachine(ctx context.Context, k *kind, id string, o RecoverO
 // declined reports whether a recovery failed because of what the caller asked for, and not because
 // of the stored data. Health does not count such a recovery as a failure.
 func declined(err error) bool {
-	_, gap := errors.AsType[*GapError](err)
-	return !gap && (errors.Is(err, ErrConflict) || errors.Is(err, ErrNoPoint) || errors.Is(err, ErrNotFound))
+	if _, gap := errors.AsType[*GapError](err); gap {
+		return false
+	}
+	return errors.Is(err, ErrConflict) || errors.Is(err, ErrNoPoint) || errors.Is(err, ErrNotFound)
 }
 
 // recoverer holds the state of one recovery of one machine.
@@ -153,7 +155,10 @@ func (r *recoverer) recoverHeld(ctx context.Context, m *machine) (ack *Ack, err 
 	defer func() {
 		if ack == nil {
 			m.forget()
-			r.rep.Restored, r.rep.LostFrom, r.rep.LostTo = 0, 0, 0 // Nothing was appended or discarded.
+			// Nothing was appended or discarded.
+			r.rep.Restored = 0
+			r.rep.LostFrom = 0
+			r.rep.LostTo = 0
 		}
 	}()
 	return r.restore(ctx, m, found)
@@ -243,7 +248,8 @@ func (r *recoverer) rebuildAt(ctx context.Context, p Point) (state, best *rebuil
 		return nil, nil, err
 	}
 	status := report.Restored
-	if p.what == pointLatest && (len(tried) == 0 || (state.source != record.SourceReplaced && state.outside() == "")) {
+	fromOwnSnapshot := state.source != record.SourceReplaced && state.outside() == ""
+	if p.what == pointLatest && (len(tried) == 0 || fromOwnSnapshot) {
 		status = report.Healthy // An older snapshot gives the same state, so it also counts.
 	}
 	r.report(status, state)
@@ -271,7 +277,11 @@ func (r *recoverer) checkChosen(ctx context.Context, s *rebuiltState) error {
 func (r *recoverer) report(status report.Status, s *rebuiltState) {
 	rep := r.rep
 	rep.Status = status
-	rep.Source, rep.From, rep.Seq, rep.Replayed, rep.Head = s.source, s.from, s.seq, s.replayed, s.stored.Seq
+	rep.Source = s.source
+	rep.From = s.from
+	rep.Seq = s.seq
+	rep.Replayed = s.replayed
+	rep.Head = s.stored.Seq
 	rep.Time = stored(s.head.Updated)
 }
 
@@ -441,7 +451,10 @@ func (r *allRecoverer) machines(ctx context.Context, kinds []*kind) (out []machi
 				return nil, err
 			}
 			at := stored(h.Head.Updated)
-			if h.Err != nil || ((since.IsZero() || !at.Before(since)) && (until.IsZero() || !at.After(until))) {
+			tooEarly := !since.IsZero() && at.Before(since)
+			tooLate := !until.IsZero() && at.After(until)
+			inRange := !tooEarly && !tooLate
+			if h.Err != nil || inRange {
 				out = append(out, machineID{k, h.ID})
 			}
 		}
