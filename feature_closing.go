@@ -148,9 +148,9 @@ func (c closing) Store(ctx context.Context, ids []string) ([]tails.Verdict, erro
 	return verdicts, cmp.Or(unjudged, err)
 }
 
-// promise reports whether a machine will have no tail once this server has closed, and makes sure of
-// that. stored and h are the machine's head.
-func (c closing) promise(ctx context.Context, id string, stored *engine.Head, h *record.Head) (bool, error) {
+// ensureNoTailAtClose reports whether a machine will have no tail once this server has closed, and
+// makes sure of that. stored and h are the machine's head.
+func (c closing) ensureNoTailAtClose(ctx context.Context, id string, stored *engine.Head, h *record.Head) (bool, error) {
 	switch {
 	case !tails.Has(h, stored.Seq), c.ownMove(stored) && c.mayStore(stored, h):
 		return true, nil

@@ -29,7 +29,7 @@ func (r *redactedReplay) followLabels(e *redactedRecord) (err error) {
 		return nil
 	}
 	if k.patched.Untyped {
-		r.checkLabels(e, errLabelsNeedTypes)
+		r.listRevealingLabels(e, errLabelsNeedTypes)
 		return nil
 	}
 	game := e.now.Payload
@@ -45,7 +45,7 @@ func (r *redactedReplay) followLabels(e *redactedRecord) (err error) {
 	}
 	normalized, err := k.patched.Normalize(game)
 	if err != nil {
-		r.checkLabels(e, fmt.Errorf("in its labels, which cannot be computed again: %w", err))
+		r.listRevealingLabels(e, fmt.Errorf("in its labels, which cannot be computed again: %w", err))
 		return nil
 	}
 	if game, err = withLabelsOf(game, normalized); err != nil {
@@ -63,11 +63,12 @@ func (r *redactedReplay) followLabels(e *redactedRecord) (err error) {
 	return e.setPayload(patch.Empty)
 }
 
-// checkLabels lists the first record whose labels mention text that the redaction has removed.
-func (r *redactedReplay) checkLabels(e *redactedRecord, why error) {
-	if !r.labelsLeft && r.changes.Reveals(onlyLabels(e.now.Payload), nil) {
-		r.labelsLeft = true
-		r.cannotReach("record", e.Seq, why)
+// listRevealingLabels lists the first record whose labels mention text that the redaction has
+// removed.
+func (r *redactedReplay) listRevealingLabels(e *redactedRecord, why error) {
+	if !r.labelsListed && r.changes.Reveals(onlyLabels(e.now.Payload), nil) {
+		r.labelsListed = true
+		r.listUnredactable("record", e.Seq, why)
 	}
 }
 

@@ -24,7 +24,7 @@ import (
 // purgeCompletely implements Purge. If game is not zero, it fails if another game has the ID.
 func (db *DB) purgeCompletely(ctx context.Context, k *kind, id string, game repair.Game) error {
 	start := time.Now()
-	before := db.historyOf(ctx, k, id)
+	proof := db.ownershipProofOf(ctx, k, id)
 	left, err := db.purge(ctx, k, id, game, start)
 	// A conflict means that another process wrote to the machine concurrently.
 	for n := 1; errors.Is(err, ErrConflict) && n < maxConflicts; n++ {
@@ -38,7 +38,7 @@ func (db *DB) purgeCompletely(ctx context.Context, k *kind, id string, game repa
 		left = nil
 	}
 	if err == nil || errors.Is(err, ErrNotFound) { // An earlier call may have failed after removing the machine.
-		err = errors.Join(err, left, db.purgeOutside(ctx, k, id, before))
+		err = errors.Join(err, left, db.purgeOutside(ctx, k, id, proof))
 	}
 	if err != nil {
 		return outwardf("purge %s %.60q: %w", k.name, id, err)
@@ -46,14 +46,14 @@ func (db *DB) purgeCompletely(ctx context.Context, k *kind, id string, game repa
 	return nil
 }
 
-// purge removes a machine from the database. For left, see checkReach.
+// purge removes a machine from the database. For left, see checkArchiveReachable.
 func (db *DB) purge(ctx context.Context, k *kind, id string, game repair.Game, start time.Time) (left, err error) {
 	err = db.rewrite(ctx, k.at(id), rewriting{
 		queue: func(ctx context.Context, m *machine) (_ *Ack, err error) {
 			if err := db.checkGame(ctx, k, id, game); err != nil {
 				return nil, err
 			}
-			if left, err = db.checkReach(ctx, k, id); err != nil {
+			if left, err = db.checkArchiveReachable(ctx, k, id); err != nil {
 				return nil, err
 			}
 			return db.purgeHeld(ctx, m, start)
@@ -109,8 +109,8 @@ func (db *DB) queuePurge(ctx context.Context, m *machine, head *engine.Head, sta
 
 // purgeOutside removes what remains of a purged machine in the archive, in saved copies of corrupt
 // bytes, and in free pages of the file.
-func (db *DB) purgeOutside(ctx context.Context, k *kind, id string, h *outsideHistory) error {
-	if err := errors.Join(db.purgeArchive(ctx, k, id, h), db.forgetMirroredBefore(ctx, k.keyOf(id), h)); err != nil {
+func (db *DB) purgeOutside(ctx context.Context, k *kind, id string, proof *ownershipProof) error {
+	if err := errors.Join(db.purgeArchive(ctx, k, id, proof), db.forgetMirroredBefore(ctx, k.keyOf(id), proof)); err != nil {
 		return err
 	}
 	if err := errors.Join(db.forgetDamagesOf(ctx, k, id), k.catalog.ForgetPurged(ctx, id)); err != nil {
@@ -124,7 +124,7 @@ func (db *DB) purgeOutside(ctx context.Context, k *kind, id string, h *outsideHi
 
 // purgeArchive deletes a purged machine's segments from the archive, except for segments that may
 // belong to another database.
-func (db *DB) purgeArchive(ctx context.Context, k *kind, id string, h *outsideHistory) error {
+func (db *DB) purgeArchive(ctx context.Context, k *kind, id string, proof *ownershipProof) error {
 	again := func(err error) error {
 		return fmt.Errorf("the archive still has records of the machine: call Purge again: %w", err)
 	}
@@ -145,7 +145,7 @@ func (db *DB) purgeArchive(ctx context.Context, k *kind, id string, h *outsideHi
 	for i := range all {
 		s := &all[i]
 		switch {
-		case db.claim.Owns(s.Owner, h.has(s.To, s.Digest)):
+		case db.claim.Owns(s.Owner, proof.matches(s.To, s.Digest)):
 			if err := deleteSegment(ctx, l, s); err != nil {
 				return again(err)
 			}
@@ -159,47 +159,47 @@ func (db *DB) purgeArchive(ctx context.Context, k *kind, id string, h *outsideHi
 	return nil
 }
 
-// outsideHistory holds digests of a machine's records, by seq. The first release of savepoint did
+// ownershipProof holds digests of a machine's records, by seq. The first release of savepoint did
 // not record which database owns an archive segment or a mirrored snapshot. If such data has a
 // matching digest, that proves that it belongs to this machine.
-type outsideHistory struct{ digests map[uint64]string }
+type ownershipProof struct{ digests map[uint64]string }
 
-func (h *outsideHistory) has(seq uint64, digest string) bool {
-	return h != nil && len(digest) >= 16 && strings.HasPrefix(h.digests[seq], digest)
+func (proof *ownershipProof) matches(seq uint64, digest string) bool {
+	return proof != nil && len(digest) >= 16 && strings.HasPrefix(proof.digests[seq], digest)
 }
 
-// historyOf collects the digests that can prove that an archive segment or a mirrored snapshot
-// without a recorded owner belongs to a machine. It returns the digest of the machine's records at
-// each seq where such a segment or snapshot ends, or nil if there is no such data. Call it before
-// changing the machine.
-func (db *DB) historyOf(ctx context.Context, k *kind, id string) *outsideHistory {
+// ownershipProofOf collects the digests that can prove that an archive segment or a mirrored
+// snapshot without a recorded owner belongs to a machine. It returns the digest of the machine's
+// records at each seq where such a segment or snapshot ends, or nil if there is no such data. Call
+// it before changing the machine.
+func (db *DB) ownershipProofOf(ctx context.Context, k *kind, id string) *ownershipProof {
 	if db.opt.OnlyUser || !db.claim.Untagged {
 		return nil
 	}
-	h := &outsideHistory{map[uint64]string{}}
+	proof := &ownershipProof{map[uint64]string{}}
 	for _, e := range db.mirrors.Earlier(ctx, k.keyOf(id)) {
-		h.digests[db.parseMirrored(ctx, k.keyOf(id), e.Snapshot).Seq] = ""
+		proof.digests[db.parseMirrored(ctx, k.keyOf(id), e.Snapshot).Seq] = ""
 	}
 	if l, ok := db.opt.Archive.(archive.Lister); ok {
 		all, _ := listSegments(ctx, l, k.stored, id) // After an error, fewer segments are proven to be ours.
 		for i := range all {
 			if all[i].Owner == "" {
-				h.digests[all[i].To] = ""
+				proof.digests[all[i].To] = ""
 			}
 		}
 	}
-	if len(h.digests) == 0 {
+	if len(proof.digests) == 0 {
 		return nil
 	}
 	note := func(seq uint64, d record.Digest) {
-		if _, wanted := h.digests[seq]; wanted {
-			h.digests[seq] = fmt.Sprintf("%x", d)
+		if _, wanted := proof.digests[seq]; wanted {
+			proof.digests[seq] = fmt.Sprintf("%x", d)
 		}
 	}
 	u := unarchiver{db: db, kind: k, id: id, rep: &report.Compact{}}
 	_, base, err := u.base(ctx)
 	if err != nil {
-		return h
+		return proof
 	}
 	var r replay
 	r.chainFrom(0, record.Digest{})
@@ -223,7 +223,7 @@ func (db *DB) historyOf(ctx context.Context, k *kind, id string) *outsideHistory
 		}
 		note(base.Seq, base.Digest)
 	}
-	return h
+	return proof
 }
 
 // parseMirrored decrypts and parses a snapshot from a mirror. The result is zero if it cannot be
@@ -241,11 +241,11 @@ func (db *DB) parseMirrored(ctx context.Context, key string, sealed []byte) (s r
 // forgetMirroredBefore removes the snapshots of a machine that were mirrored before the database
 // got its current ownership tag, if they provably belong to this database. It returns an error if
 // it has to leave any.
-func (db *DB) forgetMirroredBefore(ctx context.Context, key string, h *outsideHistory) error {
+func (db *DB) forgetMirroredBefore(ctx context.Context, key string, proof *ownershipProof) error {
 	left := 0
 	own := slices.DeleteFunc(db.mirrors.Earlier(ctx, key), func(e mirrors.Earlier) bool {
 		s := db.parseMirrored(ctx, key, e.Snapshot)
-		if db.claim.Owns("", h.has(s.Seq, fmt.Sprintf("%x", s.Digest))) {
+		if db.claim.Owns("", proof.matches(s.Seq, fmt.Sprintf("%x", s.Digest))) {
 			return false
 		}
 		left++
@@ -293,11 +293,11 @@ func (db *DB) vacuumPurged(ctx context.Context) error {
 // errNoArchive is only logged, because a database may have given up its archive on purpose.
 var errNoArchive = errors.New("a purged machine may still have records in an archive, but the database was opened without one: if that archive still exists, call Purge again with Options.Archive or BACKUP_URL set")
 
-// checkReach returns err if a machine must not be purged, because the move from a file to an engine
-// has left its archive behind. It returns left if the purge may go ahead, but must then report that
-// it has missed the machine's archive. A machine that cannot be read passes, unless the move has
-// left its key store behind or a newer release is needed.
-func (db *DB) checkReach(ctx context.Context, k *kind, id string) (left, err error) {
+// checkArchiveReachable returns err if a machine must not be purged, because the move from a file
+// to an engine has left its archive behind. It returns left if the purge may go ahead, but must
+// then report that it has missed the machine's archive. A machine that cannot be read passes,
+// unless the move has left its key store behind or a newer release is needed.
+func (db *DB) checkArchiveReachable(ctx context.Context, k *kind, id string) (left, err error) {
 	moved, err := db.cameFromFile(ctx)
 	if err != nil || (db.opt.Archive != nil && !moved) {
 		return nil, err

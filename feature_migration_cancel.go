@@ -74,7 +74,7 @@ func (m *migrator) restoreNewer(d *draft, n *record.Newer) error {
 		return err
 	}
 	if d.h.Deleted || d.h.Active() != n.Active || d.h.Timing.Postponed != n.Timing.Postponed { // TakeBack has restarted the clock.
-		resumed.postponed = d.restartClock(&rebuiltState{seq: n.Seq, head: then, st: st})
+		resumed.postponed = d.restartPostponement(&rebuiltState{seq: n.Seq, head: then, st: st})
 	}
 	if err := d.addResumed(&env, resumed); err != nil || k.strategy == EventSourced {
 		return err

@@ -234,7 +234,7 @@ func (m *migrator) migrateBack(ctx context.Context, d *draft) (*MachineChange, e
 	env.Payload = old.state
 	env.Newer = newer
 	if c.TakenBack > 0 { // Kind.Resume cannot change the state of an older version.
-		env.Postponed = d.restartClock(&rebuiltState{seq: old.seq, head: old.head, st: st})
+		env.Postponed = d.restartPostponement(&rebuiltState{seq: old.seq, head: old.head, st: st})
 	}
 	if err := d.addState(&env, st, up, false); err != nil {
 		return nil, err

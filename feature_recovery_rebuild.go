@@ -158,7 +158,7 @@ func (r *rebuilder) addRebuilt(d *draft, faulty *rebuiltState, enc []byte) (err 
 			return err
 		}
 		if d.dueOf(corrected) <= d.now && d.dueOf(faulty) > d.now {
-			resumed.postponed = d.restartClock(corrected)
+			resumed.postponed = d.restartPostponement(corrected)
 		}
 	}
 	env := d.envelope(replacedName)

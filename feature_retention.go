@@ -131,7 +131,7 @@ func (r retained) BeginPurge(ctx context.Context, c *retention.Candidate, dryRun
 		return &retention.Purge{Finish: p.finish}, nil
 	}
 	// The list comes first, so that it cannot contain records from after the confirmation.
-	proof := db.historyOf(ctx, k, c.ID)
+	proof := db.ownershipProofOf(ctx, k, c.ID)
 	segments, err := r.segmentsOf(ctx, c.ID, proof)
 	if err != nil {
 		return nil, err
@@ -148,7 +148,7 @@ func (r retained) BeginPurge(ctx context.Context, c *retention.Candidate, dryRun
 		return nil, nil
 	}
 	if err == nil {
-		err = r.mayDeleteArchived(ctx, c, segments)
+		err = r.checkArchivedDeletable(ctx, c, segments)
 	}
 	if err == nil && !dryRun {
 		err = errors.Join(db.forgetMirroredBefore(ctx, k.keyOf(c.ID), proof), db.forgetDamagesOf(ctx, k, c.ID))
@@ -340,7 +340,7 @@ type listedSegment struct {
 
 // segmentsOf lists the segments of a machine, oldest first. It finds none unless the archive is an
 // archive.Lister.
-func (r retained) segmentsOf(ctx context.Context, id string, proof *outsideHistory) (found []listedSegment, err error) {
+func (r retained) segmentsOf(ctx context.Context, id string, proof *ownershipProof) (found []listedSegment, err error) {
 	l, ok := r.db.opt.Archive.(archive.Lister)
 	if !ok {
 		return nil, nil
@@ -350,7 +350,7 @@ func (r retained) segmentsOf(ctx context.Context, id string, proof *outsideHisto
 		return nil, fmt.Errorf("%w: %w", retention.ErrArchive, err)
 	}
 	for _, s := range all {
-		if own := r.db.claim.Owns(s.Owner, proof.has(s.To, s.Digest)); own || r.db.claim.MayOwn(s.Owner) {
+		if own := r.db.claim.Owns(s.Owner, proof.matches(s.To, s.Digest)); own || r.db.claim.MayOwn(s.Owner) {
 			found = append(found, listedSegment{s, !own})
 		}
 	}
@@ -358,19 +358,19 @@ func (r retained) segmentsOf(ctx context.Context, id string, proof *outsideHisto
 	return found, nil
 }
 
-// mayChange returns an error if another database may need one of the segments.
-func (r retained) mayChange(segments []listedSegment) error {
+// checkNotShared returns an error if another database may need one of the segments.
+func (r retained) checkNotShared(segments []listedSegment) error {
 	if slices.ContainsFunc(segments, func(s listedSegment) bool { return s.shared }) {
 		return retention.Lasting(fmt.Errorf("its archived records may belong to another database: %w", r.db.claim.MayBelongToOthers()))
 	}
 	return nil
 }
 
-// mayDeleteArchived returns an error if purging a machine would leave its records in an archive,
-// where nothing would find them again.
-func (r retained) mayDeleteArchived(ctx context.Context, c *retention.Candidate, segments []listedSegment) error {
+// checkArchivedDeletable returns an error if purging a machine would leave its records in an
+// archive, where nothing would find them again.
+func (r retained) checkArchivedDeletable(ctx context.Context, c *retention.Candidate, segments []listedSegment) error {
 	if r.db.opt.Archive != nil || c.Base == 0 {
-		return r.mayChange(segments)
+		return r.checkNotShared(segments)
 	}
 	base, err := r.db.logOf(r.kind, c.ID).base(ctx, c.Base)
 	if err == nil && base.Removed == record.Archived {
@@ -454,7 +454,7 @@ func (r retained) ExpireSegments(ctx context.Context, id string, old retention.C
 		return res, err
 	}
 	seen := versionOf(&head, &h)
-	all, err := r.segmentsOf(ctx, id, r.db.historyOf(ctx, r.kind, id))
+	all, err := r.segmentsOf(ctx, id, r.db.ownershipProofOf(ctx, r.kind, id))
 	if err != nil {
 		return res, err
 	}
@@ -489,7 +489,7 @@ func (r retained) ExpireSegments(ctx context.Context, id string, old retention.C
 			break
 		}
 	}
-	if err := r.mayChange(slices.Concat(expired, starts)); err != nil || len(expired) == 0 {
+	if err := r.checkNotShared(slices.Concat(expired, starts)); err != nil || len(expired) == 0 {
 		return res, err
 	}
 	if !dryRun {

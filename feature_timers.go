@@ -26,7 +26,7 @@ func (db *DB) runTimers(ctx context.Context, k *kind, expire func(context.Contex
 	if err := db.callbacks.Check(); err != nil { // It would hold the callback's machine forever.
 		return outwardf("run timers: %w", err)
 	}
-	if err := db.canFire(); err != nil {
+	if err := db.checkCanFire(); err != nil {
 		return outward(err)
 	}
 	if k.timer == nil {
@@ -37,7 +37,7 @@ func (db *DB) runTimers(ctx context.Context, k *kind, expire func(context.Contex
 	}
 	env := timers.Env{
 		Kind: k.name, KeyPrefix: k.keyOf(""), Machines: timed{db, k, expire}, Queue: &k.timers, Callback: expire != nil,
-		Uptime: db.uptime, Stopped: func() error { return outward(db.canFire()) }, Committing: func() bool { return db.committer.since.Load() != 0 },
+		Uptime: db.uptime, Stopped: func() error { return outward(db.checkCanFire()) }, Committing: func() bool { return db.committer.since.Load() != 0 },
 		Now: db.opt.Now, WallClock: db.opt.wallClock, Log: db.log,
 		Yielder: db.catalog.NewYielder, Remote: db.owner != nil || db.opt.Shared, Shared: db.opt.Shared, Notifier: &db.notifier,
 	}
@@ -53,8 +53,8 @@ func (db *DB) runTimers(ctx context.Context, k *kind, expire func(context.Contex
 	return err
 }
 
-// canFire returns the reason why timers can no longer fire, or nil.
-func (db *DB) canFire() error {
+// checkCanFire returns the reason why timers can no longer fire, or nil.
+func (db *DB) checkCanFire() error {
 	if db.closed.Load() {
 		return ErrClosed
 	}
@@ -132,7 +132,7 @@ func (db *DB) timerOf(k *kind, st *any, h Head, timing record.Timing) (due time.
 		return due, nil, nil
 	}
 	due, ev, err = db.callTimer(k, st, h)
-	return db.postponed(k, st, h, timing, due), ev, err
+	return db.applyPostponement(k, st, h, timing, due), ev, err
 }
 
 // callTimer returns the results of Kind.Timer for a state with the head h.
@@ -146,27 +146,27 @@ func (db *DB) callTimer(k *kind, st *any, h Head) (due time.Time, ev any, err er
 // hasTimer reports whether Kind.Timer applies to a machine.
 func (k *kind) hasTimer(h *Head) bool { return h.Seq > 0 && !h.Deleted && !k.final[h.Phase] }
 
-// postponed returns when the timer of a state actually fires, given the time that Kind.Timer
-// returned. A postponement applies to a deadline that had passed at t.Resumed, even if outages have
-// extended it since. It does not apply to a deadline that a later move has set.
-func (db *DB) postponed(k *kind, st *any, h Head, t record.Timing, due time.Time) time.Time {
+// applyPostponement returns when the timer of a state actually fires, given the time that
+// Kind.Timer returned. A postponement applies to a deadline that had passed at t.Resumed, even if
+// outages have extended it since. It does not apply to a deadline that a later move has set.
+func (db *DB) applyPostponement(k *kind, st *any, h Head, t record.Timing, due time.Time) time.Time {
 	at := timers.Micros(due)
 	if due.IsZero() || t.Postponed == 0 {
 		return due
 	}
-	if at > t.Resumed && !db.extended(k, st, h, at, t.Resumed) { // A later move has set it.
+	if at > t.Resumed && !db.extendedByOutages(k, st, h, at, t.Resumed) { // A later move has set it.
 		return due
 	}
 	return stored(at + t.Postponed)
 }
 
-// extended reports whether the deadline at, which is after the time resumed, is an earlier deadline
-// that outages have extended. The application can extend one in two ways. Timer can add Downtime,
-// and then returns the earlier deadline if the outages are hidden from it. Or a write can add
-// Downtime to the deadline in the state, as with package keep, but only for outages before that
+// extendedByOutages reports whether the deadline at, which is after the time resumed, is an earlier
+// deadline that outages have extended. The application can extend one in two ways. Timer can add
+// Downtime, and then returns the earlier deadline if the outages are hidden from it. Or a write can
+// add Downtime to the deadline in the state, as with package keep, but only for outages before that
 // write. A newer deadline that passed during an outage looks the same if the machine is written to
 // before its timer fires. It then counts as extended, which errs in the player's favor.
-func (db *DB) extended(k *kind, st *any, h Head, at, resumed int64) bool {
+func (db *DB) extendedByOutages(k *kind, st *any, h Head, at, resumed int64) bool {
 	if at > resumed+db.uptime.Credit(resumed, never) {
 		return false
 	}
@@ -191,12 +191,12 @@ func (d *draft) timerOf() (due time.Time, ev any, err error) {
 // timerAt returns the timer queue's entry for a timer that is due at the given time, in the state
 // whose head is h.
 func timerAt(due time.Time, h *record.Head) timers.Timer {
-	return timers.Timer{At: timers.Micros(due), Since: h.Active(), Written: h.Active(), State: stateOf(h)}
+	return timers.Timer{At: timers.Micros(due), Since: h.Active(), Written: h.Active(), State: timerStateOf(h)}
 }
 
-// stateOf returns the Timer.State for the head h. It uses the digest of the records, not the seq,
-// because after a purge or a redaction the same seq can have a different state.
-func stateOf(h *record.Head) uint64 {
+// timerStateOf returns the Timer.State for the head h. It uses the digest of the records, not the
+// seq, because after a purge or a redaction the same seq can have a different state.
+func timerStateOf(h *record.Head) uint64 {
 	return max(1, binary.BigEndian.Uint64(h.Digest[:])) // The digest is zero after an import without records.
 }
 
@@ -217,7 +217,7 @@ func (d *draft) nextTimer() draftTimer {
 		}
 	}
 	if due.IsZero() {
-		return draftTimer{timers.Timer{State: stateOf(&d.h)}, timerNone}
+		return draftTimer{timers.Timer{State: timerStateOf(&d.h)}, timerNone}
 	}
 	t := timerAt(due, &d.h)
 	if d.opt == timerOptions { // A machine that is catching up is overdue, although it is being written.
@@ -244,8 +244,8 @@ const (
 	// maxExpires is the same limit for the RunTimers callback of package keep. It is lower because
 	// lookAhead cannot try that callback on a copy of the state.
 	maxExpires = 1000
-	// immediately is the number of microseconds within which a timer counts as due immediately.
-	immediately = 1000
+	// immediateMicros is the number of microseconds within which a timer counts as due immediately.
+	immediateMicros = 1000
 )
 
 // timerBatch is the maximum number of timer events in one write. It is also how many events a
@@ -308,20 +308,20 @@ func (t timed) evictedIn(ctx context.Context, id string, state uint64) bool {
 		return false
 	}
 	_, h, err := t.db.logOf(t.kind, id).readHead(ctx)
-	return err == nil && stateOf(&h) == state
+	return err == nil && timerStateOf(&h) == state
 }
 
 func (timed) Contended(err error) bool {
 	return errors.Is(err, ErrAborted) || errors.Is(err, ErrBusy) || errors.Is(err, ErrConflict)
 }
 
-// write locks the machine, calls f.append to add the timer's events, and waits until they are
+// write locks the machine, calls f.addDueEvents to add the timer's events, and waits until they are
 // durable.
 func (f *firing) write(ctx context.Context) error {
 	onlyLooked := false
 	_, err := waitForWrite(ctx, func() *Ack {
 		return f.db.write(ctx, request{f.kind.at(f.ID), opUpdate, timerOptions}, func(d *draft) error {
-			err := f.append(ctx, d)
+			err := f.addDueEvents(ctx, d)
 			onlyLooked = err == nil && f.events == 0
 			return err
 		})
@@ -366,10 +366,10 @@ func (f *firing) callExpire(ctx context.Context) (err error) {
 	return nil
 }
 
-// append adds the event of the machine's timer to the draft if the timer is due. It then calls
-// Kind.Timer on the new state, and keeps adding events until the timer's time is later than the
-// time of the first event. For package keep it adds no event, and sets f.overdue instead.
-func (f *firing) append(ctx context.Context, d *draft) error {
+// addDueEvents adds the event of the machine's timer to the draft if the timer is due. It then
+// calls Kind.Timer on the new state, and keeps adding events until the timer's time is later than
+// the time of the first event. For package keep it adds no event, and sets f.overdue instead.
+func (f *firing) addDueEvents(ctx context.Context, d *draft) error {
 	f.events = 0
 	f.overdue = time.Time{}
 	d.noteLent()
@@ -389,7 +389,7 @@ func (f *firing) append(ctx context.Context, d *draft) error {
 		case first && due > d.now:
 			f.run.NotDue(f.Check, timerAt(at, &d.h), !f.deadline.IsZero())
 			if f.run.NeedsProbe() {
-				return d.probe(ctx)
+				return d.addProbeSnapshot(ctx)
 			}
 			return nil
 		case first:
@@ -397,7 +397,7 @@ func (f *firing) append(ctx context.Context, d *draft) error {
 				f.queue.Update(f.Check, t)
 			}
 		case due > latestDue:
-			dueImmediately := due > d.now-immediately && due < d.now+immediately
+			dueImmediately := due > d.now-immediateMicros && due < d.now+immediateMicros
 			if !dueImmediately { // The series has ended.
 				allowed = -1
 			}
@@ -417,8 +417,8 @@ func (f *firing) append(ctx context.Context, d *draft) error {
 		latestDue = max(latestDue, due)
 		if allowed == 0 {
 			horizon := latestDue
-			if first || latestDue > d.now-immediately {
-				horizon = d.now + immediately - 1
+			if first || latestDue > d.now-immediateMicros {
+				horizon = d.now + immediateMicros - 1
 			}
 			if allowed, err = d.lookAhead(ctx, horizon); err != nil {
 				return err
@@ -449,9 +449,9 @@ func (d *draft) appendTimed(ev any) error {
 	return d.append(ev)
 }
 
-// probe adds a snapshot to the draft, which needs space like a move but does not change the game.
-// If it replaces a snapshot, it keeps that one's reason and tags.
-func (d *draft) probe(ctx context.Context) error {
+// addProbeSnapshot adds a snapshot to the draft, which needs space like a move but does not change
+// the game. If it replaces a snapshot, it keeps that one's reason and tags.
+func (d *draft) addProbeSnapshot(ctx context.Context) error {
 	if err := d.migrate(); err != nil {
 		return err
 	}
@@ -495,7 +495,7 @@ func (d *draft) lookAhead(ctx context.Context, horizon int64) (events int, err e
 		if !hasEvent || !k.hasTimer(&h) {
 			return max(1, events), nil
 		}
-		if due := d.db.postponed(k, &st, h, d.h.Timing, at); timers.Micros(due) > horizon {
+		if due := d.db.applyPostponement(k, &st, h, d.h.Timing, at); timers.Micros(due) > horizon {
 			return max(1, events), nil
 		}
 		t, err := k.typeOf(ev)
@@ -547,7 +547,7 @@ func (d *draft) resume(ctx context.Context, id string, s *rebuiltState) (r resum
 	since := s.head.Active()
 	due := d.dueAsOf(resumed, since)
 	if k.resume != nil {
-		ended, err := d.endOf(ctx, id, s)
+		ended, err := d.supersededAt(ctx, id, s)
 		if err != nil {
 			return r, err
 		}
@@ -607,10 +607,11 @@ func (d *draft) lostExtension(s *rebuiltState, r resumption, since, due int64) t
 	}
 }
 
-// endOf returns the time at which s stopped being the machine's current state. That is the time of
-// the next record that counts as activity (see Head.Updated), or the draft's time if there is no
-// such record. If the log cannot tell, endOf returns the time at which s became current.
-func (d *draft) endOf(ctx context.Context, id string, s *rebuiltState) (int64, error) {
+// supersededAt returns the time at which s stopped being the machine's current state. That is the
+// time of the next record that counts as activity (see Head.Updated), or the draft's time if there
+// is no such record. If the log cannot tell, supersededAt returns the time at which s became
+// current.
+func (d *draft) supersededAt(ctx context.Context, id string, s *rebuiltState) (int64, error) {
 	neverStored := s.stored.Number == 0
 	laterInLog := s.seq < s.stored.Seq
 	laterInMemory := id == d.m.id && s.seq < d.m.seq
@@ -684,10 +685,11 @@ func (d *draft) postponement(s *rebuiltState, since, due int64) int64 {
 	return 0
 }
 
-// restartClock is like postponement, for a maintenance record such as a rebuild or a rollback. The
-// record must count as activity (see Head.Updated), so that the timer's clock restarts with it. A
-// maintenance record counts only if its postponement is nonzero, so the result is at least 1.
-func (d *draft) restartClock(s *rebuiltState) int64 {
+// restartPostponement is like postponement, for a maintenance record such as a rebuild or a
+// rollback. The record must count as activity (see Head.Updated), so that the timer's clock
+// restarts with it. A maintenance record counts only if its postponement is nonzero, so the result
+// is at least 1.
+func (d *draft) restartPostponement(s *rebuiltState) int64 {
 	since := s.head.Active()
 	due := d.dueAsOf(s, since)
 	return max(1, d.postponement(s, since, due))

@@ -59,12 +59,12 @@ func (n *finalNote) adopt(c *Clock, final map[string]bool) {
 	n.Phases = phases
 }
 
-// newlyFinal stores the final phases of a kind, and returns those that have not been final for long
-// enough to expire. A kind without PurgeAfter keeps the note too, as its records age too.
-func (p *pass) newlyFinal(k *kind) map[string]bool {
-	fresh := maps.Clone(k.Final)
+// updateFinalPhases stores the final phases of a kind, and returns those that have not been final
+// for long enough to expire. A kind without PurgeAfter keeps the note too, as its records age too.
+func (p *pass) updateFinalPhases(k *kind) map[string]bool {
+	newlyFinal := maps.Clone(k.Final)
 	if !k.machines.MayExpire() {
-		return fresh
+		return newlyFinal
 	}
 	if k.firstPass.IsZero() {
 		k.firstPass = time.Now()
@@ -84,17 +84,17 @@ func (p *pass) newlyFinal(k *kind) map[string]bool {
 	}
 	for _, phase := range phases {
 		if phase.For >= k.policy.grace() {
-			delete(fresh, phase.Name)
+			delete(newlyFinal, phase.Name)
 		}
 	}
-	return fresh
+	return newlyFinal
 }
 
 // awaitsGrace reports whether a machine is finished only because its phase has just become final.
 // ArchiveAfter has to wait too, because its records would expire in the archive even if the release
 // were rolled back.
 func (p *pass) awaitsGrace(k *kind, h *record.Head, eh *engine.Head) bool {
-	newlyFinished := !h.Deleted && p.fresh[h.Phase]
+	newlyFinished := !h.Deleted && p.newlyFinal[h.Phase]
 	if !newlyFinished {
 		return false
 	}
@@ -105,7 +105,7 @@ func (p *pass) awaitsGrace(k *kind, h *record.Head, eh *engine.Head) bool {
 // countFinal stores the time since the last pass, which a restart would otherwise lose. Only a pass
 // changes the list of phases, because a command-line tool may have other ones than the server.
 func (r *Retainer) countFinal(ctx context.Context) {
-	for _, k := range r.retained() {
+	for _, k := range r.limitedKinds() {
 		if len(k.Final) > 0 && k.machines.MayExpire() {
 			_ = finalNotes.Of(k.Stored).Update(ctx, r.catalog.Notes, func(n *finalNote) error { // The next pass reports an error.
 				n.count(r.ages, k.Final)

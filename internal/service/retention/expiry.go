@@ -86,10 +86,10 @@ var ErrArchive = errors.New("the archive has failed")
 const maxArchiveErrors = 3
 
 // candidate copies what expiry needs from a head. If the stored phase is not final, a new version
-// is asked for the phase only once it is settled, so that a faulty release can be rolled back.
+// is asked for the phase only after rollbackGrace, so that a faulty release can be rolled back.
 func (p *pass) candidate(k *kind, s *heads.Stored) Candidate {
 	h := &s.Head
-	m := Candidate{ID: s.ID, Number: s.Raw.Number, Seq: s.Raw.Seq, Pos: s.Raw.Pos, NewlyFinal: p.fresh}
+	m := Candidate{ID: s.ID, Number: s.Raw.Number, Seq: s.Raw.Seq, Pos: s.Raw.Pos, NewlyFinal: p.newlyFinal}
 	m.Interrupted = s.Err != nil
 	if m.Interrupted {
 		return m
@@ -98,7 +98,7 @@ func (p *pass) candidate(k *kind, s *heads.Stored) Candidate {
 	m.maintained = h.Timing.Idle != 0
 	m.active = h.Active()
 	final := k.finished(h)
-	mayBeFinalNow := p.settled && h.Version != k.Version && len(k.Final) > 0
+	mayBeFinalNow := p.versionPastGrace && h.Version != k.Version && len(k.Final) > 0
 	m.ended = final || mayBeFinalNow
 	age := p.catalog.Now().UnixMicro() - h.Created
 	m.recent = final && age >= 0 && age < k.policy.PurgeAfter.Microseconds()
@@ -118,7 +118,7 @@ func (p *pass) selectExpiring(k *kind, s *heads.Stored) bool {
 	if m.Interrupted {
 		k.expiry.unfinished = append(k.expiry.unfinished, purging{m.Number, m.Pos})
 	}
-	if !m.Interrupted && !s.Head.Deleted && p.fresh[s.Head.Phase] {
+	if !m.Interrupted && !s.Head.Deleted && p.newlyFinal[s.Head.Phase] {
 		return false
 	}
 	machineDue := m.ended && n.activity <= p.old.pos && p.old.pos > 0
@@ -150,21 +150,21 @@ func (p *pass) expire(k *kind, page map[string]overdue) error {
 			batch = append(batch, e.purge)
 			delete(page, m.ID)
 		}
-		if err := p.failedExpiry(k, m.ID, err); err != nil {
+		if err := p.reportExpiryFailure(k, m.ID, err); err != nil {
 			return err
 		}
 	}
 	return p.finishPurges(k, batch)
 }
 
-// failedExpiry is like p.failed, but also counts the archive's errors in a row.
-func (p *pass) failedExpiry(k *kind, id string, err error) error {
+// reportExpiryFailure is like reportFailure, but also counts the archive's errors in a row.
+func (p *pass) reportExpiryFailure(k *kind, id string, err error) error {
 	if errors.Is(err, ErrArchive) {
 		p.archiveErrors++
 	} else {
 		p.archiveErrors = 0
 	}
-	return p.failed(k, id, err)
+	return p.reportFailure(k, id, err)
 }
 
 // expired is what expireOne has deleted of a machine.
@@ -295,7 +295,7 @@ func (p *pass) expireSnapshots(k *kind, m *Candidate, n *memo, old Cutoff) (int,
 	if len(drop) == 0 || p.dryRun {
 		return len(drop), nil
 	}
-	p.announce(k, nil)
+	p.storePendingWork(k, nil)
 	return k.machines.DropSnapshots(p.ctx, m, drop)
 }
 
@@ -305,7 +305,7 @@ func (p *pass) finishPurges(k *kind, batch []*Purge) error {
 		return nil
 	}
 	p.env.BeforePurges(p.ctx)
-	p.announce(k, batch)
+	p.storePendingWork(k, batch)
 	return parallel.Do(p.ctx, p.env.Purges, len(batch), func(i int) (struct{}, error) {
 		return struct{}{}, batch[i].Finish(p.ctx)
 	}, func(i int, _ struct{}, err error) error {
@@ -316,7 +316,7 @@ func (p *pass) finishPurges(k *kind, batch []*Purge) error {
 		} else if p.env.DeletesKeys && !errors.Is(err, engine.ErrChanged) {
 			k.expiry.unfinished = append(k.expiry.unfinished, purging{m.Number, m.Pos})
 		}
-		return p.failed(k, m.ID, err)
+		return p.reportFailure(k, m.ID, err)
 	})
 }
 

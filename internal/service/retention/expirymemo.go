@@ -133,8 +133,9 @@ func (p *pass) beginExpiry(k *kind) (err error) {
 	return nil
 }
 
-// announce stores what a later pass has to finish if the process dies during the next deletions.
-func (p *pass) announce(k *kind, batch []*Purge) {
+// storePendingWork stores what a later pass has to finish if the process dies during the next
+// deletions.
+func (p *pass) storePendingWork(k *kind, batch []*Purge) {
 	x := &k.expiry
 	vacuum := p.env.Vacuum != nil && !x.note.Vacuum
 	keys := p.env.DeletesKeys && len(batch) > 0

@@ -20,7 +20,7 @@ func (r *Retainer) Preview(ctx context.Context, c *catalog.Kind, limit time.Dura
 		return err
 	}
 	k := &kind{Kind: c, policy: Policy{PurgeAfter: limit}, machines: machines}
-	p := &pass{Retainer: r, ctx: ctx, dryRun: true, settled: true}
+	p := &pass{Retainer: r, ctx: ctx, dryRun: true, versionPastGrace: true}
 	p.hold.ReadUpTo = engine.All
 	if err := p.beginExpiry(k); err != nil {
 		return err

@@ -45,8 +45,8 @@ func (f *failures) add(err error) {
 	}
 }
 
-// judge updates what Failing returns, after a pass that has ended with err.
-func (p *pass) judge(err error) {
+// updateFailing updates what Failing returns, after a pass that has ended with err.
+func (p *pass) updateFailing(err error) {
 	if p.ctx.Err() != nil || p.catalog.Closed() || p.catalog.Writable() != nil {
 		return // The pass was interrupted, or the database has a worse problem.
 	}

@@ -38,7 +38,7 @@ func TestFailing_TheRestOfAPassClearsNothing(t *testing.T) {
 		f.writeMany(2)
 		f.onPlan = func(id string) error { return map[string]error{"m0000": errBroken}[id] }
 		f.retainAfter(0)
-		assert.NoError(t, f.retainer.retained()[0].setPlace(t.Context(), "m0001"))
+		assert.NoError(t, f.retainer.limitedKinds()[0].setPlace(t.Context(), "m0001"))
 		f.restart(time.Hour)
 		f.after(firstRetain)
 		assert.Empty(t, f.retainer.Failing())

@@ -132,7 +132,7 @@ func (p *pass) lastAged(k *kind, log machinelog.Log, base uint64) (to uint64, he
 }
 
 // lastOver reads a machine's records and returns the last one that is over a limit, 0 if none is.
-// expired reports whether that limit is MaxAge, and the kind's version is settled.
+// expired reports whether that limit is MaxAge, and the kind's version is past rollbackGrace.
 func (p *pass) lastOver(k *kind, id string) (to uint64, expired bool, err error) {
 	r := &k.policy
 	log := p.logOf(k, id)
@@ -159,5 +159,5 @@ func (p *pass) lastOver(k *kind, id string) (to uint64, expired bool, err error)
 			return nil
 		})
 	}
-	return to, to == byAge && p.settled, err
+	return to, to == byAge && p.versionPastGrace, err
 }

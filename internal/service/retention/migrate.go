@@ -19,7 +19,7 @@ import (
 // rollbackGrace is how long the kind's version must have been in use before retention does this,
 // so that a release that is rolled back within that time has left those machines as they were. The
 // last record of the older version must also be overdue for that long, because a rollback to a
-// release that does not keep the note of isSettled goes unnoticed.
+// release that does not keep the note of isVersionPastGrace goes unnoticed.
 const rollbackGrace = 24 * time.Hour
 
 // withGrace returns an age limit plus rollbackGrace.
@@ -27,9 +27,9 @@ func withGrace(limit time.Duration) time.Duration {
 	return min(limit, math.MaxInt64-rollbackGrace) + rollbackGrace
 }
 
-// isSettled reports whether the kind's version has been in use for rollbackGrace. A kind without
-// migrations keeps the note too, so that the time starts again after a rollback.
-func (p *pass) isSettled(k *kind) bool {
+// isVersionPastGrace reports whether the kind's version has been in use for rollbackGrace. A kind
+// without migrations keeps the note too, so that the time starts again after a rollback.
+func (p *pass) isVersionPastGrace(k *kind) bool {
 	if k.policy.MaxAge <= 0 && k.policy.ArchiveAfter <= 0 && k.policy.PurgeAfter <= 0 {
 		return false
 	}
@@ -43,7 +43,7 @@ func (p *pass) isSettled(k *kind) bool {
 // pastGrace returns the last position whose record is over an age limit, and is no longer kept for
 // a rollback. It returns 0 if there is none.
 func (p *pass) pastGrace(limit time.Duration) uint64 {
-	if !p.settled {
+	if !p.versionPastGrace {
 		return 0
 	}
 	return p.ages.Older(withGrace(limit))
@@ -68,7 +68,7 @@ func (p *pass) needsMigration(k *kind, h *record.Head, eh *engine.Head) bool {
 // have read the new one.
 func (p *pass) migrate(k *kind, id string) error {
 	err := parallel.Contain(func() error { return k.machines.Migrate(p.ctx, id) }) // It runs application functions.
-	return p.failed(k, id, err)
+	return p.reportFailure(k, id, err)
 }
 
 // isOlder reports whether an encoded record belongs to a version that needs a migration.

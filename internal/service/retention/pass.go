@@ -46,8 +46,8 @@ type pass struct {
 	resumed  bool // it continues an interrupted pass
 	failures failures
 
-	settled bool            // the version of kind has been in use for rollbackGrace
-	fresh   map[string]bool // the phases of kind that have only recently become final
+	versionPastGrace bool            // the version of kind has been in use for rollbackGrace
+	newlyFinal       map[string]bool // the phases of kind that have only recently become final
 
 	old           Cutoff      // what has reached the PurgeAfter of kind
 	expiring      []Candidate // of the current page
@@ -68,7 +68,7 @@ type planned struct {
 
 // run performs the pass. Records that no earlier pass has seen start to age from its end.
 func (p *pass) run() (err error) {
-	p.kinds = p.retained()
+	p.kinds = p.limitedKinds()
 	if p.hold, err = p.env.Projections.BeginHold(p.ctx, p.ages.Now()); err != nil {
 		return err
 	}
@@ -86,15 +86,15 @@ func (p *pass) run() (err error) {
 	default: // The error may recur at the same machine, so the next pass must not start there.
 		p.kind = nil
 	}
-	p.mark(ctx)
+	p.markAges(ctx)
 	placeErr := p.storePlace(ctx)
 	agesErr := p.ages.Save(ctx, p.agesEnv())
 	holdErr := p.env.Projections.EndHold(ctx, p.hold, p.ages.Now())
 	return errors.Join(err, placeErr, agesErr, holdErr)
 }
 
-// mark makes all stored records start to age.
-func (p *pass) mark(ctx context.Context) {
+// markAges makes all stored records start to age.
+func (p *pass) markAges(ctx context.Context) {
 	if len(p.kinds) > 0 {
 		last, _ := p.catalog.LastPosition(ctx) // If the engine cannot tell, the heads have to do.
 		p.ages.Mark(max(last, p.top), p.ageLimits())
@@ -128,8 +128,8 @@ func (p *pass) examineKind(k *kind, from string) error {
 	p.from = from
 	p.seen = ""
 	p.done = ""
-	p.settled = p.isSettled(k)
-	p.fresh = p.newlyFinal(k)
+	p.versionPastGrace = p.isVersionPastGrace(k)
+	p.newlyFinal = p.updateFinalPhases(k)
 	if err := p.beginExpiry(k); err != nil {
 		return err
 	}
@@ -192,7 +192,7 @@ func (p *pass) compact(k *kind, d overdue) error {
 		limit := k.policy.ArchiveAfter
 		switch active, err := p.lastActivity(k, d.id); {
 		case err != nil:
-			return p.failed(k, d.id, err)
+			return p.reportFailure(k, d.id, err)
 		case active <= p.ages.Older(limit):
 			d.to = d.maintained
 			d.final = true
@@ -204,12 +204,12 @@ func (p *pass) compact(k *kind, d overdue) error {
 	if d.to == engine.All {
 		var err error
 		if d.to, d.expired, err = p.lastOver(k, d.id); err != nil || d.to <= d.base {
-			return p.failed(k, d.id, err)
+			return p.reportFailure(k, d.id, err)
 		}
 	}
 	to, err := p.readByAll(k, d)
 	if err != nil {
-		return p.failed(k, d.id, err)
+		return p.reportFailure(k, d.id, err)
 	}
 	if to < d.to {
 		p.rep.Waiting++
@@ -226,7 +226,7 @@ func (p *pass) compact(k *kind, d overdue) error {
 			return err
 		})
 		if c == nil || err != nil {
-			return p.failed(k, d.id, err)
+			return p.reportFailure(k, d.id, err)
 		}
 		p.group = append(p.group, planned{Compaction: c, rep: rep, final: d.final && n == 0})
 		p.bytes += c.Bytes
@@ -250,7 +250,7 @@ func (p *pass) flush() error {
 		c := &p.group[i]
 		var err error
 		c.queued, err = c.Push(p.ctx)
-		if err := p.failed(p.kind, c.rep.ID, err); err != nil {
+		if err := p.reportFailure(p.kind, c.rep.ID, err); err != nil {
 			p.group = p.group[:i]
 			return errors.Join(err, p.waitGroup())
 		}
@@ -288,7 +288,7 @@ func (p *pass) waitGroup() error {
 		before := *c.rep
 		err := c.Wait(p.ctx)
 		p.count(c, &before, err == nil)
-		if err := p.failed(p.kind, c.rep.ID, err); err != nil && first == nil {
+		if err := p.reportFailure(p.kind, c.rep.ID, err); err != nil && first == nil {
 			first = err
 		}
 	}
@@ -320,9 +320,9 @@ func (p *pass) count(c planned, before *report.Compact, done bool) {
 	}
 }
 
-// failed counts and reports the error for one machine, if any. It returns an error if the pass must
-// stop.
-func (p *pass) failed(k *kind, id string, err error) error {
+// reportFailure counts and reports the error for one machine, if any. It returns an error if the
+// pass must stop.
+func (p *pass) reportFailure(k *kind, id string, err error) error {
 	if err == nil || p.env.Gone(err) || errors.Is(err, engine.ErrChanged) {
 		return nil // The machine was purged or rewritten concurrently. The next pass looks again.
 	}

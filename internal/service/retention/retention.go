@@ -33,8 +33,8 @@ type Policy struct {
 	PurgeAfter   time.Duration
 }
 
-// on reports whether any limit is set.
-func (p *Policy) on() bool {
+// hasLimit reports whether any limit is set.
+func (p *Policy) hasLimit() bool {
 	return p.MaxRecords > 0 || p.MaxBytes > 0 || p.MaxAge > 0 || p.ArchiveAfter > 0 || p.PurgeAfter > 0
 }
 
@@ -143,13 +143,13 @@ func New(env Env) *Retainer {
 
 // Register adds a kind. The first one that has a limit starts the background work.
 func (r *Retainer) Register(c *catalog.Kind, policy Policy, machines Machines) {
-	if !policy.on() {
+	if !policy.hasLimit() {
 		return
 	}
 	if !c.KeepsEvents {
 		policy = Policy{PurgeAfter: policy.PurgeAfter}
 	}
-	if policy.on() {
+	if policy.hasLimit() {
 		r.mu.Lock()
 		r.kinds = append(r.kinds, &kind{Kind: c, policy: policy, machines: machines})
 		slices.SortFunc(r.kinds, func(a, b *kind) int { return strings.Compare(a.Stored, b.Stored) })
@@ -160,7 +160,7 @@ func (r *Retainer) Register(c *catalog.Kind, policy Policy, machines Machines) {
 	}
 }
 
-func (r *Retainer) retained() []*kind {
+func (r *Retainer) limitedKinds() []*kind {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.kinds)
@@ -177,7 +177,7 @@ func (r *Retainer) agesEnv() clockEnv {
 
 // ageLimits returns the ages that passes compare records with.
 func (r *Retainer) ageLimits() (limits []time.Duration) {
-	for _, k := range r.retained() {
+	for _, k := range r.limitedKinds() {
 		for _, limit := range []time.Duration{k.policy.MaxAge, k.policy.ArchiveAfter} {
 			if limit > 0 {
 				limits = append(limits, limit, withGrace(limit))
@@ -215,7 +215,7 @@ func (r *Retainer) retain(ctx context.Context, gentle bool) (*report.Retain, err
 	if err == nil {
 		err = p.vacuum()
 	}
-	p.judge(err)
+	p.updateFailing(err)
 	p.rep.Took = time.Since(start)
 	r.mu.Lock()
 	r.stats.Running = false

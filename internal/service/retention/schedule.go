@@ -58,7 +58,7 @@ func (r *Retainer) awaitFirstPass(ctx context.Context) bool {
 	if !r.ageFor(ctx, overdueRetain) {
 		return false
 	}
-	kinds := r.retained()
+	kinds := r.limitedKinds()
 	if _, from, _ := unfinishedPass(ctx, kinds); from != "" { // The pass reports an error.
 		return true
 	}

@@ -59,12 +59,13 @@ type Check struct {
 	purged bool // the machine was purged while the check was running
 }
 
-// late is how long a check may be overdue before it moves to the queue's backlog.
-const late = 100 * time.Millisecond
+// backlogAfter is how long a check may be overdue before it moves to the queue's backlog.
+const backlogAfter = 100 * time.Millisecond
 
-// settle is how long the check of a machine without a timer stays in the queue. By then the write
-// that ended the timer has normally been stored or has failed, so the check need not wait for it.
-const settle = time.Second
+// clearedCheckDelay is how long the check of a machine without a timer stays in the queue. By then
+// the write that ended the timer has normally been stored or has failed, so the check need not wait
+// for it.
+const clearedCheckDelay = time.Second
 
 // Start makes the queue accept machines. It returns false if it is already running. If
 // exclusive is set, Next returns no check for a machine until its previous one is finished.
@@ -224,10 +225,10 @@ func (q *Queue) Next(now time.Time) *Check {
 	defer q.mu.Unlock()
 	us := now.UnixMicro()
 	for id := range q.cleared {
-		q.set(id, Timer{At: us + settle.Microseconds(), Since: math.MaxInt64, Written: math.MinInt64})
+		q.set(id, Timer{At: us + clearedCheckDelay.Microseconds(), Since: math.MaxInt64, Written: math.MinInt64})
 	}
 	q.cleared = nil
-	for len(q.future) > 0 && q.future[0].At < us-late.Microseconds() {
+	for len(q.future) > 0 && q.future[0].At < us-backlogAfter.Microseconds() {
 		q.backlog = append(q.backlog, heap.Pop(&q.future).(*Check))
 	}
 	var c *Check

@@ -16,9 +16,9 @@ import (
 // writes.
 const rereadEvery = time.Minute
 
-// read schedules the timers of all machines. With Env.Shared, it then follows the writes of other
-// processes.
-func (r *Run) read(ctx context.Context) error {
+// scheduleAll schedules the timers of all machines. With Env.Shared, it then follows the writes of
+// other processes.
+func (r *Run) scheduleAll(ctx context.Context) error {
 	follows := r.env.Shared && r.env.Feed != nil
 	var from uint64
 	if follows {
@@ -30,7 +30,7 @@ func (r *Run) read(ctx context.Context) error {
 			return err
 		}
 	}
-	look := func(ids []string) error { return r.look(ctx, ids) }
+	look := func(ids []string) error { return r.scheduleMachines(ctx, ids) }
 	for {
 		if err := r.retryUnavailable(ctx, func() error { return r.env.Machines.InPlay(ctx, look) }); err != nil || !r.env.Shared {
 			return err
@@ -44,8 +44,8 @@ func (r *Run) read(ctx context.Context) error {
 	}
 }
 
-// look schedules the timers of the given machines.
-func (r *Run) look(ctx context.Context, ids []string) error {
+// scheduleMachines schedules the timers of the given machines.
+func (r *Run) scheduleMachines(ctx context.Context, ids []string) error {
 	workers := max(1, runtime.GOMAXPROCS(0)/2) // Leave some processors for the players.
 	if r.env.Remote {
 		workers = concurrency // These mostly wait for the network.
@@ -89,7 +89,7 @@ func (r *Run) follow(ctx context.Context, from uint64) error {
 		})
 		if err == nil {
 			slices.Sort(ids)
-			err = r.look(ctx, slices.Compact(ids))
+			err = r.scheduleMachines(ctx, slices.Compact(ids))
 		}
 		if err == nil {
 			err = pace.Rest(ctx, longestNap)

@@ -102,7 +102,7 @@ func Serve(ctx context.Context, env Env) error {
 	defer running.Wait()
 	defer cancel(nil)
 	running.Go(func() {
-		if err := r.read(ctx); err != nil {
+		if err := r.scheduleAll(ctx); err != nil {
 			cancel(err)
 		}
 	})

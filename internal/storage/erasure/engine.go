@@ -56,7 +56,7 @@ func (e *Engine) Belong(o Owner) { e.keys.owner = o }
 // the upcoming write creates the machine. In that case a cached key may be left over from a purged
 // machine with the same ID, so it is used only if the key store still has it.
 func (e *Engine) MakeKey(ctx context.Context, machine string, begins bool) error {
-	s, known := e.keys.known(machine)
+	s, known := e.keys.lookUp(machine)
 	switch {
 	case begins && s != nil:
 		if e.keys.has(ctx, machine, s.ID()) {
@@ -69,7 +69,7 @@ func (e *Engine) MakeKey(ctx context.Context, machine string, begins bool) error
 			return err
 		}
 	}
-	return e.keys.make(ctx, machine)
+	return e.keys.create(ctx, machine)
 }
 
 // DeleteKey deletes the key of a machine from the key store. The machine cannot be written to
@@ -106,10 +106,10 @@ func (e *Engine) endPurges(steps []engine.Step) {
 	}
 }
 
-// purged reports whether the machine that was encrypted with the secret id has been purged. This
+// isPurged reports whether the machine that was encrypted with the secret id has been purged. This
 // explains a missing key: a reader may copy a value just before a purge, and look for its key just
 // after.
-func (e *Engine) purged(ctx context.Context, machine string, id record.SecretID) bool {
+func (e *Engine) isPurged(ctx context.Context, machine string, id record.SecretID) bool {
 	head, err := e.Engine.Load(ctx, machine, engine.LoadRange{}, nil)
 	now, _ := record.SecretOfHead(head.Bytes)
 	gone := head.Number == 0
@@ -163,8 +163,8 @@ func (e *Engine) Around(want, ability any) any {
 	return ability
 }
 
-// erases reports whether the machine's kind is encrypted.
-func (e *Engine) erases(machine string) bool {
+// isErasable reports whether the machine's kind is encrypted.
+func (e *Engine) isErasable(machine string) bool {
 	kind, _, _ := record.SplitMachineKey(machine)
 	_, ok := e.kinds.Load(kind)
 	return ok
@@ -201,7 +201,7 @@ func (e *Engine) Commit(ctx context.Context, steps []engine.Step, out []engine.R
 		if err == nil && out[i].Err == nil {
 			for j := range encrypted[i].Writes {
 				w := &encrypted[i].Writes[j]
-				e.keys.stored(w.Machine, w.Head)
+				e.keys.markStored(w.Machine, w.Head)
 			}
 		}
 	}
@@ -240,7 +240,7 @@ func (e *Engine) sealAll(ctx context.Context, writes []engine.Write) (sealed []e
 		if w.Purge {
 			continue
 		}
-		s, known := e.keys.known(w.Machine)
+		s, known := e.keys.lookUp(w.Machine)
 		if !known && w.Expect > 0 { // Even if its kind is no longer erasable, a machine keeps its key.
 			if s, err = e.secret(ctx, w.Machine); err != nil {
 				return nil, err
@@ -248,7 +248,7 @@ func (e *Engine) sealAll(ctx context.Context, writes []engine.Write) (sealed []e
 		}
 		// An unencrypted machine stays unencrypted until its next record.
 		addsRecord := w.Seq != w.Expect
-		if s == nil && addsRecord && e.erases(w.Machine) {
+		if s == nil && addsRecord && e.isErasable(w.Machine) {
 			return nil, noKey(w.Machine, errors.New("the machine has no encryption key yet: retry the write"))
 		}
 		if s == nil {
@@ -298,7 +298,7 @@ func (e *Engine) Secret(ctx context.Context, machine string) (*record.Secret, er
 	if id, encrypted := record.SecretOfHead(head.Bytes); err == nil && encrypted {
 		return e.keys.get(ctx, machine, id)
 	}
-	if err == nil && head.Number == 0 && e.erases(machine) {
+	if err == nil && head.Number == 0 && e.isErasable(machine) {
 		err = noKey(machine, errors.New("the machine has been purged"))
 	}
 	return nil, err
@@ -354,7 +354,7 @@ func otherKey(machine string) error {
 
 // secret returns the secret of a machine, or nil if it is not encrypted or does not exist.
 func (e *Engine) secret(ctx context.Context, machine string) (*record.Secret, error) {
-	if s, ok := e.keys.known(machine); ok {
+	if s, ok := e.keys.lookUp(machine); ok {
 		return s, nil
 	}
 	before := e.keys.encryptions()
@@ -373,7 +373,7 @@ func (e *Engine) secret(ctx context.Context, machine string) (*record.Secret, er
 	if id, encrypted := record.SecretOfHead(head.Bytes); encrypted {
 		return e.keys.get(ctx, machine, id)
 	}
-	return e.keys.setPlain(machine, before), nil
+	return e.keys.markUnencrypted(machine, before), nil
 }
 
 // secretToRead is like secret, but also finds the secret of a machine that is being purged.
@@ -419,18 +419,18 @@ func (e *Engine) load(ctx context.Context, machine string, want engine.LoadRange
 	}
 	// An unencrypted machine may have received its first key since. The load cannot start again
 	// once it has passed on an item, so it fetches that key. A failure is reported as errOtherKey.
-	meet := func(id record.SecretID, encrypted bool) {
+	fetchFirstKey := func(id record.SecretID, encrypted bool) {
 		if s == nil && encrypted {
 			s = e.keys.matching(machine, id)
 			if s == nil {
 				s, _, _ = e.keys.find(ctx, machine, id)
-				e.keys.forgetPlain(machine)
+				e.keys.unmarkUnencrypted(machine)
 			}
 		}
 	}
 	head, err := e.Engine.Load(ctx, machine, want, func(it engine.Item) error {
 		if it.Err == nil {
-			meet(secretOf(&it))
+			fetchFirstKey(secretOf(&it))
 			var err error
 			if it, err = openItem(machine, it, s); err != nil {
 				return err
@@ -439,7 +439,7 @@ func (e *Engine) load(ctx context.Context, machine string, want engine.LoadRange
 		return fn(it)
 	})
 	if err == nil && record.Encrypted(head.Bytes) {
-		meet(record.SecretOfHead(head.Bytes))
+		fetchFirstKey(record.SecretOfHead(head.Bytes))
 		err = openHead(machine, &head, s)
 	}
 	if errors.Is(err, errOtherKey) {
@@ -505,7 +505,7 @@ func (e *Engine) Scan(ctx context.Context, prefix, after string, limit int, fn f
 		if limit > 0 {
 			most = min(page, limit)
 		}
-		var heads []heading
+		var heads []machineHead
 		if err := e.Engine.Scan(ctx, prefix, after, most, collectHeads(&heads)); err != nil {
 			return err
 		}

@@ -87,12 +87,12 @@ func TestMakeKey_DuringARead(t *testing.T) {
 	var first *record.Secret
 	during = func() {
 		require.NoError(t, e.MakeKey(t.Context(), machine, false))
-		first, _ = e.keys.known(machine)
+		first, _ = e.keys.lookUp(machine)
 	}
 	_, err := e.Load(t.Context(), machine, engine.LoadRange{}, nil)
 	require.NoError(t, err)
 
 	require.NoError(t, e.MakeKey(t.Context(), machine, false))
-	second, _ := e.keys.known(machine)
+	second, _ := e.keys.lookUp(machine)
 	require.Equal(t, first.ID(), second.ID())
 }

@@ -9,24 +9,24 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// heading is a machine's name together with its head.
-type heading struct {
+// machineHead is a machine's name together with its head.
+type machineHead struct {
 	machine string
 	head    engine.Head
 }
 
 // collectHeads returns a callback for Scan or Heads that appends a copy of each head to *to.
-func collectHeads(to *[]heading) func(machine string, h engine.Head) error {
+func collectHeads(to *[]machineHead) func(machine string, h engine.Head) error {
 	return func(machine string, h engine.Head) error {
 		h.Bytes = slices.Clone(h.Bytes)
-		*to = append(*to, heading{machine, h})
+		*to = append(*to, machineHead{machine, h})
 		return nil
 	}
 }
 
 // passHeads decrypts the heads and calls fn with each. A missing key is reported in the head's Err,
 // unless the machine has just been purged, in which case it is skipped.
-func (e *Engine) passHeads(ctx context.Context, heads []heading, fn func(machine string, h engine.Head) error) error {
+func (e *Engine) passHeads(ctx context.Context, heads []machineHead, fn func(machine string, h engine.Head) error) error {
 	ahead := readAhead{keys: e.keys}
 	for _, f := range heads {
 		if id, encrypted := record.SecretOfHead(f.head.Bytes); encrypted && f.head.Err == nil {
@@ -37,7 +37,7 @@ func (e *Engine) passHeads(ctx context.Context, heads []heading, fn func(machine
 		if f.head.Err == nil && record.Encrypted(f.head.Bytes) {
 			id, _ := record.SecretOfHead(f.head.Bytes)
 			b, err := e.open(ctx, ahead.get, f.machine, id, func(s *record.Secret) ([]byte, error) { return s.OpenHead(f.machine, f.head.Bytes) })
-			if err != nil && e.purged(ctx, f.machine, id) {
+			if err != nil && e.isPurged(ctx, f.machine, id) {
 				continue
 			}
 			f.head.Bytes = b
@@ -59,7 +59,7 @@ type headReader struct {
 // Heads implements engine.HeadReader.
 func (r headReader) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
 	for some := range slices.Chunk(machines, page) {
-		var heads []heading
+		var heads []machineHead
 		if err := r.HeadReader.Heads(ctx, some, collectHeads(&heads)); err != nil {
 			return err
 		}

@@ -73,9 +73,9 @@ func newKeyring(s keystore.Store) *Keyring {
 	}
 }
 
-// known looks up a machine's secret in the cache. If ok is true and s is nil, the machine is known
+// lookUp returns the cached secret of a machine. If ok is true and s is nil, the machine is known
 // to be unencrypted.
-func (k *Keyring) known(machine string) (s *record.Secret, ok bool) {
+func (k *Keyring) lookUp(machine string) (s *record.Secret, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.cached(machine)
@@ -83,13 +83,13 @@ func (k *Keyring) known(machine string) (s *record.Secret, ok bool) {
 
 // matching returns a machine's cached secret if it has the given ID, and nil otherwise.
 func (k *Keyring) matching(machine string, id record.SecretID) *record.Secret {
-	if s, _ := k.known(machine); s != nil && s.ID() == id {
+	if s, _ := k.lookUp(machine); s != nil && s.ID() == id {
 		return s
 	}
 	return nil
 }
 
-// cached is like known. k.mu must be held.
+// cached is like lookUp. k.mu must be held.
 func (k *Keyring) cached(machine string) (s *record.Secret, ok bool) {
 	if s, ok = k.unstored[machine]; ok {
 		return s, ok
@@ -98,13 +98,13 @@ func (k *Keyring) cached(machine string) (s *record.Secret, ok bool) {
 		return s, ok
 	}
 	if s, ok = k.old[machine]; ok {
-		k.keep(machine, s)
+		k.addToCache(machine, s)
 	}
 	return s, ok
 }
 
-// keep adds a secret to the cache. k.mu must be held.
-func (k *Keyring) keep(machine string, s *record.Secret) {
+// addToCache adds a secret to the cache. k.mu must be held.
+func (k *Keyring) addToCache(machine string, s *record.Secret) {
 	if len(k.young) >= mostKeys {
 		k.old = k.young
 		k.young = map[string]*record.Secret{}
@@ -134,7 +134,7 @@ func (k *Keyring) beginRead(machine string) (end func(*record.Secret)) {
 		}
 		if s != nil && all.changes == before {
 			delete(k.unstored, machine)
-			k.keep(machine, s)
+			k.addToCache(machine, s)
 		}
 	}
 }
@@ -146,8 +146,8 @@ func (k *Keyring) outdateReads(machine string) {
 	}
 }
 
-// stored makes a machine's new secret evictable, if the stored head is encrypted with it.
-func (k *Keyring) stored(machine string, head []byte) {
+// markStored makes a machine's new secret evictable, if the stored head is encrypted with it.
+func (k *Keyring) markStored(machine string, head []byte) {
 	id, encrypted := record.SecretOfHead(head)
 	if !encrypted {
 		return
@@ -156,36 +156,36 @@ func (k *Keyring) stored(machine string, head []byte) {
 	defer k.mu.Unlock()
 	if s := k.unstored[machine]; s != nil && s.ID() == id {
 		delete(k.unstored, machine)
-		k.keep(machine, s)
+		k.addToCache(machine, s)
 		k.encrypted++
 	}
 }
 
-// encryptions returns the number of new secrets that have been stored, for setPlain.
+// encryptions returns the number of new secrets that have been stored, for markUnencrypted.
 func (k *Keyring) encryptions() uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.encrypted
 }
 
-// setPlain records in the cache that a machine is not encrypted, and returns nil. But if a
-// concurrent write has just created a secret for the machine, setPlain keeps that secret and
+// markUnencrypted records in the cache that a machine is not encrypted, and returns nil. But if a
+// concurrent write has just created a secret for the machine, markUnencrypted keeps that secret and
 // returns it. Otherwise the next write would create a second secret.
 //
 // before is the result of encryptions from before the machine's head was read. If it has changed,
 // such a secret may have been evicted already, so nothing is recorded.
-func (k *Keyring) setPlain(machine string, before uint64) *record.Secret {
+func (k *Keyring) markUnencrypted(machine string, before uint64) *record.Secret {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s, ok := k.cached(machine)
 	if !ok && k.encrypted == before {
-		k.keep(machine, nil)
+		k.addToCache(machine, nil)
 	}
 	return s
 }
 
-// forgetPlain undoes setPlain, for a machine that another process has encrypted.
-func (k *Keyring) forgetPlain(machine string) {
+// unmarkUnencrypted undoes markUnencrypted, for a machine that another process has encrypted.
+func (k *Keyring) unmarkUnencrypted(machine string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if s, ok := k.cached(machine); ok && s == nil {
@@ -292,15 +292,16 @@ func Finder(s keystore.Store) func(ctx context.Context, machine string, id recor
 		switch {
 		case err == nil:
 			return found, nil
-		case aboutKey(err):
+		case isUnusableKey(err):
 			return nil, nil
 		}
 		return nil, noKey(machine, err)
 	}
 }
 
-// aboutKey reports whether err means that the key store has answered, but has no usable secret.
-func aboutKey(err error) bool {
+// isUnusableKey reports whether err means that the key store has answered, but has no usable
+// secret.
+func isUnusableKey(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, errOtherKey) || errors.Is(err, errUnreadable)
 }
 
@@ -377,9 +378,9 @@ func (k *Keyring) change(ctx context.Context, method, name string, fn func(ctx c
 	})
 }
 
-// make creates a new secret for a machine, stores it in the key store and caches it. The machine
+// create makes a new secret for a machine, stores it in the key store and caches it. The machine
 // either has no secret yet, or is being recreated.
-func (k *Keyring) make(ctx context.Context, machine string) error {
+func (k *Keyring) create(ctx context.Context, machine string) error {
 	b := record.NewSecret(k.owner.Tag)
 	s, err := record.ParseSecret(b)
 	if err == nil {

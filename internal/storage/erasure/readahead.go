@@ -36,7 +36,7 @@ func (a *readAhead) get(ctx context.Context, machine string, id record.SecretID)
 		a.read(ctx, ref)
 	}
 	if err := a.tried[ref]; err != nil {
-		worthRepeating := a.works && !aboutKey(err)
+		worthRepeating := a.works && !isUnusableKey(err)
 		if !worthRepeating {
 			return nil, err
 		}
@@ -46,7 +46,7 @@ func (a *readAhead) get(ctx context.Context, machine string, id record.SecretID)
 	}
 	s, err := a.keys.get(ctx, machine, id) // The read failed, or the secret was evicted or purged.
 	a.tried[ref] = err
-	if err != nil && !aboutKey(err) {
+	if err != nil && !isUnusableKey(err) {
 		a.works = false
 	}
 	return s, err
@@ -80,7 +80,7 @@ func (a *readAhead) read(ctx context.Context, first keyRef) {
 		results[i] = err
 		return struct{}{}, err
 	}, func(_ int, _ struct{}, err error) error {
-		if aboutKey(err) {
+		if isUnusableKey(err) {
 			return nil
 		}
 		return err

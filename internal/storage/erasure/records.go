@@ -18,8 +18,8 @@ func collect(to *[]engine.Record) func(engine.Record) error {
 	}
 }
 
-// aheadOf returns the readAhead for a page of records.
-func (e *Engine) aheadOf(records []engine.Record) *readAhead {
+// readAheadFor returns the readAhead for a page of records.
+func (e *Engine) readAheadFor(records []engine.Record) *readAhead {
 	ahead := &readAhead{keys: e.keys}
 	for i := range records {
 		if r := &records[i]; r.Err == nil && record.EncryptedEvent(r.Bytes) {
@@ -35,7 +35,7 @@ func (e *Engine) aheadOf(records []engine.Record) *readAhead {
 func (e *Engine) pass(ctx context.Context, ahead *readAhead, r engine.Record, passed *int, fn func(engine.Record) error) error {
 	if r.Err == nil {
 		b, err := e.openEvent(ctx, ahead.get, r.Machine, r.Seq, r.Bytes)
-		if id, _ := record.SecretOfEvent(r.Bytes); err != nil && e.purged(ctx, r.Machine, id) {
+		if id, _ := record.SecretOfEvent(r.Bytes); err != nil && e.isPurged(ctx, r.Machine, id) {
 			return nil
 		}
 		r.Bytes = b
@@ -61,7 +61,7 @@ func (f feeder) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 		var records []engine.Record
 		read, err := f.Feeder.Feed(ctx, after, most, collect(&records))
 		passed := 0
-		ahead := f.e.aheadOf(records)
+		ahead := f.e.readAheadFor(records)
 		for _, r := range records {
 			if err := f.e.pass(ctx, ahead, r, &passed, fn); errors.Is(err, engine.Stop) {
 				return r.Pos, nil
@@ -107,7 +107,7 @@ func (f querier) Query(ctx context.Context, q engine.Query, fn func(engine.Recor
 		var records []engine.Record
 		err := f.Querier.Query(ctx, q, collect(&records))
 		passed := 0
-		ahead := f.e.aheadOf(records)
+		ahead := f.e.readAheadFor(records)
 		for _, r := range records {
 			if err := f.e.pass(ctx, ahead, r, &passed, fn); errors.Is(err, engine.Stop) {
 				return nil

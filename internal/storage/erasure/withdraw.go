@@ -42,13 +42,13 @@ func (e *Engine) WithdrawKey(ctx context.Context, machine string, seen *engine.H
 // putBack stores a deleted key again, if its machine still needs it.
 func (e *Engine) putBack(ctx context.Context, machine string, id record.SecretID, name string, key []byte) error {
 	r := e.keys
-	if e.purged(ctx, machine, id) || r.has(ctx, machine, id) {
+	if e.isPurged(ctx, machine, id) || r.has(ctx, machine, id) {
 		return nil
 	}
 	if err := r.change(ctx, "Put", name, func(ctx context.Context) error { return r.store.Put(ctx, name, key) }); err != nil {
 		return noKey(machine, fmt.Errorf("its purge has failed, and its key cannot be stored again: restore %s in the key store, or call Purge: %w", name, err))
 	}
-	if e.purged(ctx, machine, id) { // The Put must not undo another purge.
+	if e.isPurged(ctx, machine, id) { // The Put must not undo another purge.
 		return r.delete(ctx, machine, id)
 	}
 	return nil
