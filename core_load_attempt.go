@@ -77,7 +77,9 @@ var attemptPool = sync.Pool{New: func() any { return new(attempt) }}
 // newAttempt returns an attempt that has not been started. The caller must release it with free.
 func newAttempt(db *DB, t rebuildTarget) *attempt {
 	a := attemptPool.Get().(*attempt)
-	a.db, a.rebuildTarget, a.log = db, t, db.logOf(t.kind, t.id)
+	a.db = db
+	a.rebuildTarget = t
+	a.log = db.logOf(t.kind, t.id)
 	return a
 }
 
@@ -106,25 +108,27 @@ func (a *attempt) fromSnapshot(ctx context.Context, snapTo uint64, o attemptOpti
 		return nil, err
 	}
 	if got.head.Number == 0 && got.head.Err == nil {
-		return a.absent()
+		return a.absentState()
 	}
 	if err := a.setStored(got.head); err != nil {
 		a.out = &rebuiltState{source: a.out.source, from: a.out.from, stored: a.stored} // without the head its state cannot be trusted
 		return nil, err
 	}
 	if a.deletedByNewer(nil) {
-		return a.deleted(ctx)
+		return a.deletedState(ctx)
 	}
 	switch got.stop {
 	case stopFailed:
 		return nil, got.err
 	case stopNoSnapshot:
-		a.out.source, a.out.damaged = record.SourceNew, []uint64{a.out.latest.Base}
+		a.out.source = record.SourceNew
+		a.out.damaged = []uint64{a.out.latest.Base}
 		return nil, a.corrupt("snapshot", a.out.latest.Base, errors.New("no snapshot is left to replay from"))
 	case stopOlder:
-		if err := a.fromOlder(ctx); err != nil && a.deletedByNewer(err) {
-			return a.deleted(ctx)
-		} else if err != nil {
+		if err := a.fromOlder(ctx); err != nil {
+			if a.deletedByNewer(err) {
+				return a.deletedState(ctx)
+			}
 			return nil, err
 		}
 	}
@@ -140,15 +144,18 @@ func (a *attempt) read(ctx context.Context, log storedLog, want machinelog.Range
 		a.tail.reset()
 	}
 	a.reading = reading{attemptOptions: o}
-	if a.out.st == nil && !a.replay.chained { // it has not started
+	started := a.out.st != nil || a.replay.chained
+	if !started {
 		a.reading.stop = stopNoSnapshot
 	}
 	a.replay.older.deferred = a.prefix == nil && !o.compare
 	head, err := log.Walk(ctx, want.Consecutive().DespiteHead(), a.take)
-	if failed := a.catchUp(); failed != nil && a.reading.stop == stopEnd {
+	failed := a.catchUp()
+	if failed != nil && a.reading.stop == stopEnd {
 		a.reading.stop, a.reading.err = stopFailed, failed
 	}
-	a.reading.head, a.out.tail = head, a.tail.clone()
+	a.reading.head = head
+	a.out.tail = a.tail.clone()
 	return a.reading, err
 }
 
@@ -178,9 +185,13 @@ func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToFullState bool) (stopR
 		return stopFailed, a.log.lost(e)
 	}
 	a.snap = *e.Snapshot
-	a.out.enc, a.snap.State = append([]byte(nil), a.snap.State...), nil
-	a.out.seq, a.out.head, a.out.newer = e.Seq, headOf(&a.snap), a.snap.Newer
-	a.out.shape, a.out.tailEnd = a.snap.Shape, record.StateTailEnd(a.out.enc)
+	a.out.enc = append([]byte(nil), a.snap.State...)
+	a.snap.State = nil
+	a.out.seq = e.Seq
+	a.out.head = headOf(&a.snap)
+	a.out.newer = a.snap.Newer
+	a.out.shape = a.snap.Shape
+	a.out.tailEnd = record.StateTailEnd(a.out.enc)
 	reason := a.snap.OwnReason()
 	a.out.migrated = reason == reasonMigrated || reason == record.SnapshotBeforeMigration
 	a.replay.chainFrom(e.Seq, a.snap.Digest)
@@ -210,7 +221,8 @@ func headOf(s *record.Snapshot) record.Head {
 // startAtSnapshot starts the replay at the snapshot's state, upcast if need be.
 func (a *attempt) startAtSnapshot() (err error) {
 	s := &a.snap
-	if a.out.enc, err = a.replay.upcasterFor().state(s.Seq, s.Version, a.out.enc); err == nil {
+	a.out.enc, err = a.replay.upcasterFor().state(s.Seq, s.Version, a.out.enc)
+	if err == nil {
 		err = a.replay.begin(s.Seq, a.out.enc)
 	}
 	if err == nil {
@@ -219,14 +231,16 @@ func (a *attempt) startAtSnapshot() (err error) {
 	if err != nil {
 		return a.corrupt("snapshot", s.Seq, err)
 	}
-	a.out.st, a.out.encSeq = a.replay.st, s.Seq
-	a.prefix.note(a, s.Seq)
+	a.out.st = a.replay.st
+	a.out.encSeq = s.Seq
+	a.prefix.extend(a, s.Seq)
 	return nil
 }
 
 // takeRecord applies one record, or only checks it if its seq is less than fullSeq.
 func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
-	out, env := a.out, e.Record
+	out := a.out
+	env := e.Record
 	switch {
 	case e.Last <= out.seq: // the snapshot includes it
 		return nil
@@ -262,14 +276,16 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 	}
 	a.updateHead(e.Seq, env, e.Bytes)
 	if a.prefix != nil && e.Seq >= fullSeq {
-		a.prefix.note(a, e.Seq)
+		a.prefix.extend(a, e.Seq)
 	}
 	if e.Seq <= fullSeq {
 		return nil
 	}
-	out.st, out.unwalked = a.replay.st, a.replay.unwalked
+	out.st = a.replay.st
+	out.unwalked = a.replay.unwalked
 	out.replayed++
-	if len(a.tail.bytes) > max(maxTail, longestTail(out.enc)) && a.replay.converted == nil {
+	tailTooLong := len(a.tail.bytes) > max(maxTail, longestTail(out.enc))
+	if tailTooLong && a.replay.converted == nil {
 		return a.shortenTail()
 	}
 	return nil
@@ -282,7 +298,8 @@ func (a *attempt) startAtFullState(seq uint64, e *record.Envelope) error {
 	if err != nil {
 		return err
 	}
-	a.out.st, a.out.encSeq = a.replay.st, seq
+	a.out.st = a.replay.st
+	a.out.encSeq = seq
 	a.out.enc = append([]byte(nil), enc...)
 	a.tail.reset()
 	return nil
@@ -319,7 +336,11 @@ func (a *attempt) shortenTail() error {
 		return err
 	}
 	value := a.kind.value(a.out.st)
-	if (a.out.unwalked && !a.kind.checkDeclaration(a.id, nil, value)) || a.kind.undecodable(value) != nil {
+	normalized := true
+	if a.out.unwalked {
+		normalized = a.kind.checkDeclaration(a.id, nil, value)
+	}
+	if !normalized || a.kind.undecodable(value) != nil {
 		return nil
 	}
 	enc, err := a.kind.encode(value)
@@ -337,7 +358,8 @@ func (a *attempt) shortenTail() error {
 // record that the attempt may read, and the digest that the records must match.
 func (a *attempt) setStored(head engine.Head) error {
 	damage := head.Err
-	a.stored, a.out.stored = head, head
+	a.stored = head
+	a.out.stored = head
 	if damage != nil && a.assumedSeq > 0 && !errors.Is(damage, record.ErrNewer) {
 		a.stored = engine.Head{Seq: a.assumedSeq}
 		a.out.stored = a.stored
@@ -371,16 +393,19 @@ func (a *attempt) deletedByNewer(failed error) bool {
 		return false
 	}
 	_, err := a.kind.path(unpackVersion(h.Version))
-	return errors.Is(err, ErrNewer) || (isProgramError(failed) && !a.kind.upcasts(h.Version))
+	if newerVersion := errors.Is(err, ErrNewer); newerVersion {
+		return true
+	}
+	return isProgramError(failed) && !a.kind.upcasts(h.Version)
 }
 
-// deleted returns the result for a deleted machine without reading its stored state, and uses the
-// result of New in its place. That is enough for a later write to recreate the machine.
-func (a *attempt) deleted(ctx context.Context) (*rebuiltState, error) {
+// deletedState returns the result for a deleted machine without reading its stored state, and uses
+// the result of New in its place. That is enough for a later write to recreate the machine.
+func (a *attempt) deletedState(ctx context.Context) (*rebuiltState, error) {
 	if err := a.readKeys(ctx); err != nil {
 		return nil, err
 	}
-	r, err := a.absent()
+	r, err := a.absentState()
 	if err != nil {
 		return nil, err
 	}
@@ -412,8 +437,8 @@ func (a *attempt) readKeys(ctx context.Context) error {
 	return err
 }
 
-// absent returns the state of a machine that does not exist yet.
-func (a *attempt) absent() (*rebuiltState, error) {
+// absentState returns the state of a machine that does not exist yet.
+func (a *attempt) absentState() (*rebuiltState, error) {
 	enc, err := a.kind.first()
 	if err != nil {
 		return nil, err
@@ -458,11 +483,16 @@ func (a *attempt) readOn(ctx context.Context, log storedLog, o attemptOptions) e
 	if err != nil {
 		return err
 	}
-	var h record.Head // A copy has no head, and a corrupt one has no version.
-	if seen := a.out.version(); seen.number != 0 && h.Parse(got.head.Bytes, log.Key) == nil {
-		if err := seen.check(&got.head, &h); err != nil {
-			return err
-		}
+	seen := a.out.version()
+	if seen.number == 0 { // A corrupt head has no version.
+		return got.err
+	}
+	var h record.Head
+	if err := h.Parse(got.head.Bytes, log.Key); err != nil { // A copy has no head.
+		return got.err
+	}
+	if err := seen.check(&got.head, &h); err != nil {
+		return err
 	}
 	return got.err
 }
@@ -488,7 +518,8 @@ func (a *attempt) result() (*rebuiltState, error) {
 		if sum := a.replay.chain.At(); a.replay.chained && sum != out.latest.Digest {
 			return nil, a.corrupt("chain", end, fmt.Errorf("the digest of the records is %x, but the head has %x", sum, out.latest.Digest))
 		}
-		created, life := out.head.Created, out.head.Life
+		created := out.head.Created
+		life := out.head.Life
 		out.head = out.latest
 		out.head.Life = life // In format 1, the head's Life is 0.
 		if out.head.Created == 0 {
@@ -496,13 +527,17 @@ func (a *attempt) result() (*rebuiltState, error) {
 		}
 		out.pos = a.stored.Pos
 	} else {
-		out.head.Base, out.head.Gaps = out.latest.Base, out.latest.Gaps
+		out.head.Base = out.latest.Base
+		out.head.Gaps = out.latest.Gaps
 	}
 	if out.head.Deleted {
 		return out, nil
 	}
-	out.branch, out.applied = a.replay.olderBranch, a.replay.applied
-	if out.branch.converted != nil || (a.kind.lacksFields() && out.encSeq == out.seq) { // The state may differ from its stored form.
+	out.branch = a.replay.olderBranch
+	out.applied = a.replay.applied
+	usesNewerState := out.branch.converted != nil
+	mayHaveDroppedFields := a.kind.lacksFields() && out.encSeq == out.seq
+	if usesNewerState || mayHaveDroppedFields { // The state may differ from its stored form.
 		enc, err := a.kind.encode(a.kind.value(out.st))
 		if err != nil {
 			return nil, a.corrupt("state", out.seq, programFault{err})
@@ -511,7 +546,8 @@ func (a *attempt) result() (*rebuiltState, error) {
 		out.encSeq = out.seq
 		out.tail = tail{}
 	}
-	upcast, err := a.kind.upcasts(out.head.Version), a.db.validRebuilt(a.kind, a.id, &out.st)
+	upcast := a.kind.upcasts(out.head.Version)
+	err := a.db.validRebuilt(a.kind, a.id, &out.st)
 	if err != nil {
 		err = fmt.Errorf("the state is not valid: %w", err)
 	} else if upcast && end == a.stored.Seq { // A past state may be in a phase that cannot be left.
@@ -519,7 +555,9 @@ func (a *attempt) result() (*rebuiltState, error) {
 	}
 	switch {
 	case err == nil:
-		if (out.migrated || a.kind.rolledBack) && !upcast { // A rollback may have stored the newer version's name.
+		// A rollback may have stored the newer version's name for the phase.
+		mayHaveNewerPhase := out.migrated || a.kind.rolledBack
+		if mayHaveNewerPhase && !upcast {
 			if phase, err := a.db.phaseOfRebuilt(a.kind, a.id, &out.st); err == nil {
 				out.head.Phase = phase
 			}
@@ -538,8 +576,11 @@ func (a *attempt) result() (*rebuiltState, error) {
 // never stored. In releases up to 0.2.0, Migrate left deleted machines like that under
 // SnapshotOnly.
 func (a *attempt) lacksTombstone() bool {
-	s, h := &a.snap, &a.out.latest
-	return h.Deleted && s.Reason == reasonMigrated && !s.Pinned && s.Seq == h.Base && s.Seq+1 == a.stored.Seq && s.Seq == a.out.seq
+	s := &a.snap
+	h := &a.out.latest
+	baseIsMigration := s.Reason == reasonMigrated && !s.Pinned && s.Seq == h.Base
+	oneRecordShort := s.Seq == a.out.seq && s.Seq+1 == a.stored.Seq
+	return h.Deleted && baseIsMigration && oneRecordShort
 }
 
 func (a *attempt) corrupt(part string, seq uint64, why error) error {
@@ -566,9 +607,11 @@ func (a *attempt) latestReplaced(ctx context.Context) (found replacedRecord, err
 		switch env := e.Record; {
 		case found.Record == nil && e.Whole():
 			found.Entry = *e
-			found.Bytes, found.Record = bytes.Clone(e.Bytes), new(e.KeepRecord())
+			found.Bytes = bytes.Clone(e.Bytes)
+			found.Record = new(e.KeepRecord())
 		case found.Record != nil && env != nil:
-			if env.Key != "" && (!ended || env.KeySum == deletionSum) {
+			keyCounts := !ended || env.KeySum == deletionSum
+			if env.Key != "" && keyCounts {
 				found.keys = append(found.keys, keyOfRecord(e.Seq, 0, env))
 			} else if endsWrite(env) {
 				found.ends = append(found.ends, e.Seq)
@@ -639,12 +682,14 @@ func (a *attempt) fromReplaced(ctx context.Context, found replacedRecord) (*rebu
 // record with a full state needs this, because such a record contains neither value. Unreadable
 // entries are skipped.
 func (a *attempt) followTimes(ctx context.Context, to uint64) error {
-	h, base := &a.out.head, a.out.latest.Base
+	h := &a.out.head
+	base := a.out.latest.Base
 	_, err := a.log.Walk(ctx, machinelog.NewestSnapshot(base).AndRecords(to).DespiteHead(), func(e *machinelog.Entry) error {
 		switch {
 		case e.Err != nil:
 		case e.IsSnapshot:
-			h.Updated, h.Timing = e.Snapshot.Updated, e.Snapshot.Timing
+			h.Updated = e.Snapshot.Updated
+			h.Timing = e.Snapshot.Timing
 		default:
 			h.FollowTime(e.Record)
 		}
@@ -692,9 +737,10 @@ func (a *attempt) replayFromNew(ctx context.Context) (*rebuiltState, error) {
 	if err != nil {
 		return nil, a.corrupt("state", 0, err)
 	}
-	a.out.enc, a.out.st = enc, a.replay.st
+	a.out.enc = enc
+	a.out.st = a.replay.st
 	a.out.head = record.Head{Phase: phase, Version: k.packed}
-	a.prefix.note(a, 0)
+	a.prefix.extend(a, 0)
 	a.replay.chainFrom(0, record.Digest{})
 	got, err := a.read(ctx, a.log, machinelog.Records(0, a.to), attemptOptions{compare: true})
 	if err != nil {
@@ -764,14 +810,19 @@ type validPrefix struct {
 	seq   uint64
 }
 
-// note calls Validate on the attempt's state after record seq, and remembers seq if the state is
+// extend calls Validate on the attempt's state after record seq, and remembers seq if the state is
 // valid. It does nothing if p is nil, which means that no valid prefix is being searched for.
-func (p *validPrefix) note(a *attempt, seq uint64) {
-	if p == nil || (p.found && p.seq >= seq) || a.replay.name == deletedName {
+func (p *validPrefix) extend(a *attempt, seq uint64) {
+	if p == nil {
+		return
+	}
+	covered := p.found && p.seq >= seq
+	if covered || a.replay.name == deletedName {
 		return
 	}
 	if a.db.validRebuilt(a.kind, a.id, &a.replay.st) == nil {
-		p.found, p.seq = true, seq
+		p.found = true
+		p.seq = seq
 	}
 	a.out.st = a.replay.st
 }
@@ -785,24 +836,31 @@ func (db *DB) longestValid(ctx context.Context, t rebuildTarget, best *rebuiltSt
 		return nil, nil
 	}
 	var p validPrefix
-	t.to, t.prefix = best.seq, &p
-	s, err := db.upTo(ctx, t)
+	t.to = best.seq
+	t.prefix = &p
+	s, err := db.rebuildUnverified(ctx, t)
 	if isOutage(err) {
 		return nil, err
 	}
 	if err == nil || ctx.Err() != nil || !p.found {
 		return s, ctx.Err()
 	}
-	t.to, t.prefix = p.seq, nil
-	return db.upTo(ctx, t)
+	t.to = p.seq
+	t.prefix = nil
+	return db.rebuildUnverified(ctx, t)
 }
 
-// upTo rebuilds the state at record t.to. Unlike tryInOrder, it accepts a state that cannot be
-// verified because the machine's head or the digest of its records is missing.
-func (db *DB) upTo(ctx context.Context, t rebuildTarget) (*rebuiltState, error) {
+// rebuildUnverified rebuilds the state at record t.to. Unlike tryInOrder, it accepts a state that
+// cannot be verified because the machine's head or the digest of its records is missing.
+func (db *DB) rebuildUnverified(ctx context.Context, t rebuildTarget) (*rebuiltState, error) {
 	res, err := db.tryInOrder(ctx, t)
-	if s := res.best; err != nil && !isOutage(err) && s != nil && s.seq == t.to && (s.head.Deleted || db.validRebuilt(t.kind, t.id, &s.st) == nil) {
-		return s, nil
+	best := res.best
+	reachedTarget := best != nil && best.seq == t.to
+	if err == nil || isOutage(err) || !reachedTarget {
+		return res.state, err
+	}
+	if best.head.Deleted || db.validRebuilt(t.kind, t.id, &best.st) == nil {
+		return best, nil
 	}
 	return res.state, err
 }

@@ -254,9 +254,9 @@ func (p *logPages) page(ctx context.Context) (out []logEntry, more bool, err err
 	if !p.want.GivenUp {
 		want = want.Gaps(p.head.Gaps)
 	}
-	n := 0
-	size := 0
-	first := p.previous == nil
+	var n, size int // of the records on this page
+	predecessorUnread := p.previous == nil
+	// The position is restored if the page has to be read again.
 	next := p.next
 	previous := p.previous
 	returned := p.returned
@@ -289,7 +289,8 @@ func (p *logPages) page(ctx context.Context) (out []logEntry, more bool, err err
 	if err == nil && !more && !p.full() {
 		err = p.damage
 	}
-	if err == nil && len(out) > 0 && (first || p.want.Newest) {
+	oldestLacksPredecessor := predecessorUnread || p.want.Newest
+	if err == nil && len(out) > 0 && oldestLacksPredecessor {
 		p.timeFirst(ctx, out)
 	}
 	return out, more, err
@@ -310,7 +311,8 @@ func (p *logPages) begin(ctx context.Context) error {
 	if err == nil && !p.kind.strategy.keepsEvents() && p.head.Base == head.Seq { // Otherwise there are records from an earlier strategy.
 		return fmt.Errorf("%w: a kind with strategy %s keeps no records", ErrUnsupported, p.kind.strategy)
 	}
-	p.begun, p.version = true, versionOf(&head, &p.head)
+	p.begun = true
+	p.version = versionOf(&head, &p.head)
 	p.top = p.want.To
 	if p.top == 0 {
 		p.top = engine.All
@@ -357,8 +359,11 @@ func (p *logPages) add(out []logEntry, it *machinelog.Entry) []logEntry {
 	}
 	e := logEntry{seq: it.Seq, pos: it.Pos, env: it.KeepRecord()}
 	if p.want.Newest {
-		if len(out) > 0 && out[len(out)-1].gap == nil && out[len(out)-1].seq == it.Seq+1 {
-			out[len(out)-1].sincePrevious = microsBetween(e.env.Time, out[len(out)-1].env.Time)
+		if len(out) > 0 {
+			later := &out[len(out)-1]
+			if later.gap == nil && later.seq == it.Seq+1 {
+				later.sincePrevious = microsBetween(e.env.Time, later.env.Time)
+			}
 		}
 	} else if p.previous != nil && p.previous.seq+1 == it.Seq {
 		e.sincePrevious = microsBetween(p.previous.env.Time, e.env.Time)
@@ -375,10 +380,13 @@ func (p *logPages) addGap(out []logEntry, from, to uint64, why error) []logEntry
 	from, to = max(from, p.want.After+1), min(to, p.top)
 	if n := len(out); n > 0 && out[n-1].gap != nil {
 		g := out[n-1].gap
-		if why == nil && g.Why == nil && g.From == from && g.To == to {
+		bothFromRecovery := why == nil && g.Why == nil
+		if bothFromRecovery && g.From == from && g.To == to {
 			return out
 		}
-		if why != nil && g.Why != nil && (g.To+1 == from || to+1 == g.From) {
+		bothCorrupt := why != nil && g.Why != nil
+		adjacent := g.To+1 == from || to+1 == g.From
+		if bothCorrupt && adjacent {
 			g.From, g.To = min(g.From, from), max(g.To, to)
 			return out
 		}
@@ -407,8 +415,8 @@ func (p *logPages) dropCompacted(base uint64, out []logEntry) []logEntry {
 	})
 }
 
-// timeFirst sets sincePrevious for the oldest record of a page, whose predecessor is on another
-// page or outside the range.
+// timeFirst sets sincePrevious for the oldest record of a page, whose predecessor is
+// on another page or outside the range.
 func (p *logPages) timeFirst(ctx context.Context, page []logEntry) {
 	e := &page[0]
 	if p.want.Newest {
@@ -446,7 +454,8 @@ func microsBetween(from, to int64) time.Duration {
 
 // originsOf returns the machines that a machine was forked from, given its stored seq and head.
 func (db *DB) originsOf(ctx context.Context, k *kind, id string, seq uint64, h record.Head) (record.Origins, error) {
-	if h.Origins != 0 || h.Base == 0 || seq == h.Base || !k.strategy.keepsEvents() {
+	mayStartWithFork := h.Base != 0 && seq != h.Base && k.strategy.keepsEvents()
+	if h.Origins != 0 || !mayStartWithFork {
 		return h.Origins, nil
 	}
 	// A head that savepoint 0.5.0 has written lacks the field.

@@ -12,15 +12,15 @@ import (
 )
 
 // acquireIdle returns the machine with its lock held and no writes queued. It does not load the
-// machine. If place is set, it also reserves a queue slot, which the caller must fill or release.
-func (db *DB) acquireIdle(ctx context.Context, k *kind, id string, place bool) (*machine, error) {
+// machine. With withSlot, it also reserves a queue slot, which the caller must fill or release.
+func (db *DB) acquireIdle(ctx context.Context, k *kind, id string, withSlot bool) (*machine, error) {
 	if err := checkID(id); err != nil {
 		return nil, err
 	}
 	if db.closed.Load() {
 		return nil, ErrClosed
 	}
-	if place {
+	if withSlot {
 		if err := db.writable(); err != nil {
 			return nil, err
 		}
@@ -32,7 +32,7 @@ func (db *DB) acquireIdle(ctx context.Context, k *kind, id string, place bool) (
 			return nil, err
 		case m == nil:
 			err = db.save(ctx, k, id, nil)
-		case !place:
+		case !withSlot:
 			return m, nil
 		default:
 			if err = db.reserve(ctx); err == nil {
@@ -101,14 +101,15 @@ func (db *DB) rewrite(ctx context.Context, at address, r rewriting) error {
 		}
 		db.release(m)
 	}()
-	if err := db.callbacks.Run(func() (err error) {
+	err = db.callbacks.Run(func() (err error) {
 		ack, err = r.queue(ctx, m)
 		if errors.Is(err, engine.ErrChanged) && !errors.Is(err, errRewritten) {
 			// Despite the lock, a checkpoint can interrupt a long read.
 			return racedError{fmt.Errorf("%w: %w", errRewritten, err)}
 		}
 		return err
-	}); err != nil || ack == nil || r.noWait {
+	})
+	if err != nil || ack == nil || r.noWait {
 		return err
 	}
 	err = waitRaced(ctx, ack)
@@ -128,7 +129,9 @@ func (db *DB) pushDraft(ctx context.Context, d *draft, ack *Ack) (*Ack, error) {
 	d.publish(ack)
 	db.hooks.writeOf(ack, d.m, withFirst(migrated, d.made.events))
 	d.m.setQueued(&w, ack)
-	ack.head, ack.kind, ack.digest = d.m.head(), d.m.kind, digestAfter(&w, &d.m.h)
+	ack.head = d.m.head()
+	ack.kind = d.m.kind
+	ack.digest = digestAfter(&w, &d.m.h)
 	db.pushWrite(ack, d.m, w, d.made.size)
 	return ack, nil
 }
@@ -136,14 +139,19 @@ func (db *DB) pushDraft(ctx context.Context, d *draft, ack *Ack) (*Ack, error) {
 // pushHead queues a write that changes the history of a locked machine, but not its seq or state.
 // It returns ack.
 func (db *DB) pushHead(m *machine, h *record.Head, w engine.Write, ack *Ack) *Ack {
-	if m.known && (m.queued != w.Seq || m.token.Token != w.Was) { // Another process has written to it.
+	writtenByOtherProcess := m.queued != w.Seq || m.token.Token != w.Was
+	if m.known && writtenByOtherProcess {
 		m.forget()
 	}
 	if m.known {
 		h.Phase = m.h.Phase // The stored one may be named by a version that was rolled back.
 	}
-	w.Machine, w.Kind, w.Schema, w.Head = m.key, m.kind.number, h.Version, h.Append(nil, m.key)
-	w.Phase, w.Deleted = h.Phase, h.Deleted
+	w.Machine = m.key
+	w.Kind = m.kind.number
+	w.Schema = h.Version
+	w.Head = h.Append(nil, m.key)
+	w.Phase = h.Phase
+	w.Deleted = h.Deleted
 	if m.known {
 		m.h = *h
 		m.snaps = nil
@@ -151,7 +159,9 @@ func (db *DB) pushHead(m *machine, h *record.Head, w engine.Write, ack *Ack) *Ac
 		m.token.Set(w.Token, h.Digest)
 	}
 	m.latest.Store(ack)
-	ack.head, ack.kind, ack.digest = publicHead(m.kind, m.id, w.Seq, h), m.kind, digestAfter(&w, h)
+	ack.head = publicHead(m.kind, m.id, w.Seq, h)
+	ack.kind = m.kind
+	ack.digest = digestAfter(&w, h)
 	db.pushWrite(ack, m, w, int64(len(w.Head))+bytesOf(&w))
 	return ack
 }
@@ -160,7 +170,9 @@ func (db *DB) pushHead(m *machine, h *record.Head, w engine.Write, ack *Ack) *Ac
 func (db *DB) pushPurge(m *machine, head *engine.Head, start time.Time) *Ack {
 	m.forget()
 	ack := newAck(opDelete, start)
-	ack.head, ack.kind, ack.digest = Head{Kind: m.kind.name, ID: m.id}, m.kind, purgeDigest(head.Number)
+	ack.head = Head{Kind: m.kind.name, ID: m.id}
+	ack.kind = m.kind
+	ack.digest = purgeDigest(head.Number)
 	m.latest.Store(ack)
 	db.hooks.writeOf(ack, m, nil)
 	db.pushWrite(ack, m, engine.Write{Machine: m.key, Expect: head.Seq, Was: head.Token, Purge: true}, 0)
@@ -188,17 +200,26 @@ func (db *DB) amendHead(ctx context.Context, at address, amend func(h *record.He
 	}
 }
 
+// amendHeld is one attempt of amendHead, for a locked machine. It returns ErrBusy if the
+// queue is full.
 func (db *DB) amendHeld(ctx context.Context, m *machine, amend func(h *record.Head, seq uint64) bool) (*Ack, error) {
-	if err := m.awaitQueued(ctx); err != nil || !m.idle() || m.failed.Load() {
+	if err := m.awaitQueued(ctx); err != nil {
 		return nil, err
+	}
+	if !m.idle() || m.failed.Load() {
+		return nil, nil
 	}
 	var h record.Head
 	stored, err := db.logAt(m.key).Head(ctx)
 	if err == nil && stored.Number != 0 {
 		err = h.Parse(stored.Bytes, m.key)
 	}
-	if err != nil || stored.Number == 0 || !amend(&h, stored.Seq) {
+	if err != nil || stored.Number == 0 {
 		return nil, wrapEngineError(m.kind, m.id, err)
+	}
+	amended := amend(&h, stored.Seq)
+	if !amended {
+		return nil, nil
 	}
 	if err := db.reserve(ctx); err != nil {
 		return nil, err
@@ -322,7 +343,8 @@ func retryRewritten(ctx context.Context, op func() error) error {
 // explainHeld is like explain for an operation that holds the machine's lock. Only another process
 // can have rewritten the log, so the caller has to load the machine again before it retries.
 func (l storedLog) explainHeld(ctx context.Context, seen logVersion, err error) error {
-	if err = l.explain(ctx, seen, err); errors.Is(err, errRewritten) {
+	err = l.explain(ctx, seen, err)
+	if errors.Is(err, errRewritten) {
 		return racedError{err}
 	}
 	return err

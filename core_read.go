@@ -51,9 +51,14 @@ func (m *machine) copyLatest() (st any, enc []byte, err error) {
 // could not be stored because another process wrote first, take is called again.
 func (db *DB) readDurable(ctx context.Context, at address, take func(*machine) error, use func(Head) error) error {
 	start := time.Now()
-	m, head, err := db.takeDurable(ctx, at, start, take)
-	for n := 1; readAgain(ctx, n, err); n++ {
+	var m *machine
+	var head Head
+	var err error
+	for n := 1; ; n++ {
 		m, head, err = db.takeDurable(ctx, at, start, take)
+		if !readAgain(ctx, n, err) {
+			break
+		}
 	}
 	if err == nil {
 		err = use(head)
@@ -81,8 +86,11 @@ func (db *DB) takeDurable(ctx context.Context, at address, start time.Time, take
 	if err := db.releaseWhenDurable(ctx, m); err != nil {
 		return nil, head, err
 	}
-	if head.Pos == 0 && ack != nil && ack.resolved() && ack.head.Seq == head.Seq {
-		head.Pos = ack.head.Pos
+	if head.Pos == 0 && ack != nil {
+		storedThisState := ack.resolved() && ack.head.Seq == head.Seq
+		if storedThisState {
+			head.Pos = ack.head.Pos
+		}
 	}
 	return m, head, nil
 }
@@ -104,7 +112,10 @@ func (db *DB) durableHead(ctx context.Context, k *kind, id string) (out Head, ba
 	}
 	key := k.keyOf(id)
 	head, err := db.logAt(key).Head(ctx)
-	if (err == nil && head.Number == 0) || (err != nil && !errors.Is(err, engine.ErrDamaged)) {
+	if missing := err == nil && head.Number == 0; missing {
+		return out, 0, nil
+	}
+	if err != nil && !errors.Is(err, engine.ErrDamaged) {
 		return out, 0, wrapEngineError(k, id, err)
 	}
 	var h record.Head
@@ -220,7 +231,8 @@ func (k *kind) heads(ctx context.Context, f catalog.Filter) iter.Seq2[Head, erro
 				return yield(Head{Kind: k.name, ID: e.ID}, e.Err)
 			}
 			h := publicHead(k, e.ID, e.Seq, &e.Head)
-			h.Pos, h.Phase = e.Pos, e.Phase
+			h.Pos = e.Pos
+			h.Phase = e.Phase
 			return yield(h, nil)
 		})
 		if err != nil {
@@ -258,15 +270,18 @@ func documentRecord(name, id string, seq, pos uint64, env *record.Envelope) (out
 	return out, nil
 }
 
+// view calls fn with the live state while the machine is locked, and then waits until that state is
+// durable. start is zero unless the call is timed; see metrics.sample.
 func (r Ref[S]) view(ctx context.Context, fn func(*State[S]) error, start time.Time) error {
 	db := r.store.db
 	m, err := db.acquireExisting(ctx, r.address, time.Now())
 	if err != nil {
 		return err
 	}
-	if err = db.whileHeld(m, func() (err error) {
+	err = db.whileHeld(m, func() (err error) {
 		st := m.live.(*State[S])
-		if st.Seq != m.seq || st.Pos == 0 || st.Kind == "" {
+		headOutdated := st.Seq != m.seq || st.Pos == 0 || st.Kind == ""
+		if headOutdated {
 			st.Head = m.head()
 		}
 		head := st.Head
@@ -278,7 +293,8 @@ func (r Ref[S]) view(ctx context.Context, fn func(*State[S]) error, start time.T
 			}
 		}
 		return err
-	}); err == nil {
+	})
+	if err == nil {
 		err = db.releaseWhenDurable(ctx, m)
 	}
 	if !start.IsZero() {

@@ -45,12 +45,24 @@ type suspendedRollback struct {
 
 // goesBack reports whether the draft's rollback applies to its records.
 func (d *draft) goesBack() bool {
-	return d.seq > d.m.seq && (d.h.Version > d.back.to.pack() || (d.back.previous && !d.wentBack)) && d.m.live != nil
+	addsRecords := d.seq > d.m.seq
+	if !addsRecords || d.m.live == nil {
+		return false
+	}
+	newerThanTarget := d.h.Version > d.back.to.pack()
+	notYetHandedBack := d.back.previous && !d.wentBack
+	return newerThanTarget || notYetHandedBack
 }
 
 // checkReinstated rejects a write to a machine that a canceled rollback has yet to reinstate.
 func (d *draft) checkReinstated() error {
-	if n := d.m.newer; d.back.canceling && d.seq > d.m.seq && n != nil && n.TakenBack == d.back.begun.ID() {
+	addsRecords := d.seq > d.m.seq
+	if !d.back.canceling || !addsRecords {
+		return nil
+	}
+	n := d.m.newer
+	awaitsReinstatement := n != nil && n.TakenBack == d.back.begun.ID()
+	if awaitsReinstatement {
 		return fmt.Errorf("%w: a rollback is being canceled: retry the write, and if this lasts, call Migrate without To", ErrUnavailable)
 	}
 	return nil
@@ -58,7 +70,10 @@ func (d *draft) checkReinstated() error {
 
 // beginOlder declares that the draft's next records are in the form of the version to which the
 // kind is rolled back. phase is the machine's phase in that version, or "" if it is unknown.
-func (d *draft) beginOlder(phase string) { d.wentBack, d.olderPhase = true, phase }
+func (d *draft) beginOlder(phase string) {
+	d.wentBack = true
+	d.olderPhase = phase
+}
 
 // ignoreRollback exempts the draft from its kind's rollback, which it is canceling.
 func (d *draft) ignoreRollback() { d.back = nil }
@@ -118,7 +133,8 @@ func (d *draft) keepOlder() {
 
 // keepStored is like keepOlder, but the draft may already have records.
 func (d *draft) keepStored(reason string) {
-	m, k := d.m, d.m.kind
+	m := d.m
+	k := m.kind
 	if m.seq == 0 || m.h.Snapshot == m.seq {
 		return
 	}
@@ -148,14 +164,16 @@ func (d *draft) keepStored(reason string) {
 	for i := range m.keys {
 		s.Keys = append(s.Keys, m.keys[i].Key)
 	}
-	d.h.Snapshot, d.h.SnapshotTime = m.seq, d.now
+	d.h.Snapshot = m.seq
+	d.h.SnapshotTime = d.now
 	d.addSnapshot(s)
 }
 
 // storedState returns the state right after record to in stored form: a stored state and the
 // records that follow it. It calls no application functions.
 func (db *DB) storedState(ctx context.Context, k *kind, id string, to uint64) (*record.StateTail, error) {
-	for snapTo := to; ; {
+	snapTo := to
+	for {
 		t, from, err := db.storedStateFrom(ctx, k, id, snapTo, to)
 		if err == nil || from == 0 || !rebuildable(err) {
 			return t, err
@@ -233,14 +251,24 @@ func (k *kind) newerEvent(name string) error {
 // lacksFields reports whether the kind drops stored fields because of a rollback, in states that it
 // decodes and replays.
 func (k *kind) lacksFields() bool {
-	return (k.fields.Lossy || k.fields.Waiver.LacksFields()) && k.patched == nil
+	lossAccepted := k.fields.Lossy || k.fields.Waiver.LacksFields()
+	return lossAccepted && k.patched == nil
 }
 
 // dropsFieldsOf reports whether the latest stored state of a machine with the head h may have
 // fields that the kind drops.
 func (k *kind) dropsFieldsOf(h *record.Head) bool {
-	return k.lacksFields() &&
-		(h.HandedBack || (k.fields.Lossy && (h.Version > k.packed || (h.StateSeq > 0 && h.State.Shape != k.shape))))
+	switch {
+	case !k.lacksFields():
+		return false
+	case h.HandedBack:
+		return true
+	case !k.fields.Lossy:
+		return false
+	}
+	newerVersion := h.Version > k.packed
+	otherShape := h.StateSeq > 0 && h.State.Shape != k.shape
+	return newerVersion || otherShape
 }
 
 // restates reports whether the next write to such a machine begins with the full state. That stores

@@ -34,7 +34,8 @@ func (k *kind) sameRules(version uint64) bool {
 
 // otherRules reports whether a version or a rollback has declared that e may follow other rules.
 func (k *kind) otherRules(e *record.Envelope) bool {
-	return !k.sameRules(e.Version) || (k.rollbackTime != 0 && e.Time <= k.rollbackTime)
+	beforeRollback := k.rollbackTime != 0 && e.Time <= k.rollbackTime
+	return !k.sameRules(e.Version) || beforeRollback
 }
 
 // tailAdvice returns text to append to the report of a machine whose latest moves replay
@@ -68,7 +69,13 @@ func (db *DB) playedHere(k *kind, pos, version uint64) bool {
 
 // noteTail makes sure that a machine whose state leaves the memory still gets its snapshot at Close.
 func (m *machine) noteTail() {
-	if t := m.kind.tails; t != nil && m.known && m.written && (m.failed.Load() || (m.exists() && m.snapshotAtClose())) {
-		t.Add(m.id)
+	tails := m.kind.tails
+	if tails == nil || !m.known || !m.written {
+		return
+	}
+	if m.failed.Load() { // The state in memory does not show what is stored.
+		tails.Add(m.id)
+	} else if m.exists() && m.snapshotAtClose() {
+		tails.Add(m.id)
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
+// saveState stores a full state, for Store.Save. If a conflict needs the base of a merge, it loads
+// that base and tries again.
 func (db *DB) saveState(ctx context.Context, at address, state any, opts []WriteOption) (Head, error) {
 	base := &mergeBase{}
 	for {
@@ -50,11 +52,11 @@ func (db *DB) saveStateOnce(ctx context.Context, at address, state any, base *me
 	})
 }
 
-func (p ConflictPolicy) validate(own bool) error {
+func (p ConflictPolicy) validate(hasMerge bool) error {
 	switch {
 	case p > ConflictManual:
 		return fmt.Errorf("unknown conflict policy %d: set Kind.OnConflict to one of the ConflictPolicy constants", uint8(p))
-	case own && p != ConflictRefuse && p != ConflictMerge:
+	case hasMerge && p != ConflictRefuse && p != ConflictMerge:
 		return errors.New("Kind.Merge already resolves conflicts: omit Kind.OnConflict")
 	}
 	return nil
@@ -195,10 +197,10 @@ func (m *merger) merge(path string, base, mine, theirs any) any {
 }
 
 func sameValue(a, b any) bool {
-	_, x := a.(absentValue)
-	_, y := b.(absentValue)
-	if x || y {
-		return x && y
+	_, aAbsent := a.(absentValue)
+	_, bAbsent := b.(absentValue)
+	if aAbsent || bAbsent {
+		return aAbsent && bAbsent
 	}
 	return codec.Equal(a, b)
 }
@@ -208,9 +210,9 @@ func sameValue(a, b any) bool {
 // it with a map.
 func mapsOf[K cmp.Ordered](base, mine, theirs any) (a, b, c map[K]any, ok bool) {
 	a, _ = mapOf[K](base)
-	b, x := mapOf[K](mine)
-	c, y := mapOf[K](theirs)
-	return a, b, c, x && y
+	b, mineIsMap := mapOf[K](mine)
+	c, theirsIsMap := mapOf[K](theirs)
+	return a, b, c, mineIsMap && theirsIsMap
 }
 
 // mapOf returns v as a map with keys of type K, and reports whether it is one. An empty map matches
@@ -278,6 +280,9 @@ func revisionName(k *kind, last string, now int64, before any, enc []byte) (stri
 	return "", nil
 }
 
+// semanticName returns the revision name that follows last under SemanticRevisions. It raises the
+// patch number if the state has the same keys as before, and otherwise the minor number. A new
+// major version of the kind starts again at major.0.0.
 func semanticName(major uint16, last string, before any, enc []byte) (string, error) {
 	var m, minor, patch uint
 	if n, _ := fmt.Sscanf(last, "%d.%d.%d", &m, &minor, &patch); n != 3 || m != uint(major) {

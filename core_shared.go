@@ -15,7 +15,7 @@ import (
 )
 
 // With Options.Shared, the engine checks each write against the stored head. The code below does
-// the same for answers that write nothing, such as refusals and repeats. It leaves their machines
+// the same for results that write nothing, such as refusals and repeats. It leaves their machines
 // untouched, because a new token would make the writes of other processes conflict.
 
 // recheck returns an error unless the state of a locked machine is still the latest stored one.
@@ -34,11 +34,13 @@ func (db *DB) recheck(ctx context.Context, m *machine) error {
 		db.timeout.readEnded(ctx, start, err)
 		return err
 	}
-	if err == nil && !m.failed.Load() && head.Seq == m.queued && head.Token == m.token.Token {
+	headUnchanged := err == nil && head.Seq == m.queued && head.Token == m.token.Token
+	if headUnchanged && !m.failed.Load() {
 		return nil
 	}
 	conflict := &ConflictError{Kind: m.kind.name, ID: m.id, Want: m.queued, Have: head.Seq, Other: head.Seq == m.queued}
-	if db.failUnsaved(m, conflict) { // They can never be stored.
+	hadUnsaved := db.failUnsaved(m, conflict) // They can never be stored.
+	if hadUnsaved {
 		m.failed.Store(true)
 	}
 	return racedError{conflict}
@@ -61,7 +63,7 @@ func (db *DB) recheckAll(ctx context.Context, machines []*machine) error {
 	return nil
 }
 
-// undecided returns the Ack of a call whose answer could not be confirmed. After a racedError,
+// undecided returns the Ack of a call whose result could not be confirmed. After a racedError,
 // waitForWrite makes the call again.
 func undecided(err error) *Ack {
 	raced, again := errors.AsType[racedError](err)
@@ -73,8 +75,8 @@ func undecided(err error) *Ack {
 	return ack
 }
 
-// absence returns a write that changes nothing, and makes its step conflict if the machine with
-// the given key exists.
+// absence returns a write that changes nothing, and makes its step conflict if the machine
+// with the given key exists.
 func absence(key string) engine.Write { return engine.Write{Machine: key, Purge: true} }
 
 // sharesEngine reports whether other processes can write. They cannot write to a file, even with
@@ -87,12 +89,12 @@ func (db *DB) unconfirmed(m *machine) bool {
 	return db.sharesEngine() && m.loaded > 0 && !m.confirmed && m.durable.Load() <= m.loaded
 }
 
-// confirm returns answer once the state of a locked machine is known to be durable, or else a
+// confirm returns result once the state of a locked machine is known to be durable, or else a
 // failed Ack. It consumes a reserved queue slot.
 //
 // A commit makes all earlier ones durable, so confirm commits an empty step. It then checks that
 // the state is still there, since a failover may have come first.
-func (db *DB) confirm(ctx context.Context, m *machine, answer *Ack) *Ack {
+func (db *DB) confirm(ctx context.Context, m *machine, result *Ack) *Ack {
 	ack := newAck(opFlush, time.Now())
 	ack.kind = m.kind
 	db.push(&step{ack: ack, writes: []engine.Write{absence(m.kind.keyOf(""))}}, 0) // No ID is empty.
@@ -110,7 +112,7 @@ func (db *DB) confirm(ctx context.Context, m *machine, answer *Ack) *Ack {
 		return undecided(fmt.Errorf("confirm that %s %q is durable: %w", m.kind.name, m.id, err))
 	}
 	m.confirmed = true
-	return answer
+	return result
 }
 
 // The code below recognizes the data of a newer release that shares the database in a rolling
@@ -126,14 +128,16 @@ func (db *DB) markOutdated(ctx context.Context, k *kind, id string, latest bool,
 	var err error
 	var still outdated.Check
 	kept := strings.Clone(id)
-	switch _, migration := errors.AsType[*MigrationError](why); {
+	_, inMigration := errors.AsType[*MigrationError](why)
+	rejectedByApplication := errors.Is(why, ErrProgram) || errors.Is(why, ErrBadEvent)
+	switch {
 	case errors.Is(why, ErrNewer):
 		still = func(ctx context.Context) (bool, error) { return db.hasNewerVersion(ctx, k, kept) }
 		newer = latest
 		if !newer { // Records of a newer version outlast its rollback.
 			newer, err = still(ctx)
 		}
-	case !migration && (errors.Is(why, ErrProgram) || errors.Is(why, ErrBadEvent)):
+	case rejectedByApplication && !inMigration:
 		still = func(ctx context.Context) (bool, error) { // Without a new version, there is no rollback.
 			head, _, err := db.durableHead(ctx, k, kept)
 			return head.Seq > 0 && !head.Deleted, err
@@ -156,16 +160,21 @@ func (db *DB) hasNewerVersion(ctx context.Context, k *kind, id string) (bool, er
 	if errors.Is(err, ErrNewer) {
 		return true, nil
 	}
-	if newer := err == nil && head.Version.Compare(k.version) > 0; !newer || !head.Deleted {
+	newer := err == nil && head.Version.Compare(k.version) > 0
+	if !newer || !head.Deleted {
 		return newer, err
 	}
 	// A rollback leaves deleted machines as they are.
 	counts, err := engine.Versions(ctx, db.eng, k.number, k.packed)
-	if inUse := slices.ContainsFunc(inOrder(counts), func(v uint64) bool { return v > k.packed }); inUse || err != nil {
+	inUse := slices.ContainsFunc(inOrder(counts), func(v uint64) bool { return v > k.packed })
+	if inUse || err != nil {
 		return inUse, err
 	}
 	releases, err := kindnote.ReadReleases(ctx, db.notes, k.stored)
-	return err == nil && releases.Rollback == nil && releases.NewerRanAt(k.packed, math.MaxInt64), err
+	if err != nil {
+		return false, err
+	}
+	return releases.Rollback == nil && releases.NewerRanAt(k.packed, math.MaxInt64), nil
 }
 
 // hasNewerTypes reports whether another process has added types to the kind since this one

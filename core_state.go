@@ -56,19 +56,23 @@ func (k *kind) decode(b []byte) (st any, err error) {
 
 // clone returns a deep copy of a *State[S] without its head, or nil if that takes a round trip.
 func (k *kind) clone(st any) any {
-	if k.cloner != nil {
-		if to := k.fresh(); k.cloner.Copy(k.value(to), k.value(st)) {
-			return to
-		}
+	if k.cloner == nil {
+		return nil
 	}
-	return nil
+	to := k.fresh()
+	copied := k.cloner.Copy(k.value(to), k.value(st))
+	if !copied {
+		return nil
+	}
+	return to
 }
 
 // customCoding reports whether t has methods that encode or decode it. The arguments of
 // MethodByName must be constants. With a variable name, the linker could not tell which methods are
 // used, and would keep every exported method in the program.
 func customCoding(t reflect.Type) bool {
-	p, found := reflect.PointerTo(t), func(_ reflect.Method, ok bool) bool { return ok }
+	p := reflect.PointerTo(t)
+	found := func(_ reflect.Method, ok bool) bool { return ok }
 	return found(p.MethodByName("MarshalMsg")) || found(p.MethodByName("UnmarshalMsg")) ||
 		found(p.MethodByName("EncodeMsgpack")) || found(p.MethodByName("DecodeMsgpack")) ||
 		found(p.MethodByName("MarshalMsgpack")) || found(p.MethodByName("UnmarshalMsgpack")) ||
@@ -122,7 +126,11 @@ func (n *normalization) trusted() bool { return n.declared && !n.disproved.Load(
 // event.
 func (d *draft) skipsWalk() bool {
 	n := &d.m.kind.normal
-	return n.trusted() && d.m.walked && !d.state.compared && d.stateSize() > sampling.SmallState && !n.testing.Load()
+	if !n.trusted() || n.testing.Load() {
+		return false
+	}
+	// The first event after a rebuild is always walked; see rule 3 above.
+	return d.m.walked && !d.state.compared && d.stateSize() > sampling.SmallState
 }
 
 // normalize normalizes value, a *S, in place after an event of type t was applied to it. It fails
@@ -163,14 +171,21 @@ func (k *kind) isNormalized(value any) bool {
 // if that is unknown.
 func (k *kind) checkDeclaration(id string, t *eventType, value any) bool {
 	_, problem := k.unsettled(value, nil)
-	if problem != nil && k.normal.declared && !k.normal.disproved.Swap(true) {
+	if problem == nil {
+		return true
+	}
+	if !k.normal.declared {
+		return false
+	}
+	alreadyReported := k.normal.disproved.Swap(true)
+	if !alreadyReported {
 		by := "an Apply"
 		if t != nil {
 			by = "Apply of event " + t.name
 		}
 		k.normal.report(id, by, problem)
 	}
-	return problem == nil
+	return false
 }
 
 // makeUpWalks normalizes value, a *S, belatedly, after events for which normalization was skipped.
@@ -204,12 +219,15 @@ func (m *machine) checkSkipped() bool {
 // then audits the new state for data that encoding would lose, and normalizes it. scope selects
 // what the audit examines.
 func (d *draft) applyLive(t *eventType, ev any, size int, scope codec.Scope) (err error) {
-	m, k, value := d.m, d.m.kind, d.value()
+	m := d.m
+	k := m.kind
+	value := d.value()
 	d.state.touched = true
 	if m.unwalked && !d.state.skipsWalk {
 		k.makeUpWalks(m.id, value)
 	}
-	m.unwalked, m.walked = d.state.skipsWalk, true
+	m.unwalked = d.state.skipsWalk
+	m.walked = true
 	if m.marks == nil && k.settler != nil && t.sharing.surface != nil {
 		m.marks = new(walkMarks)
 	}
@@ -228,7 +246,8 @@ func (d *draft) applyLive(t *eventType, ev any, size int, scope codec.Scope) (er
 		apply = time.Since(start)
 	}
 	var elements int64
-	if !m.unwalked && (k.settler != nil || scope != 0) {
+	needsWalk := k.settler != nil || scope != 0
+	if needsWalk && !m.unwalked {
 		if elements, err = d.normalizeAudited(t, scope, &p.nested); err != nil {
 			return err
 		}
@@ -237,7 +256,8 @@ func (d *draft) applyLive(t *eventType, ev any, size int, scope codec.Scope) (er
 			d.noteWalk(t, apply, walk)
 		}
 	}
-	d.noteElements(elements + p.end(k, m.id, t, value, m.marks, m.unwalked))
+	elements += p.end(k, m.id, t, value, m.marks, m.unwalked)
+	d.noteElements(elements)
 	if large {
 		d.addReplayCost(apply, walk+time.Duration(size)*replayPerByte)
 	}
@@ -247,7 +267,8 @@ func (d *draft) applyLive(t *eventType, ev any, size int, scope codec.Scope) (er
 // applyEvent is the counterpart of draft.applyLive for a replay. ev has the type r.typ. unwalked
 // reports whether normalization was skipped when the event was first appended.
 func (r *replay) applyEvent(ev any, unwalked bool) error {
-	k, value := r.kind, r.kind.value(r.st)
+	k := r.kind
+	value := k.value(r.st)
 	if r.unwalked && !unwalked {
 		k.makeUpWalks(r.id, value)
 	}

@@ -239,8 +239,10 @@ func changedField(k *kind, before, after []byte) string {
 func (k *kind) hasValues(st any, enc []byte) bool {
 	own, err := k.encode(k.value(st))
 	switch {
-	case err != nil || bytes.Equal(own, enc):
-		return err == nil
+	case err != nil:
+		return false
+	case bytes.Equal(own, enc):
+		return true
 	case k.patched != nil && k.patched.Same != nil:
 		return k.patched.Same(k.shown(own), k.shown(enc))
 	}

@@ -113,16 +113,19 @@ func (c *replayCost) since(seq uint64) *replayCost {
 	return c
 }
 
-// exceeds decides whether a snapshot is due because replaying the n records that c counts would
-// exceed budget. It returns the snapshot's Reason, or "" if none is due. If the time in Apply alone
-// exceeds budget, minRecords records are enough. Otherwise n must also have reached the default of
-// SnapshotPolicy.Events, as for a small state.
-func (c *replayCost) exceeds(n uint64, budget time.Duration) string {
-	total := c.apply+c.library >= budget && n >= uint64(defaultSnapshotPolicy.Events)
+// snapshotReason decides whether a snapshot is due because replaying the n records that c counts
+// would exceed budget. It returns the snapshot's Reason, or "" if none is due. If the time in Apply
+// alone exceeds budget, minRecords records are enough. Otherwise n must also have reached the
+// default of SnapshotPolicy.Events, as for a small state.
+func (c *replayCost) snapshotReason(n uint64, budget time.Duration) string {
+	applyOverBudget := c.apply >= budget && n >= minRecords
+	totalOverBudget := c.apply+c.library >= budget && n >= uint64(defaultSnapshotPolicy.Events)
 	switch {
-	case c.apply >= budget && n >= minRecords, total && c.apply > c.library:
+	case applyOverBudget:
 		return record.SnapshotReplayTime
-	case total:
+	case totalOverBudget && c.apply > c.library:
+		return record.SnapshotReplayTime
+	case totalOverBudget:
 		return record.SnapshotEvents
 	}
 	return ""
@@ -156,7 +159,8 @@ func (d *draft) noteFullState(size int) {
 	}
 }
 
-// dueByEvents returns the reason for a snapshot under SnapshotPolicy.Events, or "" if none is due.
+// dueByEvents returns the reason for a snapshot under SnapshotPolicy.Events, or "" if none
+// is due.
 func (d *draft) dueByEvents() string {
 	m := d.m
 	size := d.stateSize()
@@ -166,49 +170,65 @@ func (d *draft) dueByEvents() string {
 		// is due, so that one encoding serves both. The first write after a load does not wait: the
 		// load has cost as much as a snapshot, and the machine may soon be loaded again.
 		interval := sampling.DigestInterval(size)
-		if !m.kind.adaptive || size <= sampling.SmallState || m.seq == m.loaded || d.seq/interval > d.h.Snapshot/interval {
+		firstSinceLoad := m.seq == m.loaded
+		waitsForDigest := m.kind.adaptive && size > sampling.SmallState && !firstSinceLoad
+		digestDue := d.seq/interval > d.h.Snapshot/interval
+		if !waitsForDigest || digestDue {
 			return record.SnapshotEvents
 		}
 	}
 	if !m.kind.adaptive || m.spaced == nil {
 		return ""
 	}
-	return m.spaced.sinceSnapshot.since(d.h.Snapshot).exceeds(n, m.spaced.budget(size))
+	return m.spaced.sinceSnapshot.since(d.h.Snapshot).snapshotReason(n, m.spaced.budget(size))
 }
 
 // slowTail reports whether the cached encoding of a large state should be renewed. The cache holds
 // that encoding and the records after it (the tail). When Apply rejects a write, it may already
 // have changed the live state, so the state is rebuilt by replaying the tail. A new encoding is
 // worthwhile if that replay would be slow, or if a replay of at least sampling.DigestEvery records
-// has just happened and so may happen again.
+// has just happened and so may happen again. Each such replay counts for only one call.
 func (m *machine) slowTail() bool {
 	e := &m.encoded
 	if m.spaced == nil || len(e.state) <= sampling.SmallState {
 		return false
 	}
 	n := uint64(len(e.tail.ends))
-	again := m.replayedTail && n >= sampling.DigestEvery
+	justReplayed := m.replayedTail && n >= sampling.DigestEvery
 	m.replayedTail = false
-	return again || m.spaced.sinceEncoded.since(e.seq).exceeds(n, m.spaced.budget(len(e.state))) != ""
+	if justReplayed {
+		return true
+	}
+	cost := m.spaced.sinceEncoded.since(e.seq)
+	return cost.snapshotReason(n, m.spaced.budget(len(e.state))) != ""
 }
 
 // sizeCheckDue reports whether the size of a large state must be checked against Options.MaxState
 // after the draft's latest record. A check can be due only every sampling.DigestEvery records,
 // which is when a small state is encoded for its digest and so checked anyway.
 func (d *draft) sizeCheckDue() bool {
-	return d.seq%sampling.DigestEvery == 0 && d.stateSize() > sampling.SmallState && d.m.kind.strategy.keepsEvents() &&
-		d.seq >= d.m.spacing().measureAt
+	if d.seq%sampling.DigestEvery != 0 {
+		return false
+	}
+	large := d.stateSize() > sampling.SmallState
+	if !large || !d.m.kind.strategy.keepsEvents() {
+		return false
+	}
+	return d.seq >= d.m.spacing().measureAt
 }
 
 // noteElements takes an upper bound for the number of the state's elements after an event. The
 // bound may be far too high, so only its growth since the latest size check is used.
 func (d *draft) noteElements(bound int64) {
-	if m := d.m; bound > max(m.liveBytes, 4*minGrown) { // A small event may have made a small state large.
+	m := d.m
+	if bound > max(m.liveBytes, 4*minGrown) { // A small event may have made a small state large.
 		m.grown = max(m.grown, minGrown)
 	}
-	if bound > codec.MaxElements/2 || (d.m.spaced != nil && d.m.spaced.bound > 0) {
-		s := d.m.spacing()
-		s.bound, s.room = bound, s.room-max(0, bound-s.bound)
+	tracked := m.spaced != nil && m.spaced.bound > 0
+	if tracked || bound > codec.MaxElements/2 {
+		s := m.spacing()
+		s.room -= max(0, bound-s.bound)
+		s.bound = bound
 	}
 }
 
@@ -230,19 +250,22 @@ func (d *draft) elementCheckDue(size int) bool {
 // have used up half of the room left below Options.MaxState or codec.MaxElements. The check is due
 // at the earliest of these. Once the state exceeds half of MaxState, no check is skipped.
 func (d *draft) planSizeCheck(enc []byte) {
-	size, elements := len(enc), len(enc) // Each element takes at least one byte.
+	size := len(enc)
+	elements := size // Each element takes at least one byte.
 	if size <= sampling.SmallState && d.m.spaced == nil {
 		return
 	}
 	if size > codec.MaxElements/2 {
 		elements = codec.Elements(enc)
 	}
-	s, before := d.m.spacing(), &d.m.encoded
+	s := d.m.spacing()
+	before := &d.m.encoded
 	s.measureAt = d.seq
 	s.room = int64(codec.MaxElements - elements)
 	s.slack = size - elements
 	if limit := d.db.opt.MaxState; size > sampling.SmallState && size <= limit/2 {
-		room, grown := min(size, (limit-size)/2, int(s.room)/2), max(1, size-len(before.state))
+		room := min(size, (limit-size)/2, int(s.room)/2)
+		grown := max(1, size-len(before.state))
 		s.measureAt += (d.seq - before.seq) * uint64(room) / uint64(grown)
 	}
 }
@@ -286,7 +309,9 @@ func (d *draft) noteWalk(t *eventType, apply, walk time.Duration) {
 	if k.settler == nil || t.settled || k.normal.declared {
 		return
 	}
-	if tally(&k.hints.slowWalks, walk > max(apply, slowWalk), hintAfter) {
+	slow := walk > max(apply, slowWalk)
+	warn := tally(&k.hints.slowWalks, slow, hintAfter)
+	if warn {
 		d.db.log.Warn(fmt.Sprintf("events of %s spend most of their time normalizing the state after Apply (%v for %d bytes): see Kind.Normalized for how to skip that",
 			k.name, walk.Round(time.Microsecond), d.stateSize()), "kind", k.name, "id", d.m.id)
 	}
@@ -302,12 +327,19 @@ const (
 
 // noteSave warns, once per kind, about an application that keeps saving nearly the same state.
 func (d *draft) noteSave(enc []byte) {
-	m, k := d.m, d.m.kind
+	m := d.m
+	k := m.kind
 	count := &k.hints.wastefulSaves
-	if len(enc) < largeState || !m.exists() || count.Load() >= wastefulSaves || k.state.PkgPath() == codec.KeepPackage {
+	if len(enc) < largeState || !m.exists() {
 		return
 	}
-	if tally(count, similar(m.encoded.state, enc), wastefulSaves) {
+	alreadyWarned := count.Load() >= wastefulSaves
+	if alreadyWarned || k.state.PkgPath() == codec.KeepPackage {
+		return
+	}
+	wasteful := similar(m.encoded.state, enc)
+	warn := tally(count, wasteful, wastefulSaves)
+	if warn {
 		d.db.log.Warn(fmt.Sprintf("Save keeps storing all %d bytes of a %s although little has changed: to store only the changes, use package %s, or append events instead", len(enc), k.name, codec.KeepPackage),
 			"kind", k.name, "id", m.id)
 	}
@@ -317,7 +349,12 @@ func (d *draft) noteSave(enc []byte) {
 // takes a few short pieces of b and looks for each near the corresponding offset in a, so its cost
 // does not depend on the size.
 func similar(a, b []byte) bool {
-	const pieces, length, reach, mayDiffer = 16, 24, 1 << 10, 3
+	const (
+		pieces    = 16
+		length    = 24      // of a piece, in bytes
+		reach     = 1 << 10 // how far from its offset a piece is looked for
+		mayDiffer = 3       // how many pieces may be missing
+	)
 	missing := 0
 	for i := range pieces {
 		at := (2*i + 1) * len(b) / (2 * pieces)

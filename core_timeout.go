@@ -80,7 +80,8 @@ func (t *engineTimeout) timedOut(start time.Time, err error) bool {
 func (db *DB) outlast(ctx context.Context, next func() error) error {
 	start := db.timeout.now()
 	err := next()
-	if db.timeout == nil || ctx.Err() != nil || !db.timeout.timedOut(start, err) || db.callbacks.Check() != nil {
+	engineTimedOut := db.timeout != nil && ctx.Err() == nil && db.timeout.timedOut(start, err)
+	if !engineTimedOut || db.callbacks.Check() != nil {
 		return err
 	}
 	return nil
@@ -123,7 +124,10 @@ func (t *engineTimeout) responded() {
 
 // since returns an error if another call has timed out after start.
 func (t *engineTimeout) since(start time.Time) error {
-	if t != nil && (happenedAfter(&t.read, start) || happenedAfter(&t.commit, start)) {
+	if t == nil {
+		return nil
+	}
+	if happenedAfter(&t.read, start) || happenedAfter(&t.commit, start) {
 		return t.err
 	}
 	return nil
@@ -146,7 +150,8 @@ func (t *engineTimeout) send(s *step) bool {
 	if happenedAfter(&t.commit, s.ack.start) {
 		t.advance(s.ack, stageWithdrawn)
 	}
-	if t.advance(s.ack, stageSent) {
+	sent := t.advance(s.ack, stageSent)
+	if sent {
 		return true
 	}
 	s.markFailed()
@@ -172,7 +177,8 @@ func (t *engineTimeout) withdrawLate(ctx context.Context, a *Ack) error {
 	case <-a.group.Ran():
 	case <-ctx.Done():
 	case <-late.C:
-		if t.advance(a, stageWithdrawn) {
+		withdrawn := t.advance(a, stageWithdrawn)
+		if withdrawn {
 			return t.err
 		}
 	}

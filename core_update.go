@@ -98,7 +98,13 @@ func (b *borrowed) usable() error {
 
 var errMachineEnded = errors.New("the Machine was used after its callback returned")
 
-func (b *borrowed) over() bool { return b.draft == nil || (b.tx != nil && b.tx.ended) }
+// over reports whether the callback that was given the Machine has returned.
+func (b *borrowed) over() bool {
+	if b.draft == nil {
+		return true
+	}
+	return b.tx != nil && b.tx.ended
+}
 
 // fail makes the entire Update fail, whatever its callback returns.
 func (b *borrowed) fail(err error) error {
@@ -112,10 +118,13 @@ func (b *borrowed) fail(err error) error {
 
 func (b *borrowed) end() { b.draft = nil }
 
+// updateAcross runs fn as a transaction and queues its step. Each time the transaction backs off,
+// it waits until the machine that it could not lock is free, and runs fn again.
 func (db *DB) updateAcross(ctx context.Context, fn func(*Tx) error, opts []WriteOption) (*Ack, error) {
 	start := time.Now()
 	o := newWriteOptions(opts)
-	if o.conditions != (conditions{noWait: o.noWait, key: o.key}) {
+	allowed := conditions{noWait: o.noWait, key: o.key}
+	if o.conditions != allowed {
 		return nil, fmt.Errorf("%w: IfSeq and MustExist apply to one machine: pass them to In", ErrUnsupported)
 	}
 	tx := &Tx{db: db, ctx: ctx, opt: *o, who: db.callbacks.NewWaiter()}
@@ -169,21 +178,23 @@ func (tx *Tx) run(start time.Time, fn func(*Tx) error) (result *Ack, failure err
 		return err
 	})
 	if tx.before != nil {
-		if tx.before.of == nil && db.unconfirmed(tx.keyed) { // The key was loaded.
+		repeatsLoadedKey := tx.before.of == nil
+		if repeatsLoadedKey && db.unconfirmed(tx.keyed) {
 			ack = db.confirm(tx.ctx, tx.keyed, tx.before)
 			return ack, nil
 		}
 		return tx.before, nil
 	}
-	if ack == nil && tx.wanted == nil && !errors.Is(err, ErrUnavailable) { // No step checks what fn has seen.
+	runsAgain := tx.wanted != nil
+	if ack == nil && !runsAgain && !errors.Is(err, ErrUnavailable) { // No step checks what fn has seen.
 		if err := db.recheckAll(tx.ctx, tx.locked); err != nil {
 			return undecided(fmt.Errorf("update: %w", err)), nil
 		}
 		premises = db.premisesOf(tx.locked...)
 	}
 	if err != nil {
-		for _, d := range tx.drafts {
-			if tx.wanted == nil { // otherwise it runs again
+		if !runsAgain {
+			for _, d := range tx.drafts {
 				db.hooks.refused(d.m, opAcross, start, err)
 			}
 		}
@@ -219,9 +230,11 @@ func (db *DB) reserveAcross(ctx context.Context, noWait bool) error {
 // nothing needs to become durable.
 func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*Ack, error) {
 	for _, m := range tx.known { // Lock in a fixed order, so that retried Updates do not deadlock.
-		if _, err := tx.lock(m.kind, m.id); tx.wanted != nil {
+		_, err := tx.lock(m.kind, m.id)
+		backedOff := tx.wanted != nil
+		if backedOff { // fn returns the other errors if it still uses the machine.
 			return nil, err
-		} // fn returns the other errors if it still uses the machine
+		}
 	}
 	err := tx.call(fn)
 	tx.ended = true
@@ -238,11 +251,11 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 	var drafts []*draft // those that take part in the step
 	var absent []engine.Write
 	var size int64
-	load := loadOf(tx.drafts...)
+	usage := loadOf(tx.drafts...)
 	for _, d := range tx.drafts {
 		d.reclaimFromCallback()
-		d.snaps.step = load
-		if d.empty() && (d.seq == 0 || (d.m.idle() && (!tx.db.opt.Shared || len(tx.drafts) == 1))) { // fn only read the machine, and what it read is durable.
+		d.snaps.step = usage
+		if tx.omitsFromStep(d) {
 			if d.seq == 0 && tx.db.sharesEngine() {
 				absent = append(absent, absence(d.m.key))
 			}
@@ -264,7 +277,8 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 	}
 	s.writes = append(s.writes, absent...)
 	for i, d := range drafts {
-		onlyRead, migrated := d.empty(), d.first
+		onlyRead := d.empty()
+		migrated := d.first
 		d.publish(s.ack)
 		if !onlyRead {
 			tx.db.hooks.writeOf(s.ack, d.m, withFirst(migrated, d.made.events))
@@ -274,12 +288,30 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 		s.acks = append(s.acks, d.m.takeUnsaved()...)
 		s.parts = append(s.parts, part{&d.m.commitState, d.m.seq})
 	}
-	ack, first := s.ack, drafts[0].m // push hands s to the committer
-	ack.head, ack.kind, ack.digest = publicHead(first.kind, first.id, first.seq, &first.h), first.kind, digestAfter(&s.writes[0], &first.h)
+	ack := s.ack // push hands s to the committer.
+	first := drafts[0].m
+	ack.head = publicHead(first.kind, first.id, first.seq, &first.h)
+	ack.kind = first.kind
+	ack.digest = digestAfter(&s.writes[0], &first.h)
 	tx.db.push(s, size)
 	return ack, nil
 }
 
+// omitsFromStep reports whether the step needs no write for d, because the callback has only read
+// the machine, and found it missing or saw a durable state.
+func (tx *Tx) omitsFromStep(d *draft) bool {
+	if !d.empty() {
+		return false
+	}
+	if missing := d.seq == 0; missing {
+		return true
+	}
+	// With Shared, another process may change a machine that a transaction over several has only read.
+	needsEngineCheck := tx.db.opt.Shared && len(tx.drafts) > 1
+	return d.m.idle() && !needsEngineCheck
+}
+
+// call calls the transaction's callback, and converts its error or its panic to the Update's error.
 func (tx *Tx) call(fn func(*Tx) error) (err error) {
 	if fn == nil {
 		return errors.New("the callback is nil")
@@ -295,7 +327,8 @@ func (tx *Tx) call(fn func(*Tx) error) (err error) {
 // next returns the Tx with which an Update starts over after it has backed off, that is, released
 // all its machines; see [DB.Update].
 func (tx *Tx) next() *Tx {
-	known := append(append(tx.known, tx.locked...), tx.wanted)
+	known := append(tx.known, tx.locked...)
+	known = append(known, tx.wanted)
 	slices.SortFunc(known, func(a, b *machine) int { return strings.Compare(a.key, b.key) })
 	known = slices.CompactFunc(known, func(a, b *machine) bool { return a.key == b.key })
 	return &Tx{db: tx.db, ctx: tx.ctx, opt: tx.opt, who: tx.who, known: known}
@@ -354,7 +387,8 @@ func (tx *Tx) machine(db *DB, k *kind, id string, opts []WriteOption) (*draft, e
 	}
 	d := newDraft(db, m, &o, time.Time{})
 	d.key.actor = actor
-	d.state.callback, d.joint = tx.callback, k.strategy.keepsEvents() && db.guessJoint()
+	d.state.callback = tx.callback
+	d.joint = k.strategy.keepsEvents() && db.guessJoint()
 	tx.drafts = append(tx.drafts, d)
 	return d, m.checkConditions(&d.opt.conditions)
 }
@@ -406,7 +440,8 @@ func (db *DB) settleJoint(drafts []*draft) error {
 		db.lastTxAlone.Store(!joint)
 	}
 	for _, d := range drafts {
-		if d.seq == d.m.seq || d.joint == joint || !d.m.kind.strategy.keepsEvents() {
+		storesRecords := d.seq != d.m.seq && d.m.kind.strategy.keepsEvents()
+		if !storesRecords || d.joint == joint {
 			continue
 		}
 		if err := d.setJoint(joint); err != nil {
@@ -419,7 +454,8 @@ func (db *DB) settleJoint(drafts []*draft) error {
 // setJoint encodes the draft's records again with the given Meta.Joint, and updates the digests in
 // the head and the snapshots to match.
 func (d *draft) setJoint(joint bool) error {
-	digest, grown := d.m.h.Digest, uint64(0)              // grown wraps around if the records shrink.
+	digest := d.m.h.Digest
+	var grown uint64                                      // It wraps around if the records shrink.
 	migration := len(d.made.records) - len(d.made.events) // It is stored in a step of its own.
 	snaps := d.snaps.made
 	var env record.Envelope
@@ -436,22 +472,28 @@ func (d *draft) setJoint(joint bool) error {
 			env.Salt = newSalt()
 		}
 		marked := d.appendScratch(env.Append)
-		d.made.records[i], d.made.events[i-migration].Bytes = marked, marked
-		digest, grown = digest.Next(marked), grown+uint64(len(marked)-len(b))
-		for seq := d.m.seq + uint64(i) + 1; len(snaps) > 0 && snaps[0].Seq <= seq; snaps = snaps[1:] {
-			if snaps[0].Seq < seq {
+		d.made.records[i] = marked
+		d.made.events[i-migration].Bytes = marked
+		digest = digest.Next(marked)
+		grown += uint64(len(marked) - len(b))
+		seq := d.m.seq + uint64(i) + 1
+		for len(snaps) > 0 && snaps[0].Seq <= seq {
+			snap := &snaps[0]
+			snaps = snaps[1:]
+			if snap.Seq < seq {
 				continue
 			}
 			var s record.Snapshot
-			if err := s.Parse(snaps[0].Bytes, d.m.key); err != nil {
+			if err := s.Parse(snap.Bytes, d.m.key); err != nil {
 				return err
 			}
-			s.Digest, s.Bytes = digest, s.Bytes+grown
-			snaps[0].Bytes = s.Append(nil, d.m.key)
+			s.Digest = digest
+			s.Bytes += grown
+			snap.Bytes = s.Append(nil, d.m.key)
 		}
 	}
 	d.h.Digest = digest
-	d.h.Bytes = d.h.Bytes + grown
-	d.made.size = d.made.size + int64(grown)
+	d.h.Bytes += grown
+	d.made.size += int64(grown)
 	return nil
 }
