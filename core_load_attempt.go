@@ -471,11 +471,11 @@ func (a *attempt) fromOlder(ctx context.Context) error {
 			return err
 		}
 	}
-	return a.readOn(ctx, a.log, attemptOptions{fullSeq: fullSeq})
+	return a.replayRest(ctx, a.log, attemptOptions{fullSeq: fullSeq})
 }
 
-// readOn continues the replay with the records after a.out.seq, up to the attempt's target.
-func (a *attempt) readOn(ctx context.Context, log storedLog, o attemptOptions) error {
+// replayRest continues the replay with the records after a.out.seq, up to the attempt's target.
+func (a *attempt) replayRest(ctx context.Context, log storedLog, o attemptOptions) error {
 	if a.out.seq >= a.lastSeq() {
 		return nil
 	}
@@ -671,7 +671,7 @@ func (a *attempt) fromReplaced(ctx context.Context, found replacedRecord) (*rebu
 	if err := a.takeRecord(&found.Entry, found.Seq); err != nil {
 		return nil, err
 	}
-	if err := a.readOn(ctx, a.log, attemptOptions{}); err != nil {
+	if err := a.replayRest(ctx, a.log, attemptOptions{}); err != nil {
 		return nil, err
 	}
 	return a.result()

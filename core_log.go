@@ -291,7 +291,7 @@ func (p *logPages) page(ctx context.Context) (out []logEntry, more bool, err err
 	}
 	oldestLacksPredecessor := predecessorUnread || p.want.Newest
 	if err == nil && len(out) > 0 && oldestLacksPredecessor {
-		p.timeFirst(ctx, out)
+		p.setOldestInterval(ctx, out)
 	}
 	return out, more, err
 }
@@ -415,9 +415,9 @@ func (p *logPages) dropCompacted(base uint64, out []logEntry) []logEntry {
 	})
 }
 
-// timeFirst sets sincePrevious for the oldest record of a page, whose predecessor is
+// setOldestInterval sets sincePrevious for the oldest record of a page, whose predecessor is
 // on another page or outside the range.
-func (p *logPages) timeFirst(ctx context.Context, page []logEntry) {
+func (p *logPages) setOldestInterval(ctx context.Context, page []logEntry) {
 	e := &page[0]
 	if p.want.Newest {
 		e = &page[len(page)-1]

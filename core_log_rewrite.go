@@ -189,7 +189,7 @@ func (db *DB) amendHead(ctx context.Context, at address, amend func(h *record.He
 		if err != nil {
 			return nil, nil, err
 		}
-		ack, err := db.amendHeld(ctx, m, amend)
+		ack, err := db.amendLockedHead(ctx, m, amend)
 		db.release(m)
 		if !errors.Is(err, ErrBusy) {
 			return m, ack, err
@@ -200,9 +200,9 @@ func (db *DB) amendHead(ctx context.Context, at address, amend func(h *record.He
 	}
 }
 
-// amendHeld is one attempt of amendHead, for a locked machine. It returns ErrBusy if the
+// amendLockedHead is one attempt of amendHead, for a locked machine. It returns ErrBusy if the
 // queue is full.
-func (db *DB) amendHeld(ctx context.Context, m *machine, amend func(h *record.Head, seq uint64) bool) (*Ack, error) {
+func (db *DB) amendLockedHead(ctx context.Context, m *machine, amend func(h *record.Head, seq uint64) bool) (*Ack, error) {
 	if err := m.awaitQueued(ctx); err != nil {
 		return nil, err
 	}

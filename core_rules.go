@@ -67,7 +67,8 @@ func (db *DB) playedHere(k *kind, pos, version uint64) bool {
 	return pos > db.lastPos && version == k.packed
 }
 
-// noteTail makes sure that a machine whose state leaves the memory still gets its snapshot at Close.
+// noteTail makes sure that a machine whose state leaves the memory still gets its snapshot at
+// Close.
 func (m *machine) noteTail() {
 	tails := m.kind.tails
 	if tails == nil || !m.known || !m.written {

@@ -63,9 +63,9 @@ func (db *DB) recheckAll(ctx context.Context, machines []*machine) error {
 	return nil
 }
 
-// undecided returns the Ack of a call whose result could not be confirmed. After a racedError,
+// undecidedAck returns the Ack of a call whose result could not be confirmed. After a racedError,
 // waitForWrite makes the call again.
-func undecided(err error) *Ack {
+func undecidedAck(err error) *Ack {
 	raced, again := errors.AsType[racedError](err)
 	if again {
 		err = raced.error
@@ -75,9 +75,9 @@ func undecided(err error) *Ack {
 	return ack
 }
 
-// absence returns a write that changes nothing, and makes its step conflict if the machine
+// absenceCheck returns a write that changes nothing, and makes its step conflict if the machine
 // with the given key exists.
-func absence(key string) engine.Write { return engine.Write{Machine: key, Purge: true} }
+func absenceCheck(key string) engine.Write { return engine.Write{Machine: key, Purge: true} }
 
 // sharesEngine reports whether other processes can write. They cannot write to a file, even with
 // Options.Shared.
@@ -97,7 +97,7 @@ func (db *DB) unconfirmed(m *machine) bool {
 func (db *DB) confirm(ctx context.Context, m *machine, result *Ack) *Ack {
 	ack := newAck(opFlush, time.Now())
 	ack.kind = m.kind
-	db.push(&step{ack: ack, writes: []engine.Write{absence(m.kind.keyOf(""))}}, 0) // No ID is empty.
+	db.push(&step{ack: ack, writes: []engine.Write{absenceCheck(m.kind.keyOf(""))}}, 0) // No ID is empty.
 	err := m.kind.timeout.limit(ctx, ack.await)
 	if err == nil {
 		err = ack.err
@@ -109,7 +109,7 @@ func (db *DB) confirm(ctx context.Context, m *machine, result *Ack) *Ack {
 		err = db.recheck(ctx, m)
 	}
 	if err != nil {
-		return undecided(fmt.Errorf("confirm that %s %q is durable: %w", m.kind.name, m.id, err))
+		return undecidedAck(fmt.Errorf("confirm that %s %q is durable: %w", m.kind.name, m.id, err))
 	}
 	m.confirmed = true
 	return result

@@ -73,8 +73,8 @@ func (k *kind) compareStates(a, b any) (same bool, how []string) {
 	return false, how
 }
 
-// compareCommon is like compareStates, but ignores the fields that any of the stored shapes with the
-// given numbers lacks. Their values depend on where a replay starts.
+// compareCommon is like compareStates, but ignores the fields that any of the stored shapes with
+// the given numbers lacks. Their values depend on where a replay starts.
 func (k *kind) compareCommon(a, b any, shapes ...uint32) (same bool, how []string) {
 	same, how = k.compareStates(a, b)
 	for _, shape := range shapes {
@@ -91,8 +91,8 @@ func (k *kind) compareCommon(a, b any, shapes ...uint32) (same bool, how []strin
 	return same, how
 }
 
-// addedSince returns the fields that have a value in st, a *State[S], and that the stored shape with
-// the given number lacks. readsShape must accept that number.
+// addedSince returns the fields that have a value in st, a *State[S], and that the stored shape
+// with the given number lacks. readsShape must accept that number.
 func (k *kind) addedSince(shape uint32, st any) []string {
 	old := k.fields.OtherState(shape, k.shape).Text
 	_, fields, _ := codec.NarrowToAny(encodeOrNil(k, st), []string{kindnote.ShapeOf(k.state)}, []string{old})

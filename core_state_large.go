@@ -51,7 +51,7 @@ type spacing struct {
 // encodeLive encodes the live state, and records how long that takes for a large one.
 func (m *machine) encodeLive() ([]byte, error) {
 	if m.spaced != nil {
-		defer timeInto(&m.spaced.encodeTook, time.Now())
+		defer storeElapsed(&m.spaced.encodeTook, time.Now())
 	}
 	enc, err := m.kind.encode(m.kind.value(m.live))
 	if _, tooMany := errors.AsType[*codec.ElementsError](err); tooMany {
@@ -69,12 +69,12 @@ func onlyTooManyBytes(err error) bool {
 // digest is like sumState, and records how long it takes for a large state.
 func (d *draft) digest(enc []byte) (record.StateSum, error) {
 	if d.m.spaced != nil {
-		defer timeInto(&d.m.spaced.digestTook, time.Now())
+		defer storeElapsed(&d.m.spaced.digestTook, time.Now())
 	}
 	return sumState(d.m.kind, enc)
 }
 
-func timeInto(took *time.Duration, start time.Time) { *took = time.Since(start) }
+func storeElapsed(took *time.Duration, start time.Time) { *took = time.Since(start) }
 
 // budget returns how long replaying the records after a snapshot may take, for a state whose
 // encoding has size bytes.
@@ -159,9 +159,9 @@ func (d *draft) noteFullState(size int) {
 	}
 }
 
-// dueByEvents returns the reason for a snapshot under SnapshotPolicy.Events, or "" if none
+// eventsSnapshotReason returns the reason for a snapshot under SnapshotPolicy.Events, or "" if none
 // is due.
-func (d *draft) dueByEvents() string {
+func (d *draft) eventsSnapshotReason() string {
 	m := d.m
 	size := d.stateSize()
 	n := d.seq - d.h.Snapshot
@@ -273,15 +273,15 @@ func (d *draft) planSizeCheck(enc []byte) {
 // A hint is a warning, logged once per kind, that the application uses the library in a needlessly
 // expensive way.
 
-// kindHints holds the evidence for each hint about one kind; see tally.
+// kindHints holds the evidence for each hint about one kind; see tallyHint.
 type kindHints struct {
 	slowWalks     atomic.Int32 // see noteWalk
 	wastefulSaves atomic.Int32 // see noteSave
 }
 
-// tally decides when to log a one-time warning. It increments count if evidence is true, and
+// tallyHint decides when to log a one-time warning. It increments count if evidence is true, and
 // otherwise decrements it, but not below zero. It returns true only once, when count reaches limit.
-func tally(count *atomic.Int32, evidence bool, limit int32) bool {
+func tallyHint(count *atomic.Int32, evidence bool, limit int32) bool {
 	n := count.Load()
 	switch {
 	case n >= limit:
@@ -310,7 +310,7 @@ func (d *draft) noteWalk(t *eventType, apply, walk time.Duration) {
 		return
 	}
 	slow := walk > max(apply, slowWalk)
-	warn := tally(&k.hints.slowWalks, slow, hintAfter)
+	warn := tallyHint(&k.hints.slowWalks, slow, hintAfter)
 	if warn {
 		d.db.log.Warn(fmt.Sprintf("events of %s spend most of their time normalizing the state after Apply (%v for %d bytes): see Kind.Normalized for how to skip that",
 			k.name, walk.Round(time.Microsecond), d.stateSize()), "kind", k.name, "id", d.m.id)
@@ -337,18 +337,18 @@ func (d *draft) noteSave(enc []byte) {
 	if alreadyWarned || k.state.PkgPath() == codec.KeepPackage {
 		return
 	}
-	wasteful := similar(m.encoded.state, enc)
-	warn := tally(count, wasteful, wastefulSaves)
+	wasteful := mostlySameBytes(m.encoded.state, enc)
+	warn := tallyHint(count, wasteful, wastefulSaves)
 	if warn {
 		d.db.log.Warn(fmt.Sprintf("Save keeps storing all %d bytes of a %s although little has changed: to store only the changes, use package %s, or append events instead", len(enc), k.name, codec.KeepPackage),
 			"kind", k.name, "id", m.id)
 	}
 }
 
-// similar estimates whether most of b also occurs in a. b must have at least largeState bytes. It
-// takes a few short pieces of b and looks for each near the corresponding offset in a, so its cost
-// does not depend on the size.
-func similar(a, b []byte) bool {
+// mostlySameBytes estimates whether most of b also occurs in a. b must have at least largeState
+// bytes. It takes a few short pieces of b and looks for each near the corresponding offset in a, so
+// its cost does not depend on the size.
+func mostlySameBytes(a, b []byte) bool {
 	const (
 		pieces    = 16
 		length    = 24      // of a piece, in bytes

@@ -188,7 +188,7 @@ func (tx *Tx) run(start time.Time, fn func(*Tx) error) (result *Ack, failure err
 	runsAgain := tx.wanted != nil
 	if ack == nil && !runsAgain && !errors.Is(err, ErrUnavailable) { // No step checks what fn has seen.
 		if err := db.recheckAll(tx.ctx, tx.locked); err != nil {
-			return undecided(fmt.Errorf("update: %w", err)), nil
+			return undecidedAck(fmt.Errorf("update: %w", err)), nil
 		}
 		premises = db.premisesOf(tx.locked...)
 	}
@@ -244,20 +244,20 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 	if err != nil {
 		return nil, err
 	}
-	if err := tx.db.settleJoint(tx.drafts); err != nil {
+	if err := tx.db.correctJoint(tx.drafts); err != nil {
 		return nil, err
 	}
 	s := &step{ack: newAck(opAcross, start)}
 	var drafts []*draft // those that take part in the step
 	var absent []engine.Write
 	var size int64
-	usage := loadOf(tx.drafts...)
+	usage := stepUsageOf(tx.drafts...)
 	for _, d := range tx.drafts {
 		d.reclaimFromCallback()
 		d.snaps.step = usage
 		if tx.omitsFromStep(d) {
 			if d.seq == 0 && tx.db.sharesEngine() {
-				absent = append(absent, absence(d.m.key))
+				absent = append(absent, absenceCheck(d.m.key))
 			}
 			continue
 		}
@@ -284,7 +284,7 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 			tx.db.hooks.writeOf(s.ack, d.m, withFirst(migrated, d.made.events))
 		}
 		d.m.setQueued(&s.writes[i], s.ack)
-		d.putFirst(s)
+		d.addMigrationTo(s)
 		s.acks = append(s.acks, d.m.takeUnsaved()...)
 		s.parts = append(s.parts, part{&d.m.commitState, d.m.seq})
 	}
@@ -380,7 +380,7 @@ func (tx *Tx) machine(db *DB, k *kind, id string, opts []WriteOption) (*draft, e
 	if found && err == nil {
 		tx.before = ack
 		tx.keyed = m
-		err = errDone
+		err = errTxRepeated
 	}
 	if err != nil {
 		return nil, err
@@ -394,8 +394,8 @@ func (tx *Tx) machine(db *DB, k *kind, id string, opts []WriteOption) (*draft, e
 }
 
 var (
-	errTxEnded = errors.New("the Tx was used after its callback returned")
-	errDone    = errors.New("an Update with this Key has already been committed: return from the callback, and DB.Update returns the earlier result")
+	errTxEnded    = errors.New("the Tx was used after its callback returned")
+	errTxRepeated = errors.New("an Update with this Key has already been committed: return from the callback, and DB.Update returns the earlier result")
 )
 
 // lock locks a machine for the Tx, unless the Tx already holds it, and returns the machine. Tx.run
@@ -426,9 +426,9 @@ func (tx *Tx) lock(k *kind, id string) (*machine, error) {
 // are first encoded with this value for Meta.Joint.
 func (db *DB) guessJoint() bool { return !db.lastTxAlone.Load() }
 
-// settleJoint runs once it is known whether a transaction writes to more than one machine. It
+// correctJoint runs once it is known whether a transaction writes to more than one machine. It
 // corrects Meta.Joint in the transaction's records if guessJoint was wrong.
-func (db *DB) settleJoint(drafts []*draft) error {
+func (db *DB) correctJoint(drafts []*draft) error {
 	writers := 0
 	for _, d := range drafts {
 		if d.seq > d.m.seq {
