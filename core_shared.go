@@ -9,7 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// With Options.Shared, the engine checks each write against the stored head. The code below does
+// With Options.Shared, the engine checks each write against the stored head. This file does
 // the same for results that write nothing, such as refusals and repeats. It leaves their machines
 // untouched, because a new token would make the writes of other processes conflict.
 

@@ -12,8 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/outdated"
 )
 
-// The code below recognizes the data of a newer release that shares the database in a rolling
-// deploy.
+// This file recognizes the data of a newer release that shares the database in a rolling deploy.
 
 // markOutdated takes the error of reading a machine's state or record. It adds outdated.Err if a
 // server of a newer release can read the data. latest means that the data is the current state.

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// The code below compares replays with the digests of the states that the players saw.
+// This file compares replays with the digests of the states that the players saw.
 
 // A sumMatch is the result of comparing a state with a stored digest.
 type sumMatch uint8

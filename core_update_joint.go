@@ -3,7 +3,7 @@ package savepoint
 import "github.com/liap-tui/savepoint/internal/storage/record"
 
 // Meta.Joint says whether a record's transaction wrote to more than one machine. That is not yet
-// known when the record is encoded. A transaction therefore assumes the same answer as for the
+// known when the record is encoded. A transaction therefore assumes the same value as for the
 // previous transaction, and corrects its records if the guess was wrong.
 
 // guessJoint predicts whether a new transaction will write to more than one machine. Its records

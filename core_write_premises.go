@@ -6,14 +6,14 @@ import (
 )
 
 // A premise is a write, possibly not stored yet, on which a refusal or a "not found" rests. On a
-// shard, a takeover or an outage routinely fails such writes, so the answer waits for them.
+// shard, a takeover or an outage routinely fails such writes, so the call waits for them.
 type premise struct {
 	m       *machine
 	ack     *Ack
 	unsaved bool
 }
 
-// premisesOf returns the premises of an answer about locked machines, or nil for a file.
+// premisesOf returns the premises of a result about locked machines, or nil for a file.
 func (db *DB) premisesOf(machines ...*machine) (premises []premise) {
 	if db.owner == nil && !db.sharesEngine() {
 		return nil
