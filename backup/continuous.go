@@ -344,11 +344,6 @@ func (c *Continuous) Run(ctx context.Context, store engine.Backuper, rate int64)
 	c.writer.run(ctx)
 }
 
-// ErrBehind means that [Continuous.Close] could not bring the backup up to date, so a restore would
-// lack the latest changes. The database itself has lost nothing. The backup catches up after the
-// next Open, once the target accepts writes.
-var ErrBehind = errors.New("the continuous backup is missing changes (the database file is complete)")
-
 // maxCopyAtClose is the size of the largest file that Close makes a full copy of. A larger one
 // would delay shutdown too long.
 const maxCopyAtClose = 512 << 20

@@ -4,126 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
-
-// A Moment is a point in time in a backup: it identifies one state of the database. As an argument
-// of [Restore], it selects a state as follows:
-//
-//   - The zero Moment selects the latest state.
-//   - Moment{Time: t} selects the state after the last change that was committed at or before t.
-//     Commit times come from the server's clock, not from the times in the records. If t is after
-//     the end of the backup ([Restored].Newest), the latest state is selected. Writes that never
-//     reached the backup, such as the last ones before a crash, are then missing without an error.
-//   - Moment{Pos: p} selects the state right after the write that stored the record at position p.
-//     The state excludes later operations, even those that add no record and so leave the position
-//     at p, such as Purge, Redact, Compact and Snapshot.
-//   - Moment{Pos: p, Time: t} is like Moment{Pos: p}, but also includes the operations that left
-//     the position at p, up to time t.
-//
-// In one case, Moment{Pos: p} does not exclude all later operations. Sometimes p can be restored
-// only from a full copy that was made some time after the write, while the position was still p.
-// Snapshots and the progress of feed readers may have been saved in the meantime, and the restored
-// state then includes them.
-//
-// A Moment that this package returns can be passed to Restore to get exactly the state that it
-// describes.
-type Moment struct {
-	// Generation is the name of the generation that contains the state. If it is set in an
-	// argument, Restore searches only that generation and the earlier generations that it
-	// continues. If it is "", Restore uses the latest generation that contains the state. If
-	// Generation is "" and several timelines have different states at the requested time or
-	// position, Restore fails with a [HistoriesError].
-	Generation string
-	Pos        uint64
-	Time       time.Time
-}
-
-func (m Moment) String() string {
-	var parts []string
-	if m.Pos > 0 {
-		parts = append(parts, fmt.Sprintf("position %d", m.Pos))
-	}
-	if !m.Time.IsZero() {
-		parts = append(parts, m.Time.UTC().Format("2006-01-02 15:04:05.000 MST"))
-	}
-	if m.Generation != "" {
-		parts = append(parts, "generation "+m.Generation)
-	}
-	if len(parts) == 0 {
-		return "the latest state"
-	}
-	return strings.Join(parts, ", ")
-}
-
-// A MomentError reports that a point in time cannot be restored.
-type MomentError struct {
-	Wanted Moment
-	Why    error
-	// Nearest is the latest point in time before Wanted that appears to be restorable, or nil if
-	// there is none.
-	Nearest *Moment
-	// First is the earliest restorable point in time after Wanted. It is set only if Nearest is
-	// nil.
-	First *Moment
-}
-
-func (e *MomentError) Error() string {
-	text := fmt.Sprintf("backup: %v cannot be restored: %v", e.Wanted, e.Why)
-	if e.Nearest != nil {
-		return fmt.Sprintf("%s: the nearest earlier point in time is %v", text, *e.Nearest)
-	}
-	if e.First != nil {
-		return fmt.Sprintf("%s: the earliest available point in time is %v", text, *e.First)
-	}
-	return text
-}
-
-// Unwrap returns Why.
-func (e *MomentError) Unwrap() error { return e.Why }
-
-// Reasons why a point in time cannot be restored.
-var (
-	errNoMoment = errors.New("the backup does not contain it")
-	errGap      = fmt.Errorf("%w: changes made around that time are missing", errNoMoment)
-	errInside   = errors.New("the position is inside a transaction, and a restore cannot stop in the middle of a transaction")
-	errEdited   = errors.New("the only full copy at that position may include a later purge, redaction or compaction; to restore that copy anyway, request its time instead of the position")
-)
-
-// A stretch is a range of consecutive changes, numbered first to last, in the log of generation g.
-type stretch struct {
-	g           *continuous.Generation
-	first, last uint64
-}
-
-// A route is a way to restore a point in time: a full copy and the changes after it.
-type route struct {
-	g     *continuous.Generation
-	copy  continuous.FullCopy
-	log   []stretch
-	until uint64 // the position at which to stop; 0 means after the last change
-}
-
-// complete reports whether the backup has a segment for every change of the route. It looks only at
-// the names of the segments, and does not read them.
-func (r *route) complete() bool {
-	return !slices.ContainsFunc(r.log, func(s stretch) bool { return s.g.Reach(s.first-1) < s.last })
-}
-
-// reached reports whether pos is at or beyond the position at which the route stops.
-func (r *route) reached(pos uint64) bool { return r.until > 0 && pos >= r.until }
-
-// direct reports whether the route's full copy was made at exactly the requested position, so that
-// no log has to be replayed. Such a copy has the requested state only if no edit, such as a purge,
-// followed its last record (see continuous.TailRecord).
-func (r *route) direct() bool { return r.until > 0 && r.copy.Pos == r.until }
 
 // target identifies the last change to restore.
 type target struct {
@@ -466,42 +353,4 @@ func targetAt(ctx context.Context, c *continuous.Client, g *continuous.Generatio
 		}
 	}
 	return to, nil
-}
-
-// routes returns the routes by which a target can be restored, starting with the route from the
-// latest full copy. Direct routes (see route.direct) come last, because their copies may have been
-// made after the requested point in time.
-func (f *finder) routes(to target) (routes []route) {
-	var after []stretch
-	var direct []route
-	for g, last := to.g, to.change; g != nil; {
-		for _, c := range slices.Backward(g.Copies) {
-			r := route{g: g, copy: c, until: to.until}
-			if r.direct() && (g == to.g || c.Change <= last) {
-				direct = append(direct, r)
-			}
-			if c.Change > last || r.reached(c.Pos) {
-				continue
-			}
-			if c.Change < last {
-				r.log = append(r.log, stretch{g, c.Change + 1, last})
-			}
-			r.log = append(r.log, after...)
-			routes = append(routes, r)
-		}
-		s := f.Starts[g]
-		if s == nil || s.Follows == nil {
-			break
-		}
-		if s.Follows.First <= last {
-			after = append([]stretch{{g, s.Follows.First, last}}, after...)
-		}
-		before := f.Named(s.Follows.Generation)
-		if before != nil && before.Number >= g.Number {
-			break
-		}
-		g, last = before, s.Follows.Change
-	}
-	slices.Reverse(direct)
-	return append(routes, direct...)
 }

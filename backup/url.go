@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -75,35 +74,3 @@ type settingError string
 
 func (e settingError) Error() string { return string(e) }
 func (e settingError) Unwrap() error { return fs.ErrInvalid }
-
-// ErrChanged means that [Swapper.Swap] stored nothing, because the object does not have the
-// expected version.
-var ErrChanged = errors.New("the object has been changed by another process")
-
-// ErrEmpty means that a restore has reached the target and found no backup there. This is the only
-// restore error after which it is safe to start a new, empty database: after any other error, a
-// backup may exist.
-var ErrEmpty = errors.New("there is no backup yet")
-
-// ErrStale means that the database file is older than the backup at Options.URL: another server has
-// added changes to the backup since the file was last written. savepoint.Open rejects such a file
-// with an error that matches ErrStale.
-//
-// Open accepts an older file as a deliberate rollback if it was restored, salvaged or copied by
-// DB.BackupFile after the backup's last change, or if savepoint.Options.AdoptCopy is set. The file
-// then starts a new [History], and the earlier one stays restorable for 30 days.
-var ErrStale = errors.New("the backup contains changes that the file lacks")
-
-// A Swapper is a [Target] that supports conditional writes (compare-and-swap). The lease that
-// protects a backup at Options.URL needs them. Reads must be strongly consistent: a Read must see
-// the effect of every Swap that returned before the Read began.
-type Swapper interface {
-	// Read returns a small object and its version, which is never empty. If there is no such
-	// object, the error matches fs.ErrNotExist.
-	Read(ctx context.Context, name string) (data []byte, version string, err error)
-	// Swap stores data as the named object, but only if the object still has the given version. If
-	// the version argument is empty, the object must not exist yet. Swap returns the object's new
-	// version. If the condition does not hold, the error matches [ErrChanged]. After any other
-	// error, the object may or may not have been stored.
-	Swap(ctx context.Context, name, version string, data []byte) (string, error)
-}
