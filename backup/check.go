@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
@@ -86,7 +87,7 @@ func (c *checker) run(ctx context.Context) error {
 		return err
 	}
 	copies := copiesOf(all)
-	err = continuous.InParallel(ctx, len(copies), func(ctx context.Context, i int) error { return c.manifest(ctx, &copies[i]) })
+	err = parallel.Each(ctx, continuous.Concurrency, len(copies), func(ctx context.Context, i int) error { return c.manifest(ctx, &copies[i]) })
 	if err != nil {
 		return err
 	}
@@ -107,7 +108,7 @@ func (c *checker) run(ctx context.Context) error {
 	if err := c.client.Expect(ctx, len(reads)); err != nil {
 		return err
 	}
-	if err := continuous.InParallel(ctx, len(reads), func(ctx context.Context, i int) error { return reads[i](ctx) }); err != nil {
+	if err := parallel.Each(ctx, continuous.Concurrency, len(reads), func(ctx context.Context, i int) error { return reads[i](ctx) }); err != nil {
 		return err
 	}
 	gaps := f.neededGaps()

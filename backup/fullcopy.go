@@ -15,6 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -251,7 +252,7 @@ func (c *copier) storeChunks(ctx context.Context, s *spool) (stored int64, err e
 	if len(s.kept) > maxDeflated || c.backup.Stats().Incomplete { // Speed matters more than size.
 		codec = continuous.CodecSnappy
 	}
-	err = continuous.InParallel(ctx, len(s.kept), func(ctx context.Context, i int) error {
+	err = parallel.Each(ctx, continuous.Concurrency, len(s.kept), func(ctx context.Context, i int) error {
 		chunk, name := s.kept[i], continuous.ChunkName(s.kept[i].id)
 		_, intact := s.known[name]
 		if intact {

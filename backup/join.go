@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -160,7 +161,7 @@ func (j *joiner) join(ctx context.Context, c *continuous.Client, b *batch) error
 			return context.Cause(ctx)
 		}
 	}
-	return continuous.InParallel(ctx, len(b.parts), func(ctx context.Context, i int) error {
+	return parallel.Each(ctx, continuous.Concurrency, len(b.parts), func(ctx context.Context, i int) error {
 		return c.Delete(ctx, g.Object(b.parts[i].Name()))
 	})
 }

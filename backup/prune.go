@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
 )
 
 // Pruned reports what Prune removed.
@@ -123,7 +124,7 @@ func prune(ctx context.Context, c *continuous.Client, keep int, keepFor time.Dur
 // remove deletes objects in parallel, and adds their number to count.
 func (p *pruner) remove(ctx context.Context, names []string, count *int) error {
 	var n atomic.Int64
-	err := continuous.InParallel(ctx, len(names), func(ctx context.Context, i int) error {
+	err := parallel.Each(ctx, continuous.Concurrency, len(names), func(ctx context.Context, i int) error {
 		err := p.Client.Delete(ctx, names[i])
 		if err == nil {
 			n.Add(1)
@@ -310,7 +311,7 @@ func (p *pruner) covered(ctx context.Context) error {
 		}
 		var mu sync.Mutex
 		unused := map[continuous.Segment]bool{}
-		err := continuous.InParallel(ctx, len(joins), func(ctx context.Context, i int) error {
+		err := parallel.Each(ctx, continuous.Concurrency, len(joins), func(ctx context.Context, i int) error {
 			_, _, err := g.ReadSegment(ctx, p.Client, &joins[i][0])
 			if continuous.IsMissing(err) || errors.Is(err, engine.ErrNewer) {
 				return nil
@@ -369,7 +370,7 @@ func (p *pruner) dropUsed(ctx context.Context, unused, read map[string]bool) err
 	}
 	var mu sync.Mutex
 	copies := slices.DeleteFunc(copiesOf(all), func(at placed) bool { return read[at.g.Object(at.Name())] })
-	err = continuous.InParallel(ctx, len(copies), func(ctx context.Context, i int) error {
+	err = parallel.Each(ctx, continuous.Concurrency, len(copies), func(ctx context.Context, i int) error {
 		_, chunks, err := copies[i].g.ReadCopy(ctx, p.Client, &copies[i].FullCopy)
 		mu.Lock()
 		defer mu.Unlock()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
 )
 
 // A full copy may need a chunk that a prune has already chosen to delete. So a prune stores a
@@ -81,7 +82,7 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 	var open, removed atomic.Int64 // deletes that may yet take effect, and chunks that are gone
 	if err = p.dropUsed(round, unused, read); err == nil && !p.removed.Busy {
 		names := slices.Collect(maps.Keys(unused))
-		err = continuous.InParallel(round, len(names), func(ctx context.Context, i int) error {
+		err = parallel.Each(round, continuous.Concurrency, len(names), func(ctx context.Context, i int) error {
 			_, err := continuous.Call(ctx, p.Client, &continuous.Request{Method: "delete", Name: names[i]}, func(context.Context) (struct{}, error) {
 				open.Add(1)
 				err := p.Client.Target.Delete(round, names[i]) // A slow try goes on, so that its outcome is known.

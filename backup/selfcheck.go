@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
 )
 
 // Once per Options.Every, a continuous backup checks that its latest change can be restored. It
@@ -189,7 +190,7 @@ func (c *copier) sampleStep(chunks int) int {
 // are missing or corrupt, so that the next copy uploads them again.
 func (c *copier) checkChunks(ctx context.Context, indexes []int) error {
 	var corrupt error
-	err := continuous.InParallel(ctx, len(indexes), func(ctx context.Context, n int) error {
+	err := parallel.Each(ctx, continuous.Concurrency, len(indexes), func(ctx context.Context, n int) error {
 		id := c.latest.chunks[indexes[n]]
 		_, err := continuous.ReadChunk(ctx, c.client, id, c.latest.header.Length(indexes[n]))
 		if !continuous.IsMissing(err) {

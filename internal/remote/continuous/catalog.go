@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
 )
 
 // A Catalog holds a listing of a backup's generations, and works out how they form timelines.
@@ -32,7 +33,7 @@ func ReadCatalog(ctx context.Context, client *Client) (*Catalog, error) {
 	}
 	c := NewCatalog(client, all)
 	starts := make([]*StartHeader, len(all))
-	err = InParallel(ctx, len(all), func(ctx context.Context, i int) error {
+	err = parallel.Each(ctx, Concurrency, len(all), func(ctx context.Context, i int) error {
 		s, err := all[i].ReadStart(ctx, client)
 		if err == nil {
 			starts[i] = &s

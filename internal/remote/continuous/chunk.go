@@ -15,6 +15,7 @@ import (
 	"github.com/golang/snappy"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -144,5 +145,5 @@ func ReadChunks(ctx context.Context, c *Client) (map[string]bool, error) {
 	if len(there) <= FewChunks {
 		return there, list(ctx, ChunksIn)
 	}
-	return there, InParallel(ctx, ChunkDirs-1, func(ctx context.Context, i int) error { return listDir(ctx, i+1) })
+	return there, parallel.Each(ctx, Concurrency, ChunkDirs-1, func(ctx context.Context, i int) error { return listDir(ctx, i+1) })
 }

@@ -193,28 +193,5 @@ func UnlessMissing(err error) error {
 // outage, may pass, so the caller must not act as if the object were missing.
 func IsUnreadable(err error) bool { return Permanent(err) || errors.Is(err, engine.ErrNewer) }
 
-// Concurrency is the number of calls that InParallel makes at the same time.
+// Concurrency is the number of objects that are stored, read or deleted at the same time.
 const Concurrency = 8
-
-// InParallel calls fn for each number below n, concurrently, and stops at the first error.
-func InParallel(ctx context.Context, n int, fn func(ctx context.Context, i int) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var next atomic.Int64
-	var workers sync.WaitGroup
-	for range min(Concurrency, n) {
-		workers.Go(func() {
-			for ctx.Err() == nil {
-				i := int(next.Add(1)) - 1
-				if i >= n {
-					return
-				}
-				if err := fn(ctx, i); err != nil {
-					cancel(err)
-				}
-			}
-		})
-	}
-	workers.Wait()
-	return context.Cause(ctx)
-}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
 )
 
 // An edit is a write that removes or rewrites data without adding a record: a purge, a redaction or
@@ -32,7 +33,7 @@ func (c *Catalog) findEdits(ctx context.Context) error {
 		positions[g], furthest = pos, max(furthest, pos)
 	}
 	edited := make([]bool, len(suspects))
-	err := InParallel(ctx, len(suspects), func(ctx context.Context, i int) (err error) {
+	err := parallel.Each(ctx, Concurrency, len(suspects), func(ctx context.Context, i int) (err error) {
 		edited[i], err = suspects[i].HasEdits(ctx, c.Client, c.Starts[suspects[i]].Pos, UneditedHeader{})
 		if IsMissing(err) || errors.Is(err, engine.ErrNewer) {
 			return nil

@@ -62,6 +62,23 @@ func Do[R any](ctx context.Context, workers, n int, do func(i int) (R, error), r
 	return failed
 }
 
+// Each calls fn for each i from 0 to n-1, using at most workers goroutines. The first error cancels
+// the context of the running calls, and no further call starts. Each waits for the running calls,
+// and returns that error, or the cause of ctx if ctx was done first.
+func Each(ctx context.Context, workers, n int, fn func(ctx context.Context, i int) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	call := func(i int) (struct{}, error) { return struct{}{}, fn(ctx, i) }
+	cancelOnError := func(_ int, _ struct{}, err error) error {
+		if err != nil {
+			cancel(err)
+		}
+		return err
+	}
+	_ = Do(ctx, workers, n, call, cancelOnError) // Its error is the cause of ctx, or a later one.
+	return context.Cause(ctx)
+}
+
 // Contain calls fn in a new goroutine, waits for it and returns its error. If fn calls
 // runtime.Goexit, the caller's goroutine survives, and Contain returns ErrEnded.
 func Contain(fn func() error) error {

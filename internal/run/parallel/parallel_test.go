@@ -84,3 +84,23 @@ func TestDo_Goexit(t *testing.T) {
 			func(int, int, error) error { runtime.Goexit(); return nil }), ErrEnded)
 	}
 }
+
+// TestEach_FirstErrorCancels checks that a failed call interrupts the running ones, that no further
+// call starts, and that the errors of the interrupted calls do not hide the first.
+func TestEach_FirstErrorCancels(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		full := errors.New("full")
+		started := make([]bool, 5)
+		err := Each(context.Background(), 3, len(started), func(ctx context.Context, i int) error {
+			started[i] = true
+			if i == 1 {
+				time.Sleep(time.Second) // The other two workers have started by then.
+				return full
+			}
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		require.ErrorIs(t, err, full)
+		assert.Equal(t, []bool{true, true, true, false, false}, started)
+	})
+}
