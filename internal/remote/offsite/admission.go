@@ -33,8 +33,8 @@ type admission struct {
 	machine  *startup.Machine
 }
 
-func (s *Site) newAdmission(seated, optional bool) *admission {
-	return &admission{Site: s, began: time.Now(), machine: startup.New(startup.Config{Leased: s.lease != nil, Seated: seated, Optional: optional, Wait: s.wait})}
+func (s *Site) newAdmission(heldLast, optional bool) *admission {
+	return &admission{Site: s, began: time.Now(), machine: startup.New(startup.Config{Leased: s.lease != nil, HeldLast: heldLast, Optional: optional, Wait: s.wait})}
 }
 
 // silence calls Machine.Silence, and reports whether the server may accept moves. It may be called
@@ -145,11 +145,11 @@ func (a *admission) read(ctx context.Context) error {
 	if holder != startup.Self && holder != startup.Nobody {
 		a.former = r
 	}
-	if holder == startup.Stranger && a.seated {
-		a.removeSeat()
-		a.seated = false
+	if holder == startup.Stranger && a.heldLast {
+		a.removeLeaseFile()
+		a.heldLast = false
 	}
-	if !r.Free && (holder == startup.Stranger || holder == startup.SameSeat) && !a.warned {
+	if !r.Free && (holder == startup.Stranger || holder == startup.SameDisk) && !a.warned {
 		a.log.Warn("another server holds the backup's lease: waiting to see whether it is still running", "host", r.Host, "backup", a.Location())
 		a.warned = true
 	}
@@ -170,7 +170,7 @@ func (a *admission) describe() startup.Lease {
 
 // otherWriter reports whether a server on another disk was the last to hold the lease.
 func (a *admission) otherWriter() bool {
-	return a.lease != nil && a.former.version != "" && a.former.Seat != a.lease.mine.Seat
+	return a.lease != nil && a.former.version != "" && a.former.LeaseFileID != a.lease.mine.LeaseFileID
 }
 
 func resultOf(step startup.Step, err error) startup.Result {

@@ -106,8 +106,8 @@ func (b *Backup) Site() *Site { return b.site }
 // URL.
 func (b *Backup) HoldsArchive() bool { return b.site != nil && b.site.archives }
 
-// KeepsSeat reports whether a .lease file is stored next to the database file.
-func (b *Backup) KeepsSeat() bool { return b.site != nil && b.site.lease != nil }
+// UsesLeaseFile reports whether a .lease file is stored next to the database file.
+func (b *Backup) UsesLeaseFile() bool { return b.site != nil && b.site.lease != nil }
 
 // Subscriber creates the continuous backup, to which the file engine passes its changes. It returns
 // nil if none is configured.

@@ -12,7 +12,8 @@
 //   - location, target, store: in this package, the bucket or directory that holds the backup.
 //   - join: to take the lease and check that the file may write to the backup.
 //   - term: a number in the lease that increases with each new holder.
-//   - seat: a local file that records that this database file was the last to hold the lease.
+//   - lease file: a local file that records that this database file was the last to hold the lease.
+//     Its ID, which the lease repeats, identifies the holder across restarts.
 //   - predecessor: in a handover, the process that had the file open before this one.
 //
 // # Format
@@ -23,5 +24,5 @@
 //   - probe, probe-swap: any content. They are written to test plain and conditional writes.
 //   - archive/...: the files of archive.Dir.
 //
-// The seat is stored next to the database file, with the suffix .lease.
+// The lease file is stored next to the database file, with the suffix .lease.
 package offsite

@@ -115,20 +115,20 @@ func TestEndpoint_NotRecorded(t *testing.T) {
 	})
 }
 
-// A seat lets a file start while its store is down. That must not extend to another store.
-func TestEndpoint_Seat(t *testing.T) {
+// A lease file lets a file start while its store is down. That must not extend to another store.
+func TestEndpoint_LeaseFile(t *testing.T) {
 	for _, recorded := range []bool{true, false} { // Earlier releases did not record the endpoint.
 		inStudio(t, func(t *testing.T, s *studio) {
 			a := s.server().via("endpoint=https://one").start().play("g", 1)
 			a.stop()
 			if !recorded {
-				var seat map[string]json.RawMessage
+				var leaseFile map[string]json.RawMessage
 				b, err := os.ReadFile(a.path + ".lease")
 				require.NoError(t, err)
-				require.NoError(t, json.Unmarshal(b, &seat))
-				require.Contains(t, seat, "endpoint")
-				delete(seat, "endpoint")
-				b, err = json.Marshal(seat)
+				require.NoError(t, json.Unmarshal(b, &leaseFile))
+				require.Contains(t, leaseFile, "endpoint")
+				delete(leaseFile, "endpoint")
+				b, err = json.Marshal(leaseFile)
 				require.NoError(t, err)
 				require.NoError(t, os.WriteFile(a.path+".lease", b, 0o600))
 			}

@@ -59,14 +59,14 @@ const startTimeout = 3 * time.Second
 // applies, Join returns immediately instead, and takes over the lease in the background.
 func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) error {
 	if s.gate != nil && !s.admitted && !s.holding() {
-		if id := s.readSeat(f.ID); id != "" {
-			s.gate.mine.Seat = id
-			s.seated = true
+		if id := s.loadLeaseFile(f.ID); id != "" {
+			s.gate.mine.LeaseFileID = id
+			s.heldLast = true
 			s.gate.handedOver = predecessor != nil
 		}
 	}
-	optional := !s.opt.Strict && !s.created && (s.seated || s.lease == nil)
-	j := &joining{admission: s.newAdmission(s.seated && s.lease != nil, optional), file: f, optional: optional, result: make(chan error), outage: make(chan error), gone: make(chan struct{})}
+	optional := !s.opt.Strict && !s.created && (s.heldLast || s.lease == nil)
+	j := &joining{admission: s.newAdmission(s.heldLast && s.lease != nil, optional), file: f, optional: optional, result: make(chan error), outage: make(chan error), gone: make(chan struct{})}
 	j.verify, j.failed = j.check, j.report
 	defer close(j.gone)
 	if predecessor != nil && j.silence() {
@@ -173,8 +173,8 @@ func (j *joining) endFirstAttempt() {
 
 // finish does what remains once the file has been admitted.
 func (j *joining) finish(ctx context.Context) error {
-	if j.lease != nil && !j.seated {
-		j.writeSeat(j.lease.mine.Seat, j.file.ID)
+	if j.lease != nil && !j.heldLast {
+		j.writeLeaseFile(j.lease.mine.LeaseFileID, j.file.ID)
 	}
 	for j.archives {
 		err := j.uploadArchive(ctx)
@@ -222,7 +222,7 @@ func (j *joining) check(ctx context.Context, l *listing) error {
 			"to discard those changes instead, run `savepoint backup %s COPY` and replace the file with the copy", backup.ErrStale, left.String(), filepath.Base(j.path))
 	}
 	// The file from which the end of the log was stored has those changes, listed or not.
-	if own := j.seated && j.file.History.Last >= l.end.Pos; !own {
+	if own := j.heldLast && j.file.History.Last >= l.end.Pos; !own {
 		err = l.complete()
 	}
 	if left == nil || err != nil {

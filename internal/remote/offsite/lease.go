@@ -29,17 +29,19 @@ const (
 // equal. This matters for an object store that derives an object's version from its content,
 // because such an object store would otherwise repeat a version.
 type leaseRecord struct {
-	Object     string           `json:"object"`
-	Term       uint64           `json:"term"`   // increases with each holder
-	Beat       uint64           `json:"beat"`   // increases with each write by the holder
-	Holder     string           `json:"holder"` // random for each process
-	Seat       string           `json:"seat"`   // the ID of the holder's seat, which survives restarts
-	Host       string           `json:"host"`
-	Lasts      time.Duration    `json:"lasts"`
-	Free       bool             `json:"free,omitempty"`
-	Challenged bool             `json:"challenged,omitempty"`
-	Time       time.Time        `json:"time"`         // for people only: clocks of different hosts are never compared
-	End        continuous.Point `json:"end,omitzero"` // the log reaches at least this far; see listing
+	Object string `json:"object"`
+	Term   uint64 `json:"term"`   // increases with each holder
+	Beat   uint64 `json:"beat"`   // increases with each write by the holder
+	Holder string `json:"holder"` // random for each process
+	// LeaseFileID is the ID in the holder's lease file, which survives restarts. Its key is part of
+	// the stored format, and must not change.
+	LeaseFileID string           `json:"seat"`
+	Host        string           `json:"host"`
+	Lasts       time.Duration    `json:"lasts"`
+	Free        bool             `json:"free,omitempty"`
+	Challenged  bool             `json:"challenged,omitempty"`
+	Time        time.Time        `json:"time"`         // for people only: clocks of different hosts are never compared
+	End         continuous.Point `json:"end,omitzero"` // the log reaches at least this far; see listing
 
 	version string // empty if the object does not exist
 }
@@ -124,20 +126,20 @@ func (l *lease) confirmAt(t time.Time) {
 	l.term, l.confirmed = l.mine.Term, t
 }
 
-// holder returns who has written r. A predecessor has the same seat, and either the same host or
-// has handed over. It no longer uses the file, because the caller holds the file's lock.
+// holder returns who has written r. A predecessor has the same lease file, and either the same host
+// or has handed over. It no longer uses the file, because the caller holds the file's lock.
 func (l *lease) holder(r *leaseRecord) startup.Holder {
 	switch {
 	case r.version == "":
 		return startup.Nobody
 	case r.Holder == l.mine.Holder:
 		return startup.Self
-	case r.Seat != l.mine.Seat:
+	case r.LeaseFileID != l.mine.LeaseFileID:
 		return startup.Stranger
 	case l.handedOver || (r.Host == l.mine.Host && r.Host != ""):
 		return startup.Predecessor
 	}
-	return startup.SameSeat
+	return startup.SameDisk
 }
 
 // confirm checks that this process still holds the lease. It removes another process's challenge,

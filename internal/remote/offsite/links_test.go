@@ -21,7 +21,7 @@ func (s *server) release(file string) *server {
 	return s
 }
 
-func TestSeat_BehindALink(t *testing.T) {
+func TestLeaseFile_BehindALink(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
 		a := s.server().start().play("g", 1)
 		a.stop()
@@ -41,7 +41,7 @@ func TestSeat_BehindALink(t *testing.T) {
 }
 
 // A server that has lost the lease must not start through the link of an earlier deploy either.
-func TestSeat_BehindAnEarlierLink(t *testing.T) {
+func TestLeaseFile_BehindAnEarlierLink(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
 		a := s.server().start().play("g", 1)
 		a.stop()
@@ -85,19 +85,19 @@ func TestArchive_BehindALink_IsUploaded(t *testing.T) {
 	})
 }
 
-// A seat that stayed would let the replaced server start during an outage.
-func TestSeat_UnreadableIsRemoved(t *testing.T) {
+// A lease file that stayed would let the replaced server start during an outage.
+func TestLeaseFile_UnreadableIsRemoved(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
 		a := s.server().start().play("g", 1)
-		seat := a.path + ".lease"
-		require.NoError(t, os.Remove(seat))
-		require.NoError(t, os.Symlink(seat, seat)) // Reading it fails, even for root.
+		leaseFile := a.path + ".lease"
+		require.NoError(t, os.Remove(leaseFile))
+		require.NoError(t, os.Symlink(leaseFile, leaseFile)) // Reading it fails, even for root.
 		a.link.fail(down)
 		s.server().start()
 		a.link.fail(nil)
 		time.Sleep(time.Minute)
 		require.Equal(t, "lost", a.lease())
-		_, err := os.Lstat(seat)
+		_, err := os.Lstat(leaseFile)
 		assert.ErrorIs(t, err, os.ErrNotExist)
 	})
 }

@@ -28,7 +28,7 @@ func Required(path string, o backup.Options, database string) bool {
 		return true
 	}
 	defer s.cancel()
-	return o.Strict || (s.lease != nil && s.validSeat(database).ID == "")
+	return o.Strict || (s.lease != nil && s.validLeaseFile(database).ID == "")
 }
 
 // Preflight returns an error unless the file at an absolute path could continue the backup right
@@ -52,14 +52,14 @@ func Preflight(ctx context.Context, path string, o backup.Options, f File, moved
 			return err
 		}
 	}
-	seat := s.validSeat(f.ID).ID
-	if seat != "" && r.Seat == seat { // The backup is this file's, so it need not be read.
+	leaseFileID := s.validLeaseFile(f.ID).ID
+	if leaseFileID != "" && r.LeaseFileID == leaseFileID { // The backup is this file's, so it need not be read.
 		return s.probeAccess(ctx)
 	}
 	if err := compareOpen(ctx, s.target, f, moved); err != nil {
 		return err
 	}
-	if r.version != "" && (!r.Free || (seat != "" && s.lease != nil)) {
+	if r.version != "" && (!r.Free || (leaseFileID != "" && s.lease != nil)) {
 		return fmt.Errorf("%w: its lease was taken on %q, and the running process cannot pass it on: correct the URL, or stop the running process first", engine.ErrLocked, r.Host)
 	}
 	return s.probeAccess(ctx)

@@ -172,9 +172,9 @@ func (p *progress) Get(ctx context.Context, name string) (io.ReadCloser, error) 
 // database.
 func (s *Site) Created() bool { return s.created }
 
-// RemoveFile removes the database file and its seat. It is for a newly created database whose Open
-// has failed.
+// RemoveFile removes the database file and its lease file. It is for a newly created database whose
+// Open has failed.
 func (s *Site) RemoveFile() error {
-	s.removeSeat()
+	s.removeLeaseFile()
 	return os.Remove(beside.Locate(s.path).Real)
 }

@@ -29,7 +29,7 @@ type Site struct {
 	gate   *lease   // the lease even if it is turned off; nil if the object store cannot have one
 	stored furthest // of the objects that this process has stored
 
-	seated   bool // the seat file is valid
+	heldLast bool // a valid lease file shows that this database file was the last to hold the lease
 	admitted bool // see admit
 	created  bool // there was neither a file nor a backup
 	archives bool // the archive is at this location
@@ -61,7 +61,7 @@ func New(path string, o backup.Options, wait time.Duration, log *slog.Logger) (*
 	s := &Site{path: path, opt: o.WithDefaults(path), wait: wait, log: log, target: t, lost: make(chan struct{}), tried: make(chan struct{})}
 	if target, ok := t.(backup.Swapper); ok {
 		s.gate = newLease(target, s.opt.Lease)
-		s.gate.mine.Seat = rand.Text()
+		s.gate.mine.LeaseFileID = rand.Text()
 		if s.opt.Lease > 0 {
 			s.lease = s.gate
 		} else {
@@ -149,10 +149,10 @@ func (s *Site) noteFailure(err error) {
 	s.failure = err
 }
 
-// lose records that another server has taken over the backup. It removes the seat, stops all writes
-// to the location and closes [Site.Lost].
+// lose records that another server has taken over the backup. It removes the lease file, stops all
+// writes to the location and closes [Site.Lost].
 func (s *Site) lose(why error) {
-	s.removeSeat()
+	s.removeLeaseFile()
 	if s.end(why) {
 		close(s.lost)
 	}
@@ -295,7 +295,7 @@ func (s *Site) Leave() {
 		ctx, cancel := context.WithTimeout(context.Background(), releaseLimit)
 		defer cancel()
 		if err := s.lease.release(ctx, s.stored.point()); errors.Is(err, engine.ErrLost) {
-			s.removeSeat()
+			s.removeLeaseFile()
 		}
 	}
 }

@@ -56,7 +56,7 @@ func (s *Setup) Infer(pid int) *Inventory {
 	theirs, _ := startedWith(pid, s.Path)
 	ours, _ := startedWith(os.Getpid(), s.Path)
 	old := &Inventory{Stores: theirs.without(ours), inferred: true}
-	location, database, unused := offsite.LastSeat(s.Path)
+	location, database, unused := offsite.LastLease(s.Path)
 	old.Database = database
 	// A backup without a lease leaves the lease file of an earlier one in place.
 	if location != "" && !unused && (theirs == nil || len(theirs.ofKind(kindBackup)) == 0) {

@@ -54,7 +54,7 @@ type upload struct {
 type record struct {
 	version, beat    int
 	holder           *process // nil if there is no lease
-	seat, host       int
+	leaseFile, host  int
 	free, challenged bool
 	end              int // the number of uploads
 }
@@ -66,14 +66,14 @@ type world struct {
 	now     time.Duration
 	tasks   []*task
 
-	lease     record
-	uploads   []upload
-	takes     int
-	lag       time.Duration
-	calm      bool // no new faults begin
-	forgetful bool // the answer to every write of the lease is lost
-	processes []*process
-	seats     int
+	lease      record
+	uploads    []upload
+	takes      int
+	lag        time.Duration
+	calm       bool // no new faults begin
+	forgetful  bool // the answer to every write of the lease is lost
+	processes  []*process
+	leaseFiles int
 }
 
 // A task is a coroutine that runs at simulated times.
@@ -142,17 +142,17 @@ func (w *world) run() {
 }
 
 type disk struct {
-	exists     bool
-	file       *move
-	seat, host int
-	downUntil  time.Duration
-	slow       bool
-	running    *process
+	exists          bool
+	file            *move
+	leaseFile, host int
+	downUntil       time.Duration
+	slow            bool
+	running         *process
 }
 
 // operate does one thing that an operator or an accident might do.
 func (w *world) operate(d, other *disk) {
-	config := startup.Config{Leased: true, Seated: d.seat != 0, Optional: d.seat != 0 && !w.chance(4)}
+	config := startup.Config{Leased: true, HeldLast: d.leaseFile != 0, Optional: d.leaseFile != 0 && !w.chance(4)}
 	if w.chance(3) {
 		config.Wait = time.Hour
 	}
@@ -171,9 +171,9 @@ func (w *world) operate(d, other *disk) {
 		}
 	case p != nil && !p.dead:
 	case n == 3:
-		d.exists, d.file, d.seat = false, nil, 0
+		d.exists, d.file, d.leaseFile = false, nil, 0
 	case n == 4: // A clone of a disk, which may be in use, or a snapshot of it.
-		d.exists, d.file, d.seat = other.exists, other.file, other.seat
+		d.exists, d.file, d.leaseFile = other.exists, other.file, other.leaseFile
 		for d.file != nil && !w.chance(3) {
 			d.file = d.file.before
 		}
@@ -185,11 +185,11 @@ func (w *world) operate(d, other *disk) {
 type process struct {
 	*world
 	*disk
-	config     startup.Config
-	machine    *startup.Machine
-	sleep      sleeper
-	mySeat     int
-	handedOver bool
+	config      startup.Config
+	machine     *startup.Machine
+	sleep       sleeper
+	myLeaseFile int
+	handedOver  bool
 
 	dead, closing, joined bool
 	confirmed             time.Duration
@@ -203,10 +203,10 @@ type process struct {
 }
 
 func (w *world) start(d *disk, c startup.Config, handover bool) *process {
-	p := &process{world: w, disk: d, config: c, machine: startup.New(c), mySeat: d.seat, handedOver: handover}
-	if p.mySeat == 0 {
-		w.seats++
-		p.mySeat = w.seats
+	p := &process{world: w, disk: d, config: c, machine: startup.New(c), myLeaseFile: d.leaseFile, handedOver: handover}
+	if p.myLeaseFile == 0 {
+		w.leaseFiles++
+		p.myLeaseFile = w.leaseFiles
 	}
 	d.running, w.processes = p, append(w.processes, p)
 	w.spawn(func(sleep sleeper) {
@@ -268,7 +268,7 @@ func (p *process) swap(r record, applied func()) startup.Result {
 }
 
 func (p *process) mine() record {
-	return record{beat: p.read.version + 1, holder: p, seat: p.mySeat, host: p.host, free: !p.config.Leased, end: p.read.end}
+	return record{beat: p.read.version + 1, holder: p, leaseFile: p.myLeaseFile, host: p.host, free: !p.config.Leased, end: p.read.end}
 }
 
 func (p *process) holder(r record) startup.Holder {
@@ -277,12 +277,12 @@ func (p *process) holder(r record) startup.Holder {
 		return startup.Nobody
 	case r.holder == p:
 		return startup.Self
-	case r.seat != p.mySeat:
+	case r.leaseFile != p.myLeaseFile:
 		return startup.Stranger
 	case r.host == p.host:
 		return startup.Predecessor
 	}
-	return startup.SameSeat
+	return startup.SameDisk
 }
 
 // join carries out the steps of the machine.
@@ -343,12 +343,12 @@ func (p *process) observe(r record, since time.Duration) {
 	if r.holder != nil {
 		l.Version, l.Beat = fmt.Sprint(r.version), fmt.Sprint(r.beat)
 	}
-	running := l.Holder == startup.SameSeat && !r.free && p.holder(p.read) == l.Holder && !p.read.free && r.beat != p.read.beat
+	running := l.Holder == startup.SameDisk && !r.free && p.holder(p.read) == l.Holder && !p.read.free && r.beat != p.read.beat
 	serving := p.machine.Serving()
 	p.read, p.answered = r, true
 	p.machine.Read(since, l)
 	if l.Holder == startup.Stranger {
-		p.doubted, p.seat = true, 0
+		p.doubted, p.leaseFile = true, 0
 	}
 	if serving && (l.Holder == startup.Stranger || running) {
 		p.check(!p.machine.Serving(), "4: a server that has been replaced still accepts moves")
@@ -409,7 +409,7 @@ func (p *process) admitted() {
 		p.exists, p.file = true, p.downloaded
 		p.reached["restored"]++
 	}
-	p.joined, p.seat = true, p.mySeat
+	p.joined, p.leaseFile = true, p.myLeaseFile
 	if p.lease.holder != p { // It was replaced while the answer was under way, and stores nothing.
 		return
 	}
@@ -430,7 +430,7 @@ func (p *process) hold() {
 		var r record
 		if p.request(func() { r = p.lease }) {
 			if p.read = r; r.holder != p {
-				p.seat = 0
+				p.leaseFile = 0
 				return
 			}
 			if !r.challenged || p.swap(p.mine(), func() {}) == startup.OK {

@@ -33,8 +33,8 @@ type Config struct {
 	// Leased is false if the server uses no lease. It then only makes sure that no other server
 	// holds one. If it takes an expired lease, it releases it in the same write.
 	Leased bool
-	// Seated means that the file was the last to hold the lease, as far as its host knows.
-	Seated bool
+	// HeldLast means that the file was the last to hold the lease, as far as its host knows.
+	HeldLast bool
 	// Optional means that the server may accept moves while the object store is unreachable.
 	Optional bool
 	// Wait is how long the server waits for a holder that is running.
@@ -49,7 +49,7 @@ const (
 	Nobody      Holder = iota // there is no lease object
 	Self                      // this process
 	Predecessor               // an earlier process that had this very file open
-	SameSeat                  // this disk on another host, or a clone of it that may be running
+	SameDisk                  // this disk on another host, or a clone of it that may be running
 	Stranger
 )
 
@@ -154,7 +154,7 @@ func (m *Machine) Read(now time.Duration, l Lease) {
 		m.seen, m.rejected = now, 0
 		m.verified = m.verified && l.Holder == Self
 	}
-	held := !l.Free && (l.Holder == SameSeat || l.Holder == Stranger)
+	held := !l.Free && (l.Holder == SameDisk || l.Holder == Stranger)
 	replaced := m.config.Leased && l.Holder == Stranger
 	m.lease = l
 	m.waiting = held
@@ -167,7 +167,7 @@ func (m *Machine) Read(now time.Duration, l Lease) {
 	switch {
 	case m.serving && replaced, held && holderAnswered && (m.serving || now >= m.config.Wait):
 		m.refuse(Locked)
-	case !m.probed && (!m.config.Seated || l.Holder == Nobody):
+	case !m.probed && (!m.config.HeldLast || l.Holder == Nobody):
 		m.step = Probe
 	case m.rejected >= maxRejections && m.config.Leased:
 		m.rejected = 0

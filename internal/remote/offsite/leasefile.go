@@ -1,0 +1,189 @@
+package offsite
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/remote/ownership"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
+)
+
+// A leaseFile is the content of the .lease file next to a database file. It records that the
+// database file was the last to hold the lease, as far as this host knows. With a lease file, the
+// database may start while the object store is down, and after a crash it need not wait for the
+// lease to expire. Nothing else depends on the lease file, so it is safe to remove.
+//
+// If the file's path is a symbolic link, there are two copies: one next to the target, for
+// processes with another link, and one next to the link, for earlier releases.
+type leaseFile struct {
+	ID        string          `json:"id"`
+	Location  string          `json:"location"`
+	Endpoint  *string         `json:"endpoint"` // nil if an earlier release wrote the lease file
+	Database  string          `json:"database"`
+	Directory ownership.Place `json:"directory"`
+	// Unused means that the latest server ran without the backup. Earlier releases ignore it.
+	Unused bool `json:"unused,omitzero"`
+	// Link is the file's other path, if that has a copy too: the link, or its target.
+	Link string `json:"link,omitzero"`
+}
+
+const leaseFileSuffix = ".lease"
+
+// loadLeaseFile returns the ID in the lease file, or "" if there is none for this database and
+// location. A lease file records the identity of its directory, so it is not valid in a copy of
+// that directory elsewhere. It stays valid if the directory's volume moves to another host. A lease
+// file without an endpoint gets the current one.
+func (s *Site) loadLeaseFile(database string) string {
+	was := s.validLeaseFile(database)
+	// Without an endpoint, the lease file would stay valid for all of them.
+	if was.ID != "" && (was.Endpoint == nil || was.Unused || !was.isComplete(s.path)) {
+		s.writeLeaseFile(was.ID, database)
+	}
+	return was.ID
+}
+
+// validLeaseFile is like loadLeaseFile, but returns the lease file, and changes nothing.
+func (s *Site) validLeaseFile(database string) leaseFile {
+	if was := localLeaseFile(s.path); was.Database == database && s.isAt(was) {
+		return was
+	}
+	return leaseFile{}
+}
+
+// isAt reports whether a lease file is for the location of s.
+func (s *Site) isAt(was leaseFile) bool {
+	return was.Location == s.Location() && (was.Endpoint == nil || *was.Endpoint == s.address().Endpoint)
+}
+
+// localLeaseFile returns the lease file of the database file at path. Of two copies, the later one
+// counts, because an earlier release updates only one.
+func localLeaseFile(path string) (latest leaseFile) {
+	var written time.Time
+	for _, path := range beside.Locate(path).Paths("") {
+		info, err := os.Stat(path + leaseFileSuffix)
+		if was := leaseFileAt(path); err == nil && was.ID != "" && !was.revoked() && !info.ModTime().Before(written) {
+			latest, written = was, info.ModTime()
+		}
+	}
+	return latest
+}
+
+// revoked reports whether the other copy has been removed while its path remains. A process that
+// loses the lease does not know of other links, and an earlier release does not know of the target.
+func (f leaseFile) revoked() bool {
+	return f.Link != "" && ownership.Taken(f.Link) && !ownership.Taken(f.Link+leaseFileSuffix)
+}
+
+// isComplete reports whether f is stored next to each path of the file at path.
+func (f leaseFile) isComplete(path string) bool {
+	file := beside.Locate(path)
+	if !file.IsLink() {
+		return true
+	}
+	real := leaseFileAt(file.Real)
+	return real.ID == f.ID && real.Link == file.Link() && leaseFileAt(file.Given).ID == f.ID
+}
+
+// leaseFileAt returns the lease file next to path, if it was written in that directory.
+func leaseFileAt(path string) leaseFile {
+	was, _ := readLeaseFileAt(path) // Without a lease file, a start only requires the backup to be reachable.
+	return was
+}
+
+// readLeaseFileAt is like leaseFileAt, but returns an error if the file may exist and cannot be
+// read.
+func readLeaseFileAt(path string) (was leaseFile, err error) {
+	b, err := os.ReadFile(path + leaseFileSuffix)
+	if errors.Is(err, fs.ErrNotExist) {
+		return leaseFile{}, nil
+	}
+	if err != nil || json.Unmarshal(b, &was) != nil {
+		return leaseFile{}, err
+	}
+	then, now := was.Directory, ownership.PlaceOf(filepath.Dir(path))
+	if (then.Host == now.Host && then.Path == now.Path) || (then.Number == now.Number && then.Born == now.Born && now.Born != 0) {
+		return was, nil
+	}
+	return leaseFile{}, nil
+}
+
+// LastLease returns the location of the backup whose lease the file at path held last, and the ID
+// of the database. Both are "" if there is no lease file. unused means that a server has since run
+// without that backup.
+func LastLease(path string) (location, database string, unused bool) {
+	was := localLeaseFile(path)
+	return was.Location, was.Database, was.Unused
+}
+
+// markUnused records in the lease file, if there is one, that the file runs without that backup.
+func markUnused(path string) error {
+	was := localLeaseFile(path)
+	if was.ID == "" || was.Unused {
+		return nil
+	}
+	was.Unused = true
+	return was.write(path)
+}
+
+// write stores f next to each path of the file at path.
+func (f leaseFile) write(path string) error {
+	file := beside.Locate(path)
+	if !file.IsLink() {
+		return f.writeAt(path, "")
+	}
+	if err := f.writeAt(file.Given, file.Real); err != nil {
+		return errors.Join(err, f.writeAt(file.Real, ""))
+	}
+	if err := f.writeAt(file.Real, file.Link()); err != nil {
+		return errors.Join(err, f.writeAt(file.Given, ""))
+	}
+	return nil
+}
+
+// writeAt stores f next to path. other is the path that has the other copy, or "".
+func (f leaseFile) writeAt(path, other string) error {
+	f.Directory, f.Link = ownership.PlaceOf(filepath.Dir(path)), other
+	return atomicfile.Write(path+leaseFileSuffix, func(w io.Writer) error { return json.NewEncoder(w).Encode(f) })
+}
+
+// KeepLeaseFile returns a function that restores the current lease file of the file at path. A
+// successor with another URL may replace the lease file and then fail. Without it, the old process
+// would wait for its own lease to expire.
+func KeepLeaseFile(path string) (restore func() error) {
+	was := localLeaseFile(path)
+	return func() error {
+		if was.ID == "" || localLeaseFile(path).ID == was.ID {
+			return nil
+		}
+		return was.write(path)
+	}
+}
+
+func (s *Site) writeLeaseFile(id, database string) {
+	now := leaseFile{ID: id, Location: s.Location(), Endpoint: new(s.address().Endpoint), Database: database}
+	if err := now.write(s.path); err != nil {
+		s.log.Warn("cannot write the .lease file next to the database: no data is affected, but the next start may require the backup to be reachable", "error", err)
+	}
+}
+
+// removeLeaseFile removes the lease file for this location. What happens here says nothing about
+// the lease of another one. A lease file that cannot be read may be for this location, so it is
+// removed too.
+func (s *Site) removeLeaseFile() {
+	var err error
+	for _, path := range beside.Locate(s.path).Paths("") {
+		was, unread := readLeaseFileAt(path)
+		if unread != nil || s.isAt(was) {
+			err = errors.Join(err, atomicfile.Remove(path+leaseFileSuffix))
+		}
+	}
+	if err != nil {
+		s.log.Warn("another server has taken over the backup's lease, but the .lease file next to this database cannot be removed: remove it, or this server could start again with outdated data while the backup is unreachable", "error", err)
+	}
+}
