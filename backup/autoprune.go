@@ -29,8 +29,9 @@ func (c *copier) prune(ctx context.Context, f *finder) {
 		return
 	}
 	removed, err := c.removeExpired(ctx, f)
+	refused := c.noteRefusedDelete(err)
 	switch {
-	case c.deleteRefused(err) || ctx.Err() != nil: // If Close interrupted it, the next prune finishes the work.
+	case refused || ctx.Err() != nil: // If Close interrupted it, the next prune finishes the work.
 	case err != nil:
 		c.backup.log.Warn("removing old parts of the continuous backup failed; nothing is lost, but the old parts take up space until a later attempt succeeds", "error", err)
 	case removed.Copies > 0:
@@ -52,7 +53,14 @@ func (c *copier) removeExpired(ctx context.Context, f *finder) (_ Pruned, err er
 		}
 	}
 	f.Client = quiet
-	p := pruner{finder: f, keep: o.Keep, keepFor: o.KeepFor, most: maxPruned, idle: max(0, c.backup.copyAge()), stays: map[string]bool{}}
+	p := pruner{
+		finder:  f,
+		keep:    o.Keep,
+		keepFor: o.KeepFor,
+		most:    maxPruned,
+		idle:    max(0, c.backup.copyAge()),
+		stays:   map[string]bool{},
+	}
 	own := f.Named(c.backup.writer.g.Name)
 	for _, way := range f.routes(target{g: own, change: math.MaxUint64}) {
 		if len(p.stays) < o.Keep { // An idle database must not look like an abandoned timeline.
@@ -68,8 +76,10 @@ func (c *copier) removeExpired(ctx context.Context, f *finder) (_ Pruned, err er
 		err = p.logs(ctx)
 	}
 	if err == nil && !state.clean && time.Since(state.swept).Abs() >= o.maxCopyAge() {
-		if err = p.chunks(ctx); err == nil && !p.removed.Busy {
-			state.clean, state.swept = true, time.Now()
+		err = p.chunks(ctx)
+		if err == nil && !p.removed.Busy {
+			state.clean = true
+			state.swept = time.Now()
 		}
 	}
 	if err == nil {
@@ -78,9 +88,9 @@ func (c *copier) removeExpired(ctx context.Context, f *finder) (_ Pruned, err er
 	return p.removed, err
 }
 
-// deleteRefused reports whether err is a permission error. If so, it suspends pruning, and logs a
-// warning the first time.
-func (c *copier) deleteRefused(err error) bool {
+// noteRefusedDelete reports whether err is a permission error. If so, it suspends pruning, and logs
+// a warning the first time.
+func (c *copier) noteRefusedDelete(err error) bool {
 	if !errors.Is(err, fs.ErrPermission) {
 		return false
 	}

@@ -72,10 +72,14 @@ func (c *copier) release(ctx context.Context) {
 	var err error
 	if time.Since(c.abandoned) < lateManifest {
 		err = shortenMarker(ctx, quiet, c.busy, c.abandoned)
-	} else if err = quiet.Delete(ctx, c.busy); c.deleteRefused(err) {
-		err = putMarker(ctx, quiet, c.busy, continuous.FirstTime)
-	} else if err == nil {
-		c.pruning.refused = time.Time{}
+	} else {
+		err = quiet.Delete(ctx, c.busy)
+		refused := c.noteRefusedDelete(err)
+		if refused {
+			err = putMarker(ctx, quiet, c.busy, continuous.FirstTime)
+		} else if err == nil {
+			c.pruning.refused = time.Time{}
+		}
 	}
 	if err == nil {
 		c.busy = ""
@@ -92,7 +96,9 @@ func endCopies(ctx context.Context, c *continuous.Client, before uint64, eras []
 		return err
 	}
 	for _, name := range busy {
-		if name != busyName(before) && !slices.ContainsFunc(eras, func(e engine.Era) bool { return name == busyName(e.ID) }) {
+		leftBy := func(e engine.Era) bool { return name == busyName(e.ID) }
+		own := name == busyName(before) || slices.ContainsFunc(eras, leftBy)
+		if !own {
 			continue
 		}
 		if markerLife(ctx, c, name) <= 2*lateManifest { // It was shortened already, perhaps by a different clock.

@@ -87,7 +87,9 @@ func (c *checker) run(ctx context.Context) error {
 		return err
 	}
 	copies := copiesOf(all)
-	err = parallel.Each(ctx, continuous.Concurrency, len(copies), func(ctx context.Context, i int) error { return c.manifest(ctx, &copies[i]) })
+	err = parallel.Each(ctx, continuous.Concurrency, len(copies), func(ctx context.Context, i int) error {
+		return c.manifest(ctx, &copies[i])
+	})
 	if err != nil {
 		return err
 	}
@@ -108,7 +110,10 @@ func (c *checker) run(ctx context.Context) error {
 	if err := c.client.Expect(ctx, len(reads)); err != nil {
 		return err
 	}
-	if err := parallel.Each(ctx, continuous.Concurrency, len(reads), func(ctx context.Context, i int) error { return reads[i](ctx) }); err != nil {
+	err = parallel.Each(ctx, continuous.Concurrency, len(reads), func(ctx context.Context, i int) error {
+		return reads[i](ctx)
+	})
+	if err != nil {
 		return err
 	}
 	gaps := f.neededGaps()
@@ -118,7 +123,9 @@ func (c *checker) run(ctx context.Context) error {
 			if gap.After != (Moment{}) {
 				where = fmt.Sprint("after ", gap.After)
 			}
-			c.found.Problems = append(c.found.Problems, Problem{g.Object("log"), fmt.Errorf("%s: %s %s %s missing", g.Object("log"), plural.Count(gap.Changes, "change"), where, plural.Pick(gap.Changes, "is", "are"))})
+			log := g.Object("log")
+			why := fmt.Errorf("%s: %s %s %s missing", log, plural.Count(gap.Changes, "change"), where, plural.Pick(gap.Changes, "is", "are"))
+			c.found.Problems = append(c.found.Problems, Problem{log, why})
 		}
 	}
 	return nil

@@ -25,7 +25,8 @@ func randomChunk() []byte {
 }
 
 func TestChunk_Stored(t *testing.T) {
-	text, random := bytes.Repeat([]byte("move"), continuous.MinChunk/4), randomChunk()
+	text := bytes.Repeat([]byte("move"), continuous.MinChunk/4)
+	random := randomChunk()
 	target := &fakestore.Memory{}
 	c := copierTo(target)
 	s, stored, err := storeFile(t, c, slices.Concat(text, make([]byte, continuous.MinChunk), random))
@@ -92,11 +93,13 @@ func TestChunk_Format1(t *testing.T) {
 	var ids [][sha256.Size]byte
 	for _, b := range []byte("ab") {
 		chunk := bytes.Repeat([]byte{b}, continuous.MinChunk)
-		file, ids = append(file, chunk...), append(ids, sha256.Sum256(chunk))
+		file = append(file, chunk...)
+		ids = append(ids, sha256.Sum256(chunk))
 	}
 	manifest, err := continuous.EncodeObject(&continuous.CopyHeader{Object: continuous.ObjectPrefix + "copy" + continuous.Format1, Time: continuous.FirstTime, Bytes: 2 * continuous.MinChunk, Chunk: continuous.MinChunk}, continuous.AppendHashes(nil, ids))
 	require.NoError(t, err)
-	g, at := continuous.Generation{Name: continuous.GenerationName(1, 1)}, continuous.FullCopy{Time: continuous.FirstTime}
+	g := continuous.Generation{Name: continuous.GenerationName(1, 1)}
+	at := continuous.FullCopy{Time: continuous.FirstTime}
 	require.NoError(t, c.client.Put(t.Context(), g.Object(at.Name()), manifest))
 	require.NoError(t, c.client.Put(t.Context(), continuous.ChunkName(ids[0]), file[:continuous.MinChunk]))
 

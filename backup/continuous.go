@@ -81,8 +81,10 @@ func New(path string, o Options, log *slog.Logger) *Continuous {
 	c.client = continuous.NewClient(c.opt.Target).OnFailure(c.failed)
 	c.flush = make(chan struct{}, 1)
 	c.stop = func() {}
-	c.client.OnLost, c.checkNow = c.failed, make(chan struct{}, 1)
-	c.writer.backup, c.writer.joins = c, newJoiner(&c.writer)
+	c.client.OnLost = c.failed
+	c.checkNow = make(chan struct{}, 1)
+	c.writer.backup = c
+	c.writer.joins = newJoiner(&c.writer)
 	unexported.Set[continuous.RequestCopy](&c.requestSlot, c.requestCopy)
 	return c
 }
@@ -92,7 +94,8 @@ func New(path string, o Options, log *slog.Logger) *Continuous {
 func (c *Continuous) Opened(o engine.Origin) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.origin, c.since = o, time.Now()
+	c.origin = o
+	c.since = time.Now()
 }
 
 // opened reports whether the engine has called Opened, and will therefore deliver its changes. It
@@ -181,13 +184,16 @@ func signal(c chan struct{}) {
 // last one is full, or if change does not follow it directly. The caller holds mu.
 func (c *Continuous) last(change *engine.Change) *packed {
 	if n := len(c.queue); n > 0 {
-		if p := c.queue[n-1]; p.header.Last+1 == change.Number && len(p.body)+len(change.Bytes) < continuous.SegmentSize {
+		p := c.queue[n-1]
+		follows := p.header.Last+1 == change.Number
+		if follows && len(p.body)+len(change.Bytes) < continuous.SegmentSize {
 			return p
 		}
 	}
 	p := new(packed)
 	if n := len(c.spare); n > 0 {
-		p.body, c.spare = c.spare[n-1], c.spare[:n-1]
+		p.body = c.spare[n-1]
+		c.spare = c.spare[:n-1]
 	}
 	c.queue = append(c.queue, p)
 	return p
@@ -229,7 +235,8 @@ func (c *Continuous) take(last uint64) (p *packed) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.queue) > 0 && c.queue[0].header.First <= last {
-		p, c.queue = c.queue[0], c.queue[1:]
+		p = c.queue[0]
+		c.queue = c.queue[1:]
 		c.packed = p.header.First
 	}
 	return p
@@ -258,7 +265,8 @@ func (c *Continuous) stored(size int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.stats.Error = ""
-	c.waiting, c.packed = c.waiting-size, 0
+	c.waiting -= size
+	c.packed = 0
 	c.oldest = time.Time{}
 	if len(c.queue) > 0 {
 		c.oldest = c.queue[0].began
@@ -270,7 +278,8 @@ func (c *Continuous) stored(size int64) {
 // lease reports the takeover.
 func (c *Continuous) failed(err error) {
 	c.mu.Lock()
-	first, stop := c.stats.Error == "", c.stop
+	first := c.stats.Error == ""
+	stop := c.stop
 	c.stall.log.fail(first)
 	c.stats.Error = err.Error()
 	c.mu.Unlock()
@@ -286,12 +295,12 @@ func (c *Continuous) awaitLog(ctx context.Context, change uint64) error {
 	for {
 		c.mu.Lock()
 		queued := len(c.queue) > 0 && c.queue[0].header.First <= change
-		waits := queued || (c.packed > 0 && c.packed <= change)
+		uploading := c.packed > 0 && c.packed <= change
 		if queued {
 			signal(c.flush)
 		}
 		c.mu.Unlock()
-		if !waits {
+		if !queued && !uploading {
 			return nil
 		}
 		if pace.Rest(ctx, continuous.DefaultDelay/10) != nil {
@@ -305,11 +314,14 @@ func (c *Continuous) Stats() report.ContinuousStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.stats
-	s.On, s.Waiting = true, c.waiting
+	s.On = true
+	s.Waiting = c.waiting
 	if !c.oldest.IsZero() {
 		s.Behind = max(time.Since(c.oldest), 0)
 	}
-	s.Incomplete = (s.Copies == 0 && !c.writer.linked) || c.broken > c.copied
+	lacksFirstCopy := s.Copies == 0 && !c.writer.linked
+	logHasGap := c.broken > c.copied
+	s.Incomplete = lacksFirstCopy || logHasGap
 	s.Stalled = c.stall.duration(&s)
 	// If nothing can be stored at all, report that now rather than after a minute.
 	if c.writer.g.Name == "" && s.CopyError == "" {
@@ -356,7 +368,8 @@ func (c *Continuous) Close(ctx context.Context) error {
 	if !c.opened() {
 		return nil
 	}
-	storing, cancel := ctx, func() {}
+	storing := ctx
+	cancel := func() {}
 	// Reserve a tenth of the time for cleaning up in the target.
 	if end, ok := ctx.Deadline(); ok {
 		storing, cancel = context.WithDeadline(ctx, end.Add(-time.Until(end)/10))
@@ -365,7 +378,7 @@ func (c *Continuous) Close(ctx context.Context) error {
 	err := c.writer.ship(storing)
 	// After a handover the database is already closed, and the successor makes the full copy.
 	if err == nil && c.Stats().Incomplete && succession.LeavingOf(ctx) == nil {
-		err = c.lastCopy(storing)
+		err = c.makeLastCopy(storing)
 	}
 	if c.copies != nil {
 		c.copies.end(ctx)
@@ -376,7 +389,9 @@ func (c *Continuous) Close(ctx context.Context) error {
 	return err
 }
 
-func (c *Continuous) lastCopy(ctx context.Context) error {
+// makeLastCopy stores the full copy that Close needs, at full speed. It fails if Run was never
+// called, or if the file is larger than maxCopyAtClose.
+func (c *Continuous) makeLastCopy(ctx context.Context) error {
 	if c.copies == nil {
 		return errors.New("the backup needs a full copy, but Close cannot make one because Run was not called")
 	}
@@ -387,6 +402,7 @@ func (c *Continuous) lastCopy(ctx context.Context) error {
 	if info.Size() > maxCopyAtClose {
 		return fmt.Errorf("the backup needs a full copy, but the file is too large (%d MiB) to copy without delaying Close", info.Size()>>20)
 	}
-	c.copies.rate, c.copies.awaitLog = 0, func(ctx context.Context, _ uint64) error { return c.writer.ship(ctx) }
+	c.copies.rate = 0
+	c.copies.awaitLog = func(ctx context.Context, _ uint64) error { return c.writer.ship(ctx) }
 	return c.copies.make(ctx)
 }

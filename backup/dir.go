@@ -40,9 +40,11 @@ func (d dir) Put(_ context.Context, name string, data []byte) error {
 		return err
 	}
 	for range 100 {
-		if err = d.put(name, file, data); !errors.Is(err, fs.ErrNotExist) {
+		// A concurrent Delete may remove the still empty directory.
+		err = d.put(name, file, data)
+		if !errors.Is(err, fs.ErrNotExist) {
 			break
-		} // Otherwise a concurrent Delete may have removed the still empty directory.
+		}
 	}
 	return err
 }
@@ -125,7 +127,11 @@ func (d dir) Delete(_ context.Context, name string) error {
 	if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	for parent := filepath.Dir(file); parent != filepath.Clean(string(d)) && os.Remove(parent) == nil; parent = filepath.Dir(parent) {
+	root := filepath.Clean(string(d))
+	for parent := filepath.Dir(file); parent != root; parent = filepath.Dir(parent) {
+		if err := os.Remove(parent); err != nil { // It is not empty.
+			break
+		}
 	}
 	return nil
 }

@@ -43,7 +43,8 @@ func (d dir) versions(name string) (parent string, numbers []uint64, err error) 
 
 // Read implements Swapper.
 func (d dir) Read(_ context.Context, name string) ([]byte, string, error) {
-	for missing := ""; ; {
+	var missing string // the version whose file the previous round did not find
+	for {
 		parent, numbers, err := d.versions(name)
 		if err != nil {
 			return nil, "", err
@@ -74,8 +75,15 @@ func (d dir) Swap(_ context.Context, name, version string, data []byte) (string,
 	if len(numbers) > 0 {
 		last = slices.Max(numbers)
 	}
-	_, plain := os.Stat(parent[:len(parent)-len(versionsSuffix)])
-	if (version == "" && (last > 0 || plain == nil)) || (version != "" && (last == 0 || version != strconv.FormatUint(last, 10))) {
+	_, err = os.Stat(parent[:len(parent)-len(versionsSuffix)])
+	storedByPut := err == nil
+	var conditionHolds bool
+	if version == "" {
+		conditionHolds = last == 0 && !storedByPut
+	} else {
+		conditionHolds = last > 0 && version == strconv.FormatUint(last, 10)
+	}
+	if !conditionHolds {
 		return "", ErrChanged
 	}
 	next := strconv.FormatUint(last+1, 10)

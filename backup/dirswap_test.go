@@ -18,7 +18,8 @@ import (
 
 func TestDir_Swap(t *testing.T) {
 	t.Parallel()
-	dir, ctx := t.TempDir(), t.Context()
+	dir := t.TempDir()
+	ctx := t.Context()
 	s := backup.Dir(dir).(backup.Swapper)
 	_, _, err := s.Read(ctx, "n")
 	require.ErrorIs(t, err, fs.ErrNotExist)

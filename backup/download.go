@@ -28,14 +28,16 @@ type wantedChunk struct {
 // newDownload lists each chunk of a full copy once. It omits zeros, which are not stored.
 func newDownload(h *continuous.CopyHeader, chunks [][sha256.Size]byte) *download {
 	d := &download{header: h}
-	zeros, index := h.Zeros(), map[[sha256.Size]byte]int{}
+	zeros := h.Zeros()
+	index := map[[sha256.Size]byte]int{}
 	for i, hash := range chunks {
 		if hash == zeros {
 			continue
 		}
 		n, seen := index[hash]
 		if !seen {
-			n, index[hash] = len(d.chunks), len(d.chunks)
+			n = len(d.chunks)
+			index[hash] = n
 			d.chunks = append(d.chunks, wantedChunk{hash: hash})
 		}
 		d.chunks[n].at = append(d.chunks[n].at, i)

@@ -46,7 +46,8 @@ func TestDownload_LeavesNothingOfAnEarlierAttempt(t *testing.T) {
 }
 
 func TestDownload_SyncFails(t *testing.T) {
-	failed, normal := errors.New("the disk failed"), atomicfile.Sync
+	failed := errors.New("the disk failed")
+	normal := atomicfile.Sync
 	t.Cleanup(func() { atomicfile.Sync = normal })
 	atomicfile.Sync = func(*os.File) error { return failed }
 	_, err := downloadOver(t, nil, []byte("a store"))

@@ -33,7 +33,10 @@ func (t *tails) add(c *engine.Change, repeated uint64) {
 	t.last = c.Number
 	t.pos = c.Pos
 	t.lsn = c.LSN
-	if c.Number <= repeated+1 || (!advanced && !c.Edit) {
+	if c.Number <= repeated+1 {
+		return
+	}
+	if !advanced && !c.Edit { // It is neither a record nor an edit.
 		return
 	}
 	now := continuous.TailRecord

@@ -70,6 +70,10 @@ func (f *finder) requireBackup(ctx context.Context, when Moment) error {
 // removed.
 func (f *finder) firstCopyInterrupted(busy []string) bool {
 	return slices.ContainsFunc(f.All, func(g *continuous.Generation) bool {
-		return f.Unused(g) && (g.Reach(0) > 0 || slices.Contains(busy, busyName(g.Opening)))
+		if !f.Unused(g) {
+			return false
+		}
+		hasFirstChange := g.Reach(0) > 0
+		return hasFirstChange || slices.Contains(busy, busyName(g.Opening))
 	})
 }

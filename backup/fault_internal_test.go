@@ -42,13 +42,15 @@ func TestDir_PutBesideDelete(t *testing.T) {
 // remains or the new one is complete, and no other file is left behind.
 func TestDir_Faults(t *testing.T) {
 	defer func(real func(*os.File) error) { atomicfile.Sync = real }(atomicfile.Sync)
-	real, path := atomicfile.Sync, t.TempDir()
+	real := atomicfile.Sync
+	path := t.TempDir()
 	d := Dir(path)
 	require.NoError(t, d.Put(t.Context(), "a/b", []byte("old")))
 	for n := 0; ; n++ {
 		calls := 0
 		atomicfile.Sync = func(f *os.File) error {
-			if calls++; calls == n+1 {
+			calls++
+			if calls == n+1 {
 				return syscall.ENOSPC
 			}
 			return real(f)

@@ -50,7 +50,9 @@ func lastLogged(ctx context.Context, c *continuous.Client, g *continuous.Generat
 	log := slices.Clone(g.Log)
 	slices.SortFunc(log, func(a, b continuous.Segment) int { return cmp.Compare(b.Last, a.Last) })
 	// If nothing followed the last full copy, the log up to it may have been pruned or dropped.
-	if n := len(g.Copies); n > 0 && (len(log) == 0 || log[0].Last < g.Copies[n-1].Change) {
+	n := len(g.Copies)
+	logEndsBefore := func(change uint64) bool { return len(log) == 0 || log[0].Last < change }
+	if n > 0 && logEndsBefore(g.Copies[n-1].Change) {
 		h, _, err := g.ReadCopy(ctx, c, &g.Copies[n-1])
 		if continuous.UnlessMissing(err) != nil {
 			return nil, err
@@ -98,7 +100,9 @@ var errLogEnd = errors.New("cannot read where the previous run's log ends")
 // link. But if g has a later full copy, the result is nil. The server that writes g is then
 // probably still running, and may prune the older copy that the link depends on.
 func followedRestore(g *continuous.Generation, change uint64) *continuous.Link {
-	if n := len(g.Copies); change > g.Last() || (n > 0 && g.Copies[n-1].Change > change) {
+	n := len(g.Copies)
+	hasLaterCopy := n > 0 && g.Copies[n-1].Change > change
+	if change > g.Last() || hasLaterCopy {
 		return nil
 	}
 	return &continuous.Link{Generation: g.Name, Change: change, First: 1}
@@ -114,7 +118,9 @@ func followedRestore(g *continuous.Generation, change uint64) *continuous.Link {
 func (f *finder) followedCopy(now time.Time, age time.Duration) map[string]bool {
 	g := f.All[len(f.All)-1]
 	routes := f.routes(target{g: g, change: g.Last()})
-	if s := f.Starts[g]; s == nil || s.Follows == nil || len(routes) == 0 || now.Sub(s.Time) > age {
+	s := f.Starts[g]
+	continuesAnother := s != nil && s.Follows != nil
+	if !continuesAnother || len(routes) == 0 || now.Sub(s.Time) > age {
 		return map[string]bool{}
 	}
 	return map[string]bool{routes[0].g.Object(routes[0].copy.Name()): true}
@@ -132,7 +138,9 @@ func (f *finder) leftAt(g, end *continuous.Generation) uint64 {
 			break
 		}
 		if s.Follows.Generation == g.Name {
-			if eras := f.ErasOf(next); s.Follows.First == 1 && eras[len(eras)-1].After == s.Pos {
+			eras := f.ErasOf(next)
+			repeatedNothing := s.Follows.First == 1 && eras[len(eras)-1].After == s.Pos
+			if repeatedNothing {
 				return s.Follows.Change
 			}
 			break

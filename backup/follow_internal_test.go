@@ -18,7 +18,8 @@ import (
 func TestFinder_Predecessor_FailedRead(t *testing.T) {
 	for _, part := range []string{"/copies/", "/log/", "/start"} {
 		synctest.Test(t, func(t *testing.T) {
-			w, file := newWorld(t, 1), &worldFile{}
+			w := newWorld(t, 1)
+			file := &worldFile{}
 			w.open(file, 1, true)
 			w.putCopy(&worldFile{make([]int, 5), file.eras}, 1) // It is later than the log.
 			f, err := newFinder(t.Context(), w.client)

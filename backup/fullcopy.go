@@ -39,7 +39,15 @@ type copier struct {
 }
 
 func newCopier(c *Continuous, source engine.Backuper, tempParent string, rate int64) *copier {
-	copies := &copier{backup: c, client: c.client.OnFailure(c.copyFailed), source: source, tempParent: tempParent, rate: rate, awaitLog: c.awaitLog, sure: map[string]bool{}}
+	copies := &copier{
+		backup:     c,
+		client:     c.client.OnFailure(c.copyFailed),
+		source:     source,
+		tempParent: tempParent,
+		rate:       rate,
+		awaitLog:   c.awaitLog,
+		sure:       map[string]bool{},
+	}
 	copies.checks = checkState{turn: int(rand.Uint32() >> 2), unwatched: c.watchEdits()}
 	return copies
 }
@@ -55,7 +63,8 @@ func (c *Continuous) copyFailed(err error) {
 // removeOldCopies removes the partial full copies left by a killed process of release 0.1. That is
 // safe because no other process copies a file that this process has open.
 func removeOldCopies(path string) {
-	dir, name := filepath.Dir(path), "."+filepath.Base(path)+".savepoint-copy"
+	dir := filepath.Dir(path)
+	name := "." + filepath.Base(path) + ".savepoint-copy"
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return
@@ -133,7 +142,8 @@ func (c *copier) copy(ctx context.Context) (report engine.BackupReport, stored i
 		return report, 0, err
 	}
 	defer file.Close()
-	s, path := newSpool(file, continuous.ChunkSize, known), filepath.Join(hidden.Path, "copy.db")
+	s := newSpool(file, continuous.ChunkSize, known)
+	path := filepath.Join(hidden.Path, "copy.db")
 	if report, err = c.source.Backup(ctx, path, engine.BackupOptions{Rate: c.rate, Temporary: true, Stream: s}); err != nil {
 		return report, 0, err
 	}
@@ -253,7 +263,8 @@ func (c *copier) storeChunks(ctx context.Context, s *spool) (stored int64, err e
 		codec = continuous.CodecSnappy
 	}
 	err = parallel.Each(ctx, continuous.Concurrency, len(s.kept), func(ctx context.Context, i int) error {
-		chunk, name := s.kept[i], continuous.ChunkName(s.kept[i].id)
+		chunk := s.kept[i]
+		name := continuous.ChunkName(s.kept[i].id)
 		_, intact := s.known[name]
 		if intact {
 			_, err := continuous.ReadChunk(ctx, c.client, chunk.id, int64(chunk.length))

@@ -21,11 +21,14 @@ func (f *finder) neededGaps() map[*continuous.Generation][]Gap {
 		if before == nil || before.Number >= g.Number {
 			continue
 		}
-		if linked[before] || (len(before.Copies) > 0 && before.Copies[0].Change <= s.Follows.Change) {
-			linked[g], left[before] = true, max(left[before], s.Follows.Change)
+		copiedBeforeLink := len(before.Copies) > 0 && before.Copies[0].Change <= s.Follows.Change
+		if linked[before] || copiedBeforeLink {
+			linked[g] = true
+			left[before] = max(left[before], s.Follows.Change)
 		}
 	}
-	useless, gaps := f.uselessLogs(nil), map[*continuous.Generation][]Gap{}
+	useless := f.uselessLogs(nil)
+	gaps := map[*continuous.Generation][]Gap{}
 	for _, g := range f.All {
 		// An empty segment marks each link, so that changes missing next to it form a gap.
 		marked := *g

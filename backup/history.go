@@ -96,7 +96,8 @@ func (f *finder) describe(when Moment, ends []*continuous.Generation) *MomentErr
 // latestOfTimeline returns the latest point in time of the timeline that contains the restore
 // target to.
 func (f *finder) latestOfTimeline(to target) Moment {
-	g, ends := to.g, f.Histories()
+	g := to.g
+	ends := f.Histories()
 	if slices.Contains(ends, g) {
 		ends = nil
 	}

@@ -76,7 +76,9 @@ func (w *world) open(f *worldFile, records int, stored bool) {
 	p.add(&engine.Change{Number: end + 1, Pos: end, Time: w.now, Bytes: []byte("x")})
 	require.NoError(w.t, p.encode())
 	require.NoError(w.t, w.client.Put(w.t.Context(), g.Object(p.Name()), p.object))
-	w.has[g.Name], w.from[g.Name], w.when[g.Name] = f.records, int(pos), w.now
+	w.has[g.Name] = f.records
+	w.from[g.Name] = int(pos)
+	w.when[g.Name] = w.now
 	w.now = w.now.Add(time.Minute)
 }
 
@@ -193,7 +195,8 @@ func TestHistories_Random(t *testing.T) {
 // it.
 func TestHistories_BetweenOpenings(t *testing.T) {
 	for copied := range 3 {
-		w, file := newWorld(t, 1), &worldFile{}
+		w := newWorld(t, 1)
+		file := &worldFile{}
 		for _, records := range []int{5, 0, 5} {
 			w.open(file, records, true)
 		}
@@ -280,7 +283,8 @@ func (w *world) putCopy(f *worldFile, number uint64) string {
 // TestPrune_Abandoned checks that the records an idle older file lacks stay for 30 days, no longer.
 func TestPrune_Abandoned(t *testing.T) {
 	for days, want := range map[time.Duration]int{29: 0, 31: 1} {
-		w, f := newWorld(t, 1), &worldFile{}
+		w := newWorld(t, 1)
+		f := &worldFile{}
 		w.open(f, 5, true)
 		name := w.putCopy(f, 1)
 		older := f.restored(2)
@@ -298,7 +302,8 @@ func TestPrune_Abandoned(t *testing.T) {
 // TestPrune_OutlivesCopy checks that a database keeps its recent full copies long after a copy of
 // it briefly used the same backup, although that copy's generation is the last one.
 func TestPrune_OutlivesCopy(t *testing.T) {
-	w, f := newWorld(t, 1), &worldFile{}
+	w := newWorld(t, 1)
+	f := &worldFile{}
 	w.open(f, 5, true)
 	other := f.restored(2)
 	w.open(other, 1, true)

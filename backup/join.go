@@ -15,7 +15,6 @@ import (
 
 // Small segments are joined, so that a week's log does not consist of a million objects.
 const (
-
 	// joinSpan limits the time between the first and the last change of a batch. It also limits how
 	// old a batch may be for its changes to be taken from memory instead of the target. Otherwise
 	// joining could keep changes beyond their expiry, or store changes again that a prune has
@@ -59,8 +58,12 @@ func newJoiner(w *logWriter) *joiner { return &joiner{w: w, wake: make(chan stru
 // add adds a stored segment to the open batch. It does not wait, and does not keep p.
 func (j *joiner) add(p *packed) {
 	large := len(p.body) >= largeSegment
-	if parts := j.open.parts; len(parts) > 0 && (large || parts[len(parts)-1].Last+1 != p.First || p.To.Sub(parts[0].From) > joinSpan) {
-		j.submit()
+	if parts := j.open.parts; len(parts) > 0 {
+		follows := parts[len(parts)-1].Last+1 == p.First
+		tooLate := p.To.Sub(parts[0].From) > joinSpan
+		if large || !follows || tooLate {
+			j.submit()
+		}
 	}
 	if large {
 		return
@@ -79,7 +82,7 @@ func (j *joiner) add(p *packed) {
 // submit closes the open batch, and queues it if it is worth joining.
 func (j *joiner) submit() {
 	b := j.open
-	j.open = (batch{})
+	j.open = batch{}
 	if len(b.parts) < minJoinSegments {
 		return
 	}
@@ -97,7 +100,8 @@ func (j *joiner) submit() {
 // run joins batches until ctx is done. After an error it resumes when the next batch is added, so
 // an idle database makes no requests.
 func (j *joiner) run(ctx context.Context) {
-	for warned := false; ; {
+	warned := false
+	for {
 		select {
 		case <-j.wake:
 		case <-ctx.Done():
@@ -128,7 +132,8 @@ func (j *joiner) joinAll(ctx context.Context, c *continuous.Client) error {
 			return err
 		}
 		j.mu.Lock()
-		j.waiting[0], j.waiting = nil, j.waiting[1:]
+		j.waiting[0] = nil
+		j.waiting = j.waiting[1:]
 		j.mu.Unlock()
 	}
 }
@@ -154,7 +159,8 @@ func (j *joiner) join(ctx context.Context, c *continuous.Client, b *batch) error
 		if err := c.Put(ctx, g.Object(b.joint.Name()), b.joint.object); err != nil {
 			return err
 		}
-		b.joint, b.stored = nil, true
+		b.joint = nil
+		b.stored = true
 		// A listing in progress may have missed the joined segment, so it must still find the
 		// parts.
 		if pace.Rest(ctx, 8*continuous.DefaultDelay) != nil {

@@ -16,7 +16,8 @@ func (f *finder) dropLeftovers(ctx context.Context) (bool, error) {
 	if len(ends) == 1 {
 		abortive, err := f.abortive(ctx, ends[0])
 		if abortive {
-			ends[0].Log, ends[0].Copies = nil, nil
+			ends[0].Log = nil
+			ends[0].Copies = nil
 		}
 		return abortive, err
 	}
@@ -53,10 +54,13 @@ func completeLog(ctx context.Context, c *continuous.Client, g *continuous.Genera
 // if it ended before there was a complete full copy to restore it from, and it has no record or
 // edit that the earlier generations lack.
 func (f *finder) abortive(ctx context.Context, g *continuous.Generation) (bool, error) {
-	s, pos := f.Starts[g], g.Pos()
-	if s == nil || !slices.ContainsFunc(f.All, func(h *continuous.Generation) bool {
-		return h.Number < g.Number && h.Last() > 0 && f.SameStore(h, g) && min(h.Pos(), f.Common(h, g)) >= pos
-	}) {
+	s := f.Starts[g]
+	pos := g.Pos()
+	hasAllRecords := func(h *continuous.Generation) bool {
+		earlier := h.Number < g.Number && h.Last() > 0 && f.SameStore(h, g)
+		return earlier && min(h.Pos(), f.Common(h, g)) >= pos
+	}
+	if s == nil || !slices.ContainsFunc(f.All, hasAllRecords) {
 		return false, nil
 	}
 	var skipped uint64
@@ -75,6 +79,7 @@ func (f *finder) abortive(ctx context.Context, g *continuous.Generation) (bool, 
 	if err != nil {
 		return false, err
 	}
-	edited, err := (&continuous.Generation{Name: g.Name, Log: log}).LogHasEdits(ctx, f.Client, skipped, s.Pos, continuous.UneditedHeader{})
+	complete := &continuous.Generation{Name: g.Name, Log: log}
+	edited, err := complete.LogHasEdits(ctx, f.Client, skipped, s.Pos, continuous.UneditedHeader{})
 	return err == nil && !edited, continuous.UnlessMissing(err)
 }

@@ -34,7 +34,9 @@ func (w *logWriter) run(ctx context.Context) {
 		due := time.After(interval)
 		if err := w.ship(ctx); err != nil {
 			pauses.Max = continuous.LongestPause
-			if w.g.Name == "" && (continuous.Permanent(err) || errors.Is(err, ErrOther)) { // Each try lists the target.
+			started := w.g.Name != ""
+			rejected := continuous.Permanent(err) || errors.Is(err, ErrOther)
+			if !started && rejected { // Each try lists the target.
 				pauses.Max = longestWait
 			}
 			if pauses.Rest(ctx) != nil {
@@ -57,7 +59,8 @@ func (w *logWriter) run(ctx context.Context) {
 // request had returned.
 func (w *logWriter) ship(ctx context.Context) error {
 	err := w.start(ctx)
-	for last := w.backup.beginRound(); err == nil; {
+	last := w.backup.beginRound()
+	for err == nil {
 		if w.next == nil {
 			w.next = w.backup.take(last)
 			if w.next == nil {

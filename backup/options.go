@@ -113,6 +113,8 @@ func (o *Options) Validate() error {
 	if o.Every < 0 || o.Keep < 0 || o.KeepFor < 0 || o.Memory < 0 {
 		return fmt.Errorf("fields Every (%v), Keep (%d), KeepFor (%v) and Memory (%d) must not be negative", o.Every, o.Keep, o.KeepFor, o.Memory)
 	}
+	hasDirectoryOrTarget := o.Directory != "" || o.Target != nil
+	leased := o.URL != "" && o.Lease >= 0
 	switch {
 	case o.Delay < 0 || o.Delay > maxDelay:
 		return fmt.Errorf("field Delay is %v: use at most %v, or 0 for the default", o.Delay, maxDelay)
@@ -120,9 +122,9 @@ func (o *Options) Validate() error {
 		return fmt.Errorf("field Lease is %v: use at least %v, or 0 for the default", o.Lease, minLease)
 	case strings.Contains(o.Directory, "://"):
 		return errors.New("field Directory contains a URL: set URL (BACKUP_URL) instead")
-	case o.URL != "" && (o.Directory != "" || o.Target != nil):
+	case o.URL != "" && hasDirectoryOrTarget:
 		return errors.New("URL is set together with Directory or Target: use only one of them")
-	case o.Strict && (o.URL == "" || o.Lease < 0):
+	case o.Strict && !leased:
 		return errors.New("field Strict needs a lease: set URL (BACKUP_URL), and do not turn Lease off with a negative value")
 	}
 	return nil

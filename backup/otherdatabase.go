@@ -19,7 +19,8 @@ func (c *Continuous) rejectOther() error {
 		"To keep both databases, give this one a different backup location", ErrOther, c.path, restore)
 	c.mu.Lock()
 	known := c.stats.OtherDatabase
-	c.stats.OtherDatabase, c.stats.Error = true, err.Error()
+	c.stats.OtherDatabase = true
+	c.stats.Error = err.Error()
 	c.mu.Unlock()
 	if !known {
 		c.log.Error("the continuous backup belongs to another database, so this database is not being backed up", "error", err)

@@ -38,7 +38,9 @@ func (c *Continuous) watchOthers(ctx context.Context) {
 		return
 	}
 	w := watcher{backup: c, client: c.client.OnFailure(nil), quiet: quietLooks}
-	for look, wait, seen := 0, firstLook, uint64(0); ; look++ {
+	wait := firstLook
+	var seen uint64 // the latest change when the object was last read
+	for look := 0; ; look++ {
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
@@ -48,7 +50,9 @@ func (c *Continuous) watchOthers(ctx context.Context) {
 		last := c.tails.last
 		c.mu.Unlock()
 		wait = lookEvery
-		if last == seen && w.quiet >= quietLooks && look >= eagerLooks && look%idleLooks != 0 {
+		idleAndAlone := last == seen && w.quiet >= quietLooks
+		lookIsDue := look < eagerLooks || look%idleLooks == 0
+		if idleAndAlone && !lookIsDue {
 			continue
 		}
 		seen = last
@@ -60,9 +64,13 @@ func (c *Continuous) watchOthers(ctx context.Context) {
 	}
 }
 
+// watchLease starts a self-check whenever the lease has disappeared, until ctx is done.
 func (c *Continuous) watchLease(ctx context.Context) {
 	leased, ok := c.opt.Target.(interface{ Emptied() <-chan struct{} })
-	for ok {
+	if !ok {
+		return
+	}
+	for {
 		select {
 		case <-leased.Emptied():
 			signal(c.checkNow)

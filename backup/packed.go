@@ -19,7 +19,8 @@ type packed struct {
 
 // add appends c, which must follow the changes in p.
 func (p *packed) add(c *engine.Change) {
-	h, at := &p.header, continuous.StoredTime(c.Time)
+	h := &p.header
+	at := continuous.StoredTime(c.Time)
 	if len(p.body) == 0 {
 		p.body = append(p.body, make([]byte, continuous.HeaderRoom)...)
 		h.First = c.Number
@@ -52,7 +53,8 @@ func (p *packed) skip(change uint64) error {
 // join appends the changes of next, which must follow the changes in p.
 func (p *packed) join(next *packed) {
 	if len(p.body) == 0 {
-		p.body, p.header = append(p.body, next.body...), next.header
+		p.body = append(p.body, next.body...)
+		p.header = next.header
 		return
 	}
 	h := &p.header

@@ -50,7 +50,8 @@ func TestPacked(t *testing.T) {
 // memory and of the compressor's.
 func TestReuse(t *testing.T) {
 	for _, codec := range []byte{continuous.CodecDeflate, continuous.CodecSnappy} {
-		c, p := New("x.db", Options{}, nil), packedOf(1)
+		c := New("x.db", Options{}, nil)
+		p := packedOf(1)
 		require.NoError(t, p.encodeWith(codec))
 		want := slices.Clone(p.object)
 		c.reuse(p)

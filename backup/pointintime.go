@@ -42,7 +42,9 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 		one, err := f.findIn(ctx, end, when)
 		if e, ok := errors.AsType[*MomentError](err); ok {
 			refused = cmp.Or(refused, err)
-			if e.Why != errNoMoment || (when.Pos > 0 && when.Pos <= end.Pos()) {
+			// The timeline may contain the point in time although it cannot be restored.
+			reachesPos := when.Pos > 0 && when.Pos <= end.Pos()
+			if e.Why != errNoMoment || reachesPos {
 				lacking = append(lacking, end)
 			}
 			continue
@@ -54,7 +56,8 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 			continue
 		}
 		if !slices.ContainsFunc(found, func(other target) bool { return f.same(one, other) }) {
-			found, having = append(found, one), append(having, end)
+			found = append(found, one)
+			having = append(having, end)
 		}
 	}
 	if len(found) == 0 {
@@ -66,14 +69,19 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 		}
 	}
 	if len(having) > 1 {
-		return to, f.describe(when, slices.DeleteFunc(ends, func(end *continuous.Generation) bool { return !slices.Contains(having, end) }))
+		ends = slices.DeleteFunc(ends, func(end *continuous.Generation) bool { return !slices.Contains(having, end) })
+		return to, f.describe(when, ends)
 	}
 	return found[0], nil
 }
 
 // same reports whether two targets are the same state.
 func (f *finder) same(a, b target) bool {
-	return a == b || (a.until > 0 && a.until == b.until && f.Common(a.g, b.g) >= a.until)
+	if a == b {
+		return true
+	}
+	stopAtSamePos := a.until > 0 && a.until == b.until
+	return stopAtSamePos && f.Common(a.g, b.g) >= a.until
 }
 
 // findIn is like find, but searches only the timeline that ends with the generation end.
@@ -104,7 +112,8 @@ func (f *finder) own(g, end *continuous.Generation) uint64 {
 // that position, several generations contain it. findPos then prefers a generation that reaches the
 // position by replaying the log over one that only has a full copy at the position.
 func (f *finder) findPos(end *continuous.Generation, when Moment) (to target, _ error) {
-	refused, best := &MomentError{Wanted: when, Why: errNoMoment}, -1
+	refused := &MomentError{Wanted: when, Why: errNoMoment}
+	best := -1
 	for _, g := range f.History(end) {
 		s := f.Starts[g]
 		if s != nil && s.Pos > when.Pos {
@@ -123,10 +132,15 @@ func (f *finder) findPos(end *continuous.Generation, when Moment) (to target, _ 
 				rank = 1
 			}
 			if rank > best {
-				to, best = one, rank
+				to = one
+				best = rank
 			}
 		}
-		if near := latestMoment(g, min(when.Pos, f.own(g, end))); near != nil && (refused.Nearest == nil || near.Pos > refused.Nearest.Pos) {
+		near := latestMoment(g, min(when.Pos, f.own(g, end)))
+		if near == nil {
+			continue
+		}
+		if refused.Nearest == nil || near.Pos > refused.Nearest.Pos {
 			refused.Nearest = near
 		}
 	}
@@ -141,14 +155,17 @@ func (f *finder) findPos(end *continuous.Generation, when Moment) (to target, _ 
 // later than the time. If all of them are later, it selects the first.
 func (f *finder) findBoth(ctx context.Context, end *continuous.Generation, when Moment) (target, error) {
 	for _, g := range f.Ancestors(end) {
-		if s := f.Starts[g]; (s != nil && s.Pos > when.Pos) || min(g.Pos(), f.own(g, end)) < when.Pos {
+		s := f.Starts[g]
+		beginsLater := s != nil && s.Pos > when.Pos
+		if beginsLater || min(g.Pos(), f.own(g, end)) < when.Pos {
 			continue
 		}
 		if change := changeNamed(g, when); change > 0 {
 			return f.withoutLate(target{g: g, change: change, pos: when.Pos}, end), nil
 		}
 		one, err := targetAt(ctx, f.Client, g, when, when.Time, when.Pos)
-		if err != nil || (one.change > 0 && one.pos == when.Pos) {
+		found := one.change > 0 && one.pos == when.Pos
+		if err != nil || found {
 			return f.withoutLate(one, end), err
 		}
 	}
@@ -176,8 +193,13 @@ func changeNamed(g *continuous.Generation, when Moment) (change uint64) {
 // the one with the most records, and the latest one if there is a tie. A later generation with
 // fewer records comes from an outdated copy of the file that was opened but only read.
 func (f *finder) findTime(ctx context.Context, end *continuous.Generation, when Moment, t time.Time) (to target, _ error) {
+	// better reports whether a state at position pos should replace the best one so far.
 	better := func(pos uint64) bool {
-		return to.g == nil || pos > to.pos || (pos == to.pos && to.parted && len(f.routes(to)) == 0)
+		if to.g == nil || pos > to.pos {
+			return true
+		}
+		// A tie replaces only a last shared state that cannot be restored.
+		return pos == to.pos && to.parted && len(f.routes(to)) == 0
 	}
 	parted := false
 	for _, g := range f.Ancestors(end) {
@@ -195,7 +217,8 @@ func (f *finder) findTime(ctx context.Context, end *continuous.Generation, when 
 			return to, err
 		}
 		if one.change > 0 && better(one.pos) {
-			parted = one.parted || (parted && one.pos == to.pos)
+			stillParted := parted && one.pos == to.pos
+			parted = one.parted || stillParted
 			to = f.withoutLate(one, end)
 		}
 	}
@@ -203,7 +226,11 @@ func (f *finder) findTime(ctx context.Context, end *continuous.Generation, when 
 		return to, &MomentError{Wanted: when, Why: errNoMoment}
 	}
 	to.parted = parted
-	if last := latestMoment(to.g, math.MaxUint64); when.Time.After(last.Time) && (f.unsaved(to, end) || f.pruned(to.g, end, t)) {
+	if last := latestMoment(to.g, math.MaxUint64); !when.Time.After(last.Time) {
+		return to, nil
+	}
+	// The time is after the end of the generation, so changes may be missing in between.
+	if f.unsaved(to, end) || f.pruned(to.g, end, t) {
 		return to, &MomentError{Wanted: when, Why: errGap, Nearest: latestMoment(to.g, to.pos)}
 	}
 	return to, nil
@@ -231,7 +258,12 @@ func (f *finder) unsure(g *continuous.Generation, change uint64, when Moment) er
 		}
 		return nil
 	}
-	if s := f.Starts[g]; s != nil && !s.Time.After(when.Time) && (s.Follows == nil || g.Reach(s.Follows.First-1) < s.Follows.First) {
+	s := f.Starts[g]
+	if s == nil || s.Time.After(when.Time) {
+		return nil
+	}
+	logBeginsAtLink := s.Follows != nil && g.Reach(s.Follows.First-1) >= s.Follows.First
+	if !logBeginsAtLink {
 		return &MomentError{Wanted: when, Why: errGap}
 	}
 	return nil
@@ -245,7 +277,8 @@ func (f *finder) unsure(g *continuous.Generation, change uint64, when Moment) er
 // if the jump starts exactly at the target, and the era before the jump was backed up as far as the
 // target. The salvaged file and the backup then ended with the same record.
 func (f *finder) unsaved(to target, end *continuous.Generation) bool {
-	eras, pos := f.ErasOf(end), to.pos
+	eras := f.ErasOf(end)
+	pos := to.pos
 	for i, e := range eras[:len(eras)-1] {
 		next := eras[i+1].After
 		if next <= max(e.After, pos) {

@@ -152,10 +152,18 @@ func (p *pruner) copies(ctx context.Context) error {
 		return least
 	}
 	var before *placed // the last one that stays
-	for i := 0; i < len(copies)-p.keep && (p.most == 0 || p.removed.Copies < p.most); i++ {
+	for i := range len(copies) - p.keep {
+		if p.most != 0 && p.removed.Copies >= p.most {
+			break
+		}
 		old := copies[i]
 		needed := min(age(i), age(i+1)) <= p.keepFor // A copy is also needed to restore the time until the next one.
-		if stays[old.g.Object(old.Name())] || (needed && !(age(i) > thinAfter && old.redundant(before, &copies[i+1]))) {
+		if stays[old.g.Object(old.Name())] {
+			before = &copies[i]
+			continue
+		}
+		thinnedOut := needed && age(i) > thinAfter && old.redundant(before, &copies[i+1])
+		if needed && !thinnedOut {
 			before = &copies[i]
 			continue
 		}
@@ -226,7 +234,8 @@ func (f *finder) uselessLogs(busy []string) map[*continuous.Generation]uint64 {
 	reached := map[string]bool{} // generations whose log has a full copy before its end
 	for i, g := range f.All {
 		s := f.Starts[g]
-		if (s == nil && g.Started) || slices.Contains(busy, busyName(g.Opening)) { // Its start object is unreadable, or its first copy may be in progress.
+		startUnreadable := s == nil && g.Started
+		if startUnreadable || slices.Contains(busy, busyName(g.Opening)) { // Its first copy may be in progress.
 			reached[g.Name] = true
 			continue
 		}
@@ -274,11 +283,17 @@ func (p *pruner) unedited(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return p.remove(ctx, slices.DeleteFunc(names, func(name string) bool {
+	var unused []string
+	for _, name := range names {
 		dir, ok := strings.CutPrefix(name, continuous.UneditedIn)
-		g := p.Named(dir)
-		return !ok || continuous.ParseGeneration(dir) == nil || (g != nil && len(g.Log) > 0)
-	}), new(int))
+		if !ok || continuous.ParseGeneration(dir) == nil { // It does not belong to the backup.
+			continue
+		}
+		if g := p.Named(dir); g == nil || len(g.Log) == 0 {
+			unused = append(unused, name)
+		}
+	}
+	return p.remove(ctx, unused, new(int))
 }
 
 // removeSegments removes the segments of a generation for which unused returns true.
@@ -339,21 +354,27 @@ func (p *pruner) covered(ctx context.Context) error {
 // For a copy that begins later, see sweep.
 func (p *pruner) chunks(ctx context.Context) error {
 	_, expired, err := listPrunes(ctx, p.Client)
-	if err == nil {
-		_ = p.remove(ctx, expired, new(int)) // They do no harm, and a policy may deny access to them.
+	if err != nil {
+		return err
 	}
-	read := map[string]bool{}
-	for more := err == nil; more; clear(read) {
-		var unused map[string]bool
-		if unused, err = continuous.ReadChunks(ctx, p.Client); err != nil {
+	_ = p.remove(ctx, expired, new(int)) // They do no harm, and a policy may deny access to them.
+	for {
+		unused, err := continuous.ReadChunks(ctx, p.Client)
+		if err != nil {
 			return err
 		}
-		if err = p.dropUsed(ctx, unused, read); err != nil || p.removed.Busy || len(unused) == 0 {
+		read := map[string]bool{}
+		if err := p.dropUsed(ctx, unused, read); err != nil {
 			return err
 		}
-		more, err = p.sweep(ctx, unused, read)
+		if p.removed.Busy || len(unused) == 0 {
+			return nil
+		}
+		more, err := p.sweep(ctx, unused, read)
+		if !more {
+			return err
+		}
 	}
-	return err
 }
 
 // dropUsed takes the chunks that manifests refer to out of unused, or sets Pruned.Busy if it cannot

@@ -41,7 +41,8 @@ func putRandomBackup(t *testing.T, c *continuous.Client, rng *rand.Rand) {
 		put(g.Object(continuous.StartName), &s, nil)
 		last = 0
 		for range rng.IntN(12) {
-			if now = now.Add(time.Hour); rng.IntN(20) == 0 {
+			now = now.Add(time.Hour)
+			if rng.IntN(20) == 0 {
 				now = now.Add(time.Duration(rng.IntN(7)-3) * 3000 * time.Hour)
 			}
 			var p packed
@@ -50,7 +51,8 @@ func putRandomBackup(t *testing.T, c *continuous.Client, rng *rand.Rand) {
 			}
 			require.NoError(t, p.encode())
 			require.NoError(t, c.Put(ctx, g.Object(p.Name()), p.object))
-			if last += 2; rng.IntN(3) == 0 {
+			last += 2
+			if rng.IntN(3) == 0 {
 				h := continuous.CopyHeader{Object: continuous.ObjectPrefix + "copy" + continuous.Format1, Change: last, Pos: last, Time: now, Bytes: 2 * continuous.MinChunk, Chunk: continuous.MinChunk}
 				var chunks [][sha256.Size]byte
 				for range 2 {
@@ -119,7 +121,9 @@ func TestPrune_Random(t *testing.T) {
 				times[g.Object(at.Name())] = at.Time
 			}
 		}
-		keep, most, keepFor := 1+rng.IntN(4), rng.IntN(3), time.Duration(rng.IntN(100))*time.Hour
+		keep := 1 + rng.IntN(4)
+		most := rng.IntN(3)
+		keepFor := time.Duration(rng.IntN(100)) * time.Hour
 		p, err := prune(t.Context(), c, keep, keepFor, most)
 		require.NoError(t, err)
 		assert.False(t, p.Busy)
@@ -212,7 +216,8 @@ func TestPrune_Busy(t *testing.T) {
 func TestPrune_Covered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := &fakestore.Bucket{Latency: time.Second}
-		c, g := continuous.NewClient(target), continuous.Generation{Name: continuous.GenerationName(1, 1)}
+		c := continuous.NewClient(target)
+		g := continuous.Generation{Name: continuous.GenerationName(1, 1)}
 		put := func(first, last uint64) string {
 			var p packed
 			for n := first; n <= last; n++ {
@@ -276,7 +281,8 @@ func TestCheck_InterruptedPrune(t *testing.T) {
 		{follows: true, copy: 2, useless: 2},
 		{}, // its first copy is still to come
 	}
-	ctx, target := t.Context(), &fakestore.Memory{}
+	ctx := t.Context()
+	target := &fakestore.Memory{}
 	put := func(name string, header any, body []byte) {
 		object, err := continuous.EncodeObject(header, body)
 		require.NoError(t, err)

@@ -66,7 +66,9 @@ func listPrunes(ctx context.Context, c *continuous.Client) (current, expired []s
 // sweep announces that it will delete the unused chunks, checks that they are still unused, and
 // deletes them for at most deleteFor. It reports whether it should be called again for the rest.
 func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more bool, err error) {
-	marker, err := continuous.EncodeObject(pruningHeader{continuous.ObjectPrefix + "pruning" + continuous.Format1}, []byte(strings.Join(slices.Sorted(maps.Keys(unused)), "\n")))
+	header := pruningHeader{continuous.ObjectPrefix + "pruning" + continuous.Format1}
+	body := strings.Join(slices.Sorted(maps.Keys(unused)), "\n")
+	marker, err := continuous.EncodeObject(header, []byte(body))
 	if err != nil {
 		return false, err
 	}
@@ -80,7 +82,8 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 	_ = p.Client.Put(announce, name, marker)
 
 	var open, removed atomic.Int64 // deletes that may yet take effect, and chunks that are gone
-	if err = p.dropUsed(round, unused, read); err == nil && !p.removed.Busy {
+	err = p.dropUsed(round, unused, read)
+	if err == nil && !p.removed.Busy {
 		names := slices.Collect(maps.Keys(unused))
 		err = parallel.Each(round, continuous.Concurrency, len(names), func(ctx context.Context, i int) error {
 			_, err := continuous.Call(ctx, p.Client, &continuous.Request{Method: "delete", Name: names[i]}, func(context.Context) (struct{}, error) {
@@ -98,13 +101,18 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 		})
 	}
 	p.removed.Chunks += int(removed.Load())
-	for end := time.Now().Add(time.Second); open.Load() > 0 && time.Now().Before(end) && round.Err() == nil; {
+	end := time.Now().Add(time.Second)
+	for open.Load() > 0 && time.Now().Before(end) && round.Err() == nil {
 		_ = pace.Rest(round, 10*time.Millisecond)
 	}
-	if round.Err() == nil && open.Load() == 0 && errors.Is(p.Client.Delete(round, name), fs.ErrPermission) {
-		_ = p.Client.Put(round, name, nil) // After any failure, the marker expires.
+	if round.Err() == nil && open.Load() == 0 {
+		// After any failure, the marker expires.
+		if err := p.Client.Delete(round, name); errors.Is(err, fs.ErrPermission) {
+			_ = p.Client.Put(round, name, nil)
+		}
 	}
-	if err != nil && round.Err() != nil && ctx.Err() == nil && removed.Load() > 0 {
+	outOfTime := err != nil && round.Err() != nil && ctx.Err() == nil
+	if outOfTime && removed.Load() > 0 {
 		return true, nil
 	}
 	return false, err
@@ -113,12 +121,14 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 // awaitPrunes waits until no prune may delete any of the chunks. If it had to wait, it returns
 // errPruned.
 func (c *copier) awaitPrunes(ctx context.Context, chunks [][sha256.Size]byte) (waited error) {
-	for pauses := (pace.Backoff{First: time.Second / 4, Max: 10 * time.Second}); ; waited = errPruned {
+	pauses := pace.Backoff{First: time.Second / 4, Max: 10 * time.Second}
+	for {
 		doomed, err := doomedChunks(ctx, c.client)
 		if err != nil {
 			return err
 		}
-		if len(doomed) == 0 || !slices.ContainsFunc(chunks, func(id [sha256.Size]byte) bool { return doomed[continuous.ChunkName(id)] }) {
+		isDoomed := func(id [sha256.Size]byte) bool { return doomed[continuous.ChunkName(id)] }
+		if len(doomed) == 0 || !slices.ContainsFunc(chunks, isDoomed) {
 			return waited
 		}
 		if waited == nil {
@@ -127,6 +137,7 @@ func (c *copier) awaitPrunes(ctx context.Context, chunks [][sha256.Size]byte) (w
 		if err := pauses.Rest(ctx); err != nil {
 			return err
 		}
+		waited = errPruned
 	}
 }
 

@@ -57,7 +57,8 @@ func TestPrune_ConcurrentCopy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				dir, target := t.TempDir(), &fakestore.Memory{}
+				dir := t.TempDir()
+				target := &fakestore.Memory{}
 				require.NoError(t, target.Put(t.Context(), continuous.ChunkName(sha256.Sum256([]byte(c.unused))), []byte(c.unused)))
 				ctx, cancel := context.WithTimeout(t.Context(), c.limit)
 				defer cancel()
@@ -71,7 +72,8 @@ func TestPrune_ConcurrentCopy(t *testing.T) {
 					assert.Equal(t, c.limit < c.delay, err != nil, "%v", err)
 				}()
 				synctest.Wait()
-				b, began := New(filepath.Join(dir, "game.db"), Options{Target: target}, nil), time.Now()
+				b := New(filepath.Join(dir, "game.db"), Options{Target: target}, nil)
+				began := time.Now()
 				b.writer.g = continuous.Generation{Name: continuous.GenerationName(1, 1), Number: 1, Opening: 1}
 				copies := newCopier(b, copiesUpTo(5), dir, 0)
 				require.NoError(t, copies.make(t.Context()))
@@ -133,7 +135,8 @@ func TestPrune_SlowTargetThatDeniesMarkers(t *testing.T) {
 // A policy may allow listing the whole bucket, but deleting only in the older directories.
 func TestPrune_OthersObjectsAmongMarkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		target, expired := &fakestore.Memory{}, pruningName(time.Now().Add(-time.Hour), 1)
+		target := &fakestore.Memory{}
+		expired := pruningName(time.Now().Add(-time.Hour), 1)
 		for _, name := range []string{expired, continuous.PruningIn + "roses.txt", continuous.ChunkName([sha256.Size]byte{})} {
 			require.NoError(t, target.Put(t.Context(), name, []byte("x")))
 		}

@@ -26,7 +26,8 @@ func (c *Continuous) watchEdits() uint64 {
 func (c *Continuous) forgetEdits(change uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for t := &c.tails; len(t.switches) > 1 && t.switches[1].change <= change; {
+	t := &c.tails
+	for len(t.switches) > 1 && t.switches[1].change <= change {
 		t.switches = t.switches[1:]
 	}
 }
@@ -35,8 +36,12 @@ func (c *Continuous) forgetEdits(change uint64) {
 func (c *Continuous) edited(first, last uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	within := func(s tailSwitch) bool { return s.tail == continuous.TailEdit && first <= s.change && s.change <= last }
-	return (first <= last && c.tails.after(first) == continuous.TailEdit) || slices.ContainsFunc(c.tails.switches, within)
+	if first <= last && c.tails.after(first) == continuous.TailEdit {
+		return true
+	}
+	return slices.ContainsFunc(c.tails.switches, func(s tailSwitch) bool {
+		return s.tail == continuous.TailEdit && first <= s.change && s.change <= last
+	})
 }
 
 // lastEdited returns the value of h.Edited for the new full copy h. That is the copy's own time if
@@ -44,7 +49,12 @@ func (c *Continuous) edited(first, last uint64) bool {
 // reports whether h is the first full copy in the backup.
 func (c *copier) lastEdited(h *continuous.CopyHeader, first bool) time.Time {
 	b := &c.latest
-	if (!first && (b.hidden || !b.watched)) || c.backup.edited(b.unedited+1, h.Change) || b.header.Edited.After(h.Time) {
+	mayHaveMissedEdit := b.hidden || !b.watched
+	if mayHaveMissedEdit && !first {
+		return h.Time
+	}
+	clockWentBack := b.header.Edited.After(h.Time)
+	if c.backup.edited(b.unedited+1, h.Change) || clockWentBack {
 		return h.Time
 	}
 	return b.header.Edited
@@ -87,9 +97,15 @@ func keepsEdited(f *finder, ways []route, keep int, edited time.Time) bool {
 func (c *copier) storeUnedited(ctx context.Context) {
 	b := c.backup
 	b.mu.Lock()
-	h := continuous.UneditedHeader{Object: continuous.ObjectPrefix + "unedited" + continuous.Format1, First: max(c.latest.unedited, c.checks.unwatched) + 1, Last: b.tails.last}
+	h := continuous.UneditedHeader{
+		Object: continuous.ObjectPrefix + "unedited" + continuous.Format1,
+		First:  max(c.latest.unedited, c.checks.unwatched) + 1,
+		Last:   b.tails.last,
+	}
 	b.mu.Unlock()
-	if s := b.Stats(); s.Incomplete || s.Waiting > 0 || h.First > h.Last || b.edited(h.First, h.Last) {
+	stats := b.Stats()
+	behind := stats.Incomplete || stats.Waiting > 0
+	if behind || h.First > h.Last || b.edited(h.First, h.Last) {
 		return
 	}
 	if object, err := continuous.EncodeObject(&h, nil); err == nil {

@@ -25,7 +25,8 @@ func TestReadAhead_Limits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				bucket, g := &fakestore.Bucket{}, &continuous.Generation{Name: continuous.GenerationName(1, 1)}
+				bucket := &fakestore.Bucket{}
+				g := &continuous.Generation{Name: continuous.GenerationName(1, 1)}
 				s := putSegment(t, bucket, g, engine.Change{Number: 1, Time: continuous.FirstTime, Bytes: make([]byte, test.bytes)})
 				plan := make([]continuous.PlacedSegment, 2*continuous.AheadSegments)
 				for i := range plan {
@@ -75,7 +76,8 @@ func TestDownload_RepeatedChunks(t *testing.T) {
 // TestFindEdits_Parallel looks for edits in the long log of a rolled-back file.
 func TestFindEdits_Parallel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		bucket, g := &fakestore.Bucket{}, &continuous.Generation{Name: continuous.GenerationName(1, 1)}
+		bucket := &fakestore.Bucket{}
+		g := &continuous.Generation{Name: continuous.GenerationName(1, 1)}
 		for n := range uint64(640) {
 			change := engine.Change{Number: n + 1, Pos: 7, Time: continuous.FirstTime, Bytes: []byte{'v'}}
 			if n == 639 {

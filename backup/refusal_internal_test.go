@@ -35,7 +35,8 @@ func TestClient_TriesAgain(t *testing.T) {
 				refuse := func(times int, err error) {
 					tries.Store(0)
 					target.SetFault(func(n int, _, _ string, b []byte) ([]byte, error) {
-						if tries.Store(int64(n)); n <= times {
+						tries.Store(int64(n))
+						if n <= times {
 							return nil, err
 						}
 						return b, nil
@@ -110,7 +111,8 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 	require.NoError(t, store(c))
 	assert.LessOrEqual(t, reads, 4, "the process knows what it has stored")
 
-	half, again := "", 0
+	var half string
+	var again int
 	for name := range target.Objects {
 		again += target.Puts[name] - 1
 		half = name

@@ -100,7 +100,7 @@ func (r *restorer) restore(ctx context.Context, path string, keys []encryption.K
 	}
 	err := r.run(ctx)
 	r.report.Took = time.Since(began)
-	if moment := (*MomentError)(nil); err != nil && !errors.As(err, &moment) {
+	if err != nil && !errors.As(err, new(*MomentError)) {
 		err = fmt.Errorf("backup: restore to %s: %w", path, diskError(err))
 	}
 	return r.report, err
@@ -223,7 +223,9 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 // date in the future would let it replace later changes too, so the present is the limit.
 func (r *restorer) mark(f *finder, to target, path string) error {
 	change := r.applied.change
-	if to.until > 0 || to.change < to.g.Last() || len(r.report.Skipped) > 0 || !slices.Contains(f.Histories(), to.g) {
+	endOfGeneration := to.until == 0 && to.change >= to.g.Last()
+	mayContinueLog := endOfGeneration && len(r.report.Skipped) == 0 && slices.Contains(f.Histories(), to.g)
+	if !mayContinueLog {
 		change = 0
 	}
 	var seen time.Time
@@ -250,7 +252,8 @@ func (r *restorer) tryRoutes(ctx context.Context, routes []route, to *os.File) e
 		case errors.Is(err, errEdited):
 			inCopy = cmp.Or(inCopy, err)
 		case errors.As(err, new(*copyError)):
-			inCopy, r.report.Skipped = err, append(r.report.Skipped, err.Error())
+			inCopy = err
+			r.report.Skipped = append(r.report.Skipped, err.Error())
 			r.corrupt = append(r.corrupt, routes[i].g.Object(routes[i].copy.Name()))
 		case errors.As(err, new(*MomentError)):
 			inLog = err
@@ -293,7 +296,10 @@ func (r *restorer) withFirst(ctx context.Context, f *finder, err error) error {
 	}
 	end := f.Named(r.when.Generation)
 	inTimeline := func(g *continuous.Generation, pos uint64) bool {
-		return end == nil || (slices.Contains(f.History(end), g) && pos <= f.own(g, end))
+		if end == nil { // No timeline was requested.
+			return true
+		}
+		return slices.Contains(f.History(end), g) && pos <= f.own(g, end)
 	}
 	for _, g := range f.All {
 		for _, at := range g.Copies {
@@ -366,7 +372,8 @@ func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
 	if err := file.writeTo(ctx, r.client, to); err != nil {
 		return copyFailure(ctx, err)
 	}
-	r.logErr, r.applied = nil, target{g: way.g, change: h.Change}
+	r.logErr = nil
+	r.applied = target{g: way.g, change: h.Change}
 	r.last = &Moment{Generation: way.g.Name, Pos: h.Pos, Time: h.Time}
 	r.before = r.last
 	r.report.Copy = h.Time
@@ -402,9 +409,12 @@ func (r *restorer) changes(ctx context.Context, log *routeReader) iter.Seq2[engi
 	way := log.way
 	return func(yield func(engine.Change, error) bool) {
 		for i, part := range way.log {
-			for next := part.first; next <= part.last && !way.reached(r.last.Pos); {
+			next := part.first
+			for next <= part.last && !way.reached(r.last.Pos) {
 				changes, err := log.read(ctx, i, next)
-				if errors.Is(err, continuous.ErrIncomplete) && r.when == (Moment{}) && i == len(way.log)-1 && part.g.EndsWith(next) {
+				lastPart := i == len(way.log)-1
+				lastUploadCutShort := errors.Is(err, continuous.ErrIncomplete) && lastPart && part.g.EndsWith(next)
+				if lastUploadCutShort && r.when == (Moment{}) {
 					r.report.Missing = err.Error()
 					return
 				}
@@ -425,8 +435,10 @@ func (r *restorer) changes(ctx context.Context, log *routeReader) iter.Seq2[engi
 					if !yield(c, nil) {
 						return
 					}
-					next, r.applied = c.Number+1, target{g: part.g, change: c.Number}
-					r.before, r.last = r.last, &Moment{Generation: part.g.Name, Pos: c.Pos, Time: c.Time}
+					next = c.Number + 1
+					r.applied = target{g: part.g, change: c.Number}
+					r.before = r.last
+					r.last = &Moment{Generation: part.g.Name, Pos: c.Pos, Time: c.Time}
 					r.report.Changes++
 				}
 			}

@@ -128,7 +128,8 @@ func (t tearing) Put(ctx context.Context, name string, data []byte) error {
 
 func TestPut_CanceledTryTearsObject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, data := &fakestore.Bucket{Latency: 5 * time.Second}, bytes.Repeat([]byte("x"), 100)
+		b := &fakestore.Bucket{Latency: 5 * time.Second}
+		data := bytes.Repeat([]byte("x"), 100)
 		require.NoError(t, continuous.NewClient(tearing{b}).Put(t.Context(), "a", data))
 		time.Sleep(time.Minute)
 		assert.Equal(t, data, b.Objects["a"])

@@ -40,10 +40,13 @@ func (r *route) direct() bool { return r.until > 0 && r.copy.Pos == r.until }
 func (f *finder) routes(to target) (routes []route) {
 	var after []stretch
 	var direct []route
-	for g, last := to.g, to.change; g != nil; {
+	g := to.g
+	last := to.change // the last change of g that the routes need
+	for g != nil {
 		for _, c := range slices.Backward(g.Copies) {
 			r := route{g: g, copy: c, until: to.until}
-			if r.direct() && (g == to.g || c.Change <= last) {
+			inTimeline := g == to.g || c.Change <= last
+			if r.direct() && inTimeline {
 				direct = append(direct, r)
 			}
 			if c.Change > last || r.reached(c.Pos) {
@@ -66,7 +69,8 @@ func (f *finder) routes(to target) (routes []route) {
 		if before != nil && before.Number >= g.Number {
 			break
 		}
-		g, last = before, s.Follows.Change
+		g = before
+		last = s.Follows.Change
 	}
 	slices.Reverse(direct)
 	return append(routes, direct...)

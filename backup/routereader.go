@@ -47,10 +47,14 @@ func (r *routeReader) plan(i int, next uint64) (plan []continuous.PlacedSegment)
 			if next > part.last || s.First > next {
 				break
 			}
-			if s.Last < next || (len(r.unusable) > 0 && r.unusable[part.g.Object(s.Name())]) {
+			if s.Last < next {
 				continue
 			}
-			plan, next = append(plan, continuous.PlacedSegment{Generation: part.g, Segment: s}), s.Last+1
+			if len(r.unusable) > 0 && r.unusable[part.g.Object(s.Name())] {
+				continue
+			}
+			plan = append(plan, continuous.PlacedSegment{Generation: part.g, Segment: s})
+			next = s.Last + 1
 			if r.way.reached(s.Pos) {
 				return plan
 			}
@@ -77,7 +81,8 @@ func (r *routeReader) read(ctx context.Context, i int, change uint64) ([]engine.
 			if !continuous.IsMissing(f.Err) {
 				return f.Changes, f.Err
 			}
-			missing, r.unusable[g.Object(f.Name())] = f.Err, true
+			missing = f.Err
+			r.unusable[g.Object(f.Name())] = true
 		}
 		plan := r.plan(i, change)
 		if len(plan) == 0 {

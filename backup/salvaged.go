@@ -23,7 +23,8 @@ func (f *finder) recordsAfter(end *continuous.Generation, pos uint64) (n uint64)
 		// than positionJump. So round span to the nearest multiple of positionJump.
 		span := to - pos
 		skipped := (span + positionJump/2) / positionJump * positionJump
-		n, pos = n+span-min(span, skipped), to
+		n += span - min(span, skipped)
+		pos = to
 	}
 	for _, e := range f.ErasOf(end) {
 		advance(min(e.After, last))

@@ -41,13 +41,16 @@ var maxSegments = threshold.New("backup.maxSegments", 10_000, 2)
 //   - thinAfter, the interval between old copies that pruning keeps.
 func (o *Options) maxCopyAge() time.Duration {
 	periods := maxPeriods * min(o.Every, thinAfter)
-	return max(o.Every, min(periods, thinAfter, o.KeepFor/time.Duration(max(o.Keep, 7))))
+	shareOfKeepFor := o.KeepFor / time.Duration(max(o.Keep, 7))
+	age := min(periods, thinAfter, shareOfKeepFor)
+	return max(o.Every, age)
 }
 
 // longLog returns the size in bytes at which the log triggers a full copy, for a database file of
 // the given size.
 func (o *Options) longLog(size int64) int64 {
-	return max(size/logShare, int64(min(o.Every.Hours(), 1)*hourlyLog))
+	hours := min(o.Every.Hours(), 1)
+	return max(size/logShare, int64(hours*hourlyLog))
 }
 
 // runCopies makes full copies when they are due, until ctx is done.
@@ -63,7 +66,8 @@ func (c *Continuous) runCopies(ctx context.Context, copies *copier) {
 		wait = 0
 	}
 	pauses := pace.Backoff{First: 2 * continuous.DefaultDelay, Max: 10 * longestWait}
-	for due := false; ; {
+	due := false
+	for {
 		select {
 		case <-time.After(wait):
 		case <-c.checkNow:
@@ -84,7 +88,8 @@ func (c *Continuous) runCopies(ctx context.Context, copies *copier) {
 			return
 		case err == nil && due:
 			pauses.Reset()
-			wait, due = c.opt.Every, false
+			wait = c.opt.Every
+			due = false
 			continue
 		case err == nil:
 			pauses.Reset()
@@ -127,9 +132,12 @@ func (c *Continuous) copyAge() time.Duration { return time.Since(c.Stats().Copy)
 // copyDue reports whether a backup that is intact needs a full copy. ways are the routes to the
 // latest change.
 func (c *copier) copyDue(f *finder, ways []route) bool {
-	o, age := &c.backup.opt, c.backup.copyAge()
+	o := &c.backup.opt
+	age := c.backup.copyAge()
 	if age < o.maxCopyAge() {
 		return age < 0
 	}
-	return c.latest.changed || c.latest.hidden || o.Every < continuous.ShortPeriod || keepsEdited(f, ways, o.Keep, c.latest.header.Edited)
+	mayHaveChanged := c.latest.changed || c.latest.hidden
+	copiesWhenIdle := o.Every < continuous.ShortPeriod
+	return mayHaveChanged || copiesWhenIdle || keepsEdited(f, ways, o.Keep, c.latest.header.Edited)
 }

@@ -37,6 +37,15 @@ type baseline struct {
 	unedited uint64            // this generation has no edit between the copy and this change
 }
 
+// logIsLong reports whether the log that was read back is long enough for a full copy. limit is the
+// result of Options.longLog.
+func (b *baseline) logIsLong(limit int64) bool {
+	if !b.changed {
+		limit = max(limit, maxIdleLog)
+	}
+	return b.segments >= maxSegments || b.bytes >= limit
+}
+
 // checkState is what a continuous backup remembers from one check to the next.
 type checkState struct {
 	turn      int    // counts the checks, from a random start
@@ -50,10 +59,14 @@ type checkState struct {
 func (c *copier) check(ctx context.Context) (due bool, err error) {
 	b := c.backup
 	b.mu.Lock()
-	now, last := time.Now(), b.tails.last
+	now := time.Now()
+	last := b.tails.last
 	b.mu.Unlock()
-	if err := c.awaitLog(ctx, last); err != nil || b.Stats().Incomplete {
-		return err == nil, err
+	if err := c.awaitLog(ctx, last); err != nil {
+		return false, err
+	}
+	if b.Stats().Incomplete {
+		return true, nil
 	}
 	there, err := continuous.ReadChunks(ctx, c.client)
 	if err != nil {
@@ -75,7 +88,8 @@ func (c *copier) check(ctx context.Context) (due bool, err error) {
 		return true, nil
 	}
 	b.mu.Lock()
-	b.stats.Checked, b.stats.CopyError = now, ""
+	b.stats.Checked = now
+	b.stats.CopyError = ""
 	b.mu.Unlock()
 	c.prune(ctx, f)
 	return false, nil
@@ -86,7 +100,8 @@ func (c *copier) requireRepair(why error) {
 	b := c.backup
 	b.mu.Lock()
 	known := b.broken > b.copied
-	b.copied, b.broken = 0, max(b.broken, 1)
+	b.copied = 0
+	b.broken = max(b.broken, 1)
 	b.mu.Unlock()
 	c.latest.hidden = true // Treat it as an edit, so that Options.Keep new copies are made.
 	if !known {
@@ -162,7 +177,8 @@ func (c *copier) checkCopy(ctx context.Context, way *route, there map[string]boo
 		all = append(all, i)
 	}
 	var sample []int
-	for n, step := 0, c.sampleStep(len(all)); n < len(all); n++ {
+	step := c.sampleStep(len(all))
+	for n := range all {
 		if (n+c.checks.turn)%step == 0 {
 			sample = append(sample, all[n])
 		}
@@ -198,7 +214,8 @@ func (c *copier) checkChunks(ctx context.Context, indexes []int) error {
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.sure[continuous.ChunkName(id)], corrupt = false, err
+		c.sure[continuous.ChunkName(id)] = false
+		corrupt = err
 		return nil
 	})
 	return errors.Join(corrupt, err)
@@ -211,20 +228,22 @@ func (c *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 	if err != nil {
 		return true, nil
 	}
-	b, limit := &c.latest, c.backup.opt.longLog(info.Size())
+	b := &c.latest
+	limit := c.backup.opt.longLog(info.Size())
 	if b.read == nil {
 		b.read = map[string]uint64{}
 	}
 	b.watched = true
 	for _, part := range way.log {
 		own := part.g.Name == c.backup.writer.g.Name
-		seen := func(n uint64) bool { return n > c.checks.unwatched }
+		// accountedFor reports whether change n cannot be an edit that this process has missed.
+		accountedFor := func(n uint64) bool { return n > c.checks.unwatched }
 		if !own {
 			unedited := sync.OnceValue(func() continuous.UneditedHeader {
 				h, _ := part.g.ReadUnedited(ctx, c.client) // A failure only causes extra full copies.
 				return h
 			})
-			seen = func(n uint64) bool { return unedited().First <= n && n <= unedited().Last }
+			accountedFor = func(n uint64) bool { return unedited().First <= n && n <= unedited().Last }
 		}
 		for next := max(part.first, b.read[part.g.Name]+1); next <= part.last; {
 			changes, err := part.g.ReadCurrent(ctx, c.client, next)
@@ -238,8 +257,19 @@ func (c *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 				}
 				group := len(change.Bytes) > 0 && change.Bytes[0] == continuous.GroupChange
 				rekeyed := !group && len(change.Bytes) <= 1 // A change without updates means that the file was re-encrypted.
-				b.hidden = b.hidden || rekeyed || (group && !seen(next))
-				b.changed = b.changed || b.hidden || change.Pos > way.copy.Pos || (group && own && c.backup.edited(next, next))
+				if rekeyed {
+					b.hidden = true
+				}
+				if group && !b.hidden { // accountedFor may make a request.
+					b.hidden = !accountedFor(next)
+				}
+				addedRecord := change.Pos > way.copy.Pos
+				if b.hidden || addedRecord {
+					b.changed = true
+				}
+				if group && own && !b.changed {
+					b.changed = c.backup.edited(next, next)
+				}
 				if own && !b.changed {
 					b.unedited = next
 				}
@@ -248,8 +278,9 @@ func (c *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 				next++
 			}
 			b.segments++
-			if b.segments >= maxSegments || (b.changed && b.bytes >= limit) || b.bytes >= max(limit, maxIdleLog) {
-				b.hidden = b.hidden || !own || !seen(next)
+			if b.logIsLong(limit) {
+				// The rest of the log stays unread, and may contain an edit.
+				b.hidden = b.hidden || !own || !accountedFor(next)
 				return true, nil
 			}
 		}

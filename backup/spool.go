@@ -38,11 +38,15 @@ func newSpool(file *os.File, size int, known map[string]bool) *spool {
 // Write implements io.Writer.
 func (s *spool) Write(p []byte) (n int, err error) {
 	for n < len(p) && err == nil {
-		part := p[n:min(len(p), n+s.size-len(s.partial))]
+		room := s.size - len(s.partial)
+		part := p[n:min(len(p), n+room)]
 		n += len(part)
 		if len(part) == s.size {
 			err = s.add(part)
-		} else if s.partial = append(s.partial, part...); len(s.partial) == s.size {
+			continue
+		}
+		s.partial = append(s.partial, part...)
+		if len(s.partial) == s.size {
 			err = s.flush()
 		}
 	}
@@ -83,7 +87,8 @@ func (s *spool) add(chunk []byte) error {
 		return nil
 	}
 	_, err := s.file.WriteAt(chunk, int64(len(s.kept))*int64(s.size))
-	s.kept, s.isKept[name] = append(s.kept, keptChunk{id, hash, len(chunk)}), true
+	s.kept = append(s.kept, keptChunk{id, hash, len(chunk)})
+	s.isKept[name] = true
 	return diskError(err)
 }
 

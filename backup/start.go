@@ -19,7 +19,8 @@ func (w *logWriter) start(ctx context.Context) error {
 		return nil
 	}
 	w.backup.mu.Lock()
-	origin, since := w.backup.origin, w.backup.since
+	origin := w.backup.origin
+	since := w.backup.since
 	w.backup.mu.Unlock()
 	if origin.Opening == 0 {
 		return errors.New("the continuous backup cannot start, because the database is open read-only")
@@ -33,7 +34,8 @@ func (w *logWriter) start(ctx context.Context) error {
 		return w.backup.explain(err)
 	}
 	next, header := stored.Next(&origin)
-	header.Term, header.Time = term, continuous.StoredTime(since) // The target may have been unreachable since then.
+	header.Term = term
+	header.Time = continuous.StoredTime(since) // The target may have been unreachable since then.
 	if !stored.BelongsTo(header.Store) {
 		return w.backup.rejectOther()
 	}
@@ -139,9 +141,11 @@ func (w *logWriter) adopt(g *continuous.Generation, header *continuous.StartHead
 	defer w.backup.mu.Unlock()
 	w.g = *g
 	if header.Follows != nil {
-		w.linked, w.skip = true, header.Follows.First-1
+		w.linked = true
+		w.skip = header.Follows.First - 1
 	}
-	w.backup.stats.OtherDatabase, w.backup.stats.Copy = false, header.Copied
+	w.backup.stats.OtherDatabase = false
+	w.backup.stats.Copy = header.Copied
 	if header.Copied.IsZero() {
 		w.backup.needCopy(max(w.backup.broken, 1))
 	}

@@ -64,12 +64,16 @@ func (c *Catalog) Named(name string) *Generation {
 // the target does not contain that generation yet, an empty one is added to the catalog.
 func (c *Catalog) OfOpening(o *engine.Origin) *Generation {
 	for _, g := range slices.Backward(c.All) {
-		if g.Opening == o.Opening && (c.Starts[g] != nil || g.Last() > 0) {
+		if g.Opening != o.Opening {
+			continue
+		}
+		if c.Starts[g] != nil || g.Last() > 0 {
 			return g
 		}
 	}
 	g, s := c.Next(o)
-	c.All, c.Starts[g] = append(c.All, g), s
+	c.All = append(c.All, g)
+	c.Starts[g] = s
 	return g
 }
 
@@ -80,7 +84,14 @@ func (c *Catalog) Next(o *engine.Origin) (*Generation, *StartHeader) {
 	for _, g := range c.All {
 		number = max(number, g.Number+1)
 	}
-	s := &StartHeader{Object: ObjectPrefix + "start" + Format1, Store: fmt.Sprintf("%x", o.Store), Opening: o.Opening, Time: StoredTime(time.Now()), Pos: o.Pos, Made: o.Made}
+	s := &StartHeader{
+		Object:  ObjectPrefix + "start" + Format1,
+		Store:   fmt.Sprintf("%x", o.Store),
+		Opening: o.Opening,
+		Time:    StoredTime(time.Now()),
+		Pos:     o.Pos,
+		Made:    o.Made,
+	}
 	if o.History != nil {
 		s.Eras = o.History.Eras
 	}
@@ -96,12 +107,13 @@ func (c *Catalog) ErasOf(g *Generation) []engine.Era {
 	if eras != nil {
 		return eras
 	}
-	if s := c.Starts[g]; s == nil {
+	switch s := c.Starts[g]; {
+	case s == nil:
 		eras = []engine.Era{{ID: g.Opening}}
-	} else if eras = s.Eras; len(eras) == 0 {
+	case len(s.Eras) == 0:
 		eras = c.linkedEras(g, s)
-	} else {
-		eras = append(c.lostEras(g, eras), eras...)
+	default:
+		eras = append(c.lostEras(g, s.Eras), s.Eras...)
 	}
 	c.eras[g] = eras
 	return eras
@@ -173,21 +185,23 @@ func (c *Catalog) Common(a, b *Generation) uint64 {
 		}
 	}
 	if a.Number > b.Number {
-		a, b, x, y = b, a, y, x
+		return c.commonWithoutEra(b, a, y, x)
 	}
-	return c.unrelated(a, b, x, y)
+	return c.commonWithoutEra(a, b, x, y)
 }
 
-// unrelated is like Common, for a generation a and a later one b that share no era. x and y are
-// their eras.
-func (c *Catalog) unrelated(a, b *Generation, x, y []engine.Era) uint64 {
+// commonWithoutEra is like Common, for a generation a and a later one b that share no era. x and y
+// are their eras.
+func (c *Catalog) commonWithoutEra(a, b *Generation, x, y []engine.Era) uint64 {
 	switch s, t := c.Starts[a], c.Starts[b]; {
 	case t == nil: // The start is corrupt. Assume a single timeline, as in most backups.
 		return a.Pos()
 	case len(t.Eras) == 0: // Release 0.1 wrote b. It continues a if its positions do.
 		return min(a.Pos(), y[len(y)-1].After)
 	case s == nil || len(s.Eras) == 0:
-		return max(min(a.Pos(), y[0].After), min(x[len(x)-1].After, y[len(y)-1].After))
+		beforeErasOfB := min(a.Pos(), y[0].After)
+		beforeBothBegan := min(x[len(x)-1].After, y[len(y)-1].After)
+		return max(beforeErasOfB, beforeBothBegan)
 	}
 	return min(a.Pos(), y[0].After) // nonzero only if more than maxEras eras lie in between
 }
@@ -205,20 +219,25 @@ func (c *Catalog) EndsOf(all []*Generation) (ends []*Generation) {
 		if g.Last() == 0 {
 			continue
 		}
-		part := false
+		// Look for an end that has all records of g, and on the way remove those that g supersedes.
+		contained := false
 		ends = slices.DeleteFunc(ends, func(end *Generation) bool {
-			if part {
+			if contained {
 				return false
 			}
 			common := c.Common(g, end)
-			part = g.Pos() <= common
-			if part && g.Pos() == end.Pos() && c.edited[g] {
-				edited[end] = true
+			contained = g.Pos() <= common
+			if contained {
+				if g.Pos() == end.Pos() && c.edited[g] {
+					edited[end] = true
+				}
+				return false
 			}
-			return !part && end.Pos() <= common && !edited[end]
+			return end.Pos() <= common && !edited[end]
 		})
-		if !part {
-			ends, edited[g] = append(ends, g), c.edited[g]
+		if !contained {
+			ends = append(ends, g)
+			edited[g] = c.edited[g]
 		}
 	}
 	return ends
@@ -239,7 +258,12 @@ func (c *Catalog) History(end *Generation) (all []*Generation) {
 		if s := c.Starts[g]; s != nil {
 			began = min(began, s.Pos) // It is lower if Open repeated changes.
 		}
-		if g == end || (began <= c.Common(g, end) && c.SameStore(g, end)) {
+		if g == end {
+			all = append(all, g)
+			continue
+		}
+		beganInTimeline := began <= c.Common(g, end)
+		if beganInTimeline && c.SameStore(g, end) {
 			all = append(all, g)
 		}
 	}
@@ -275,7 +299,9 @@ func (c *Catalog) BelongsTo(store string) bool {
 		if s != nil && s.Store == store {
 			return true
 		}
-		empty = empty && (s == nil || c.Unused(g))
+		if empty && s != nil {
+			empty = c.Unused(g)
+		}
 	}
 	return empty
 }
@@ -284,7 +310,11 @@ func (c *Catalog) BelongsTo(store string) bool {
 // record or a full copy.
 func (c *Catalog) Unused(g *Generation) bool {
 	s := c.Starts[g]
-	if s == nil || s.Pos > 0 || !s.Copied.IsZero() || len(g.Copies) > 0 || g.Pos() > 0 {
+	if s == nil {
+		return false
+	}
+	hasCopy := !s.Copied.IsZero() || len(g.Copies) > 0
+	if hasCopy || s.Pos > 0 || g.Pos() > 0 {
 		return false
 	}
 	return !slices.ContainsFunc(s.Eras, func(e engine.Era) bool { return e.After > 0 }) // s.Pos excludes the journal.

@@ -134,7 +134,9 @@ func (c *Client) listPages(ctx context.Context, to pageLister, prefix string) (n
 		names []string
 		next  string
 	}
-	for token, seen := "", map[string]bool{}; !seen[token]; {
+	var token string
+	seen := map[string]bool{}
+	for !seen[token] {
 		seen[token] = true
 		from := token // An abandoned try may still read it.
 		p, err := Call(ctx, c, &Request{Method: "list", Name: prefix}, func(ctx context.Context) (p page, err error) {
@@ -144,7 +146,8 @@ func (c *Client) listPages(ctx context.Context, to pageLister, prefix string) (n
 		if err != nil {
 			return nil, err
 		}
-		names, token = append(names, p.names...), p.next
+		names = append(names, p.names...)
+		token = p.next
 		if token == "" {
 			return names, nil
 		}

@@ -30,7 +30,8 @@ func (c *Catalog) findEdits(ctx context.Context) error {
 		if pos < furthest && c.Starts[g] != nil && slices.ContainsFunc(c.All[:i], overtaken) {
 			suspects = append(suspects, g)
 		}
-		positions[g], furthest = pos, max(furthest, pos)
+		positions[g] = pos
+		furthest = max(furthest, pos)
 	}
 	edited := make([]bool, len(suspects))
 	err := parallel.Each(ctx, Concurrency, len(suspects), func(ctx context.Context, i int) (err error) {
@@ -58,7 +59,8 @@ func (c *Catalog) findEdits(ctx context.Context) error {
 // counts as one that the file lacks only if otherWriter is true.
 func (c *Catalog) Compare(ctx context.Context, id string, file engine.History, otherWriter bool) (*Moment, error) {
 	g, start := c.Next(&engine.Origin{History: &file, Pos: file.Last})
-	start.Store, c.Starts[g] = id, start
+	start.Store = id
+	c.Starts[g] = start
 	for _, end := range c.Histories() { // most recently started first
 		if !c.SameStore(end, g) {
 			continue
@@ -119,7 +121,8 @@ func (g *Generation) LogHasEdits(ctx context.Context, c *Client, change, pos uin
 	covered := change
 	for _, s := range g.Log {
 		if s.Last > covered {
-			plan, covered = append(plan, PlacedSegment{g, s}), s.Last
+			plan = append(plan, PlacedSegment{g, s})
+			covered = s.Last
 		}
 	}
 	ahead := StartReadAhead(ctx, c, plan)
@@ -133,7 +136,9 @@ func (g *Generation) LogHasEdits(ctx context.Context, c *Client, change, pos uin
 				continue
 			}
 			suspect := one.Number < except.First || one.Number > except.Last
-			if suspect && one.Pos == pos && len(one.Bytes) > 0 && one.Bytes[0] == GroupChange {
+			group := len(one.Bytes) > 0 && one.Bytes[0] == GroupChange
+			addsNoRecord := one.Pos == pos
+			if suspect && group && addsNoRecord {
 				return true, nil
 			}
 			change, pos = one.Number, one.Pos

@@ -172,11 +172,13 @@ func (g *Generation) Add(object string) {
 	}
 	switch {
 	case kind == "log/" && len(parts) == 5:
-		if s := (Segment{number(0), number(1), number(2), at(3), at(4)}); s.Name() == object && s.First > 0 && s.First <= s.Last {
+		s := Segment{First: number(0), Last: number(1), Pos: number(2), From: at(3), To: at(4)}
+		if s.Name() == object && s.First > 0 && s.First <= s.Last {
 			g.Log = append(g.Log, s)
 		}
 	case kind == "copies/" && len(parts) == 3:
-		if f := (FullCopy{number(0), number(1), at(2)}); f.Name() == object {
+		f := FullCopy{Change: number(0), Pos: number(1), Time: at(2)}
+		if f.Name() == object {
 			g.Copies = append(g.Copies, f)
 		}
 	}
@@ -193,7 +195,8 @@ func (g *Generation) ReadStart(ctx context.Context, c *Client) (s StartHeader, e
 		if s.Eras, err = parseEras(b); err != nil {
 			return err
 		}
-		if s.Opening != g.Opening || (s.Follows != nil && s.Follows.First == 0) {
+		invalidLink := s.Follows != nil && s.Follows.First == 0
+		if s.Opening != g.Opening || invalidLink {
 			return fmt.Errorf("%w: the object's name and its content identify different generations of the backup", engine.ErrCorrupt)
 		}
 		return nil
@@ -293,7 +296,8 @@ func (g *Generation) Latest(upTo uint64) *Moment {
 	var latest *Segment
 	for i := range g.Log {
 		if s := &g.Log[i]; s.Last >= last && s.Pos <= upTo {
-			last, latest = s.Last, s
+			last = s.Last
+			latest = s
 		}
 	}
 	for _, c := range slices.Backward(g.Copies) {
@@ -312,12 +316,14 @@ func (g *Generation) Latest(upTo uint64) *Moment {
 // segment.
 func (g *Generation) AtPos(pos uint64) (change uint64) {
 	for _, s := range g.Log {
-		if s.Pos >= pos && (change == 0 || s.Last < change) {
+		earliest := change == 0 || s.Last < change
+		if s.Pos >= pos && earliest {
 			change = s.Last
 		}
 	}
 	for _, c := range g.Copies {
-		if c.Pos == pos && (change == 0 || c.Change < change) {
+		earliest := change == 0 || c.Change < change
+		if c.Pos == pos && earliest {
 			change = c.Change
 		}
 	}

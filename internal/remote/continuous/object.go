@@ -114,9 +114,12 @@ func encodeInPlace(header any, b []byte) ([]byte, error) {
 		return nil, fmt.Errorf("the object's header is too long (%d bytes)", len(line))
 	}
 	b = b[at:]
-	b[copy(b, line)] = '\n'
+	copy(b, line)
+	b[len(line)] = '\n'
 	sum := sha256.Sum256(b)
-	return append(hex.AppendEncode(append(b, endPrefix...), sum[:]), '\n'), nil
+	b = append(b, endPrefix...)
+	b = hex.AppendEncode(b, sum[:])
+	return append(b, '\n'), nil
 }
 
 // ErrIncomplete means that the process or its host died while the object was being stored.
@@ -128,7 +131,8 @@ func DecodeObject(b []byte, what string, header any) ([]byte, error) {
 	if len(b) < endLen || !bytes.HasPrefix(b[len(b)-endLen:], []byte(endPrefix)) {
 		return nil, ErrIncomplete
 	}
-	b, end := b[:len(b)-endLen], b[len(b)-endLen+len(endPrefix):]
+	end := b[len(b)-endLen+len(endPrefix):]
+	b = b[:len(b)-endLen]
 	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != string(end[:2*sha256.Size]) {
 		return nil, fmt.Errorf("%w: the object does not match its checksum", engine.ErrCorrupt)
 	}
@@ -180,7 +184,8 @@ func parseEras(b []byte) (eras []engine.Era, err error) {
 // parseHashes parses the lines of a manifest. There must be one for each chunk of the copy.
 func (h *CopyHeader) parseHashes(b []byte) ([][sha256.Size]byte, error) {
 	const line = 2*sha256.Size + 1
-	if h.Chunk < MinChunk || h.Chunk > MaxChunk || h.Bytes < 1 || h.Bytes > math.MaxInt64-h.Chunk || (h.Bytes+h.Chunk-1)/h.Chunk != int64(len(b)/line) || len(b)%line != 0 {
+	count, ok := h.chunkCount()
+	if !ok || count != int64(len(b)/line) || len(b)%line != 0 {
 		return nil, fmt.Errorf("%w: the manifest's chunk list does not match a file of %d bytes in chunks of %d bytes", engine.ErrCorrupt, h.Bytes, h.Chunk)
 	}
 	chunks := make([][sha256.Size]byte, len(b)/line)
@@ -190,6 +195,17 @@ func (h *CopyHeader) parseHashes(b []byte) ([][sha256.Size]byte, error) {
 		}
 	}
 	return chunks, nil
+}
+
+// chunkCount returns the number of chunks of the copy. ok is false if a size in h is out of range.
+func (h *CopyHeader) chunkCount() (n int64, ok bool) {
+	if h.Chunk < MinChunk || h.Chunk > MaxChunk {
+		return 0, false
+	}
+	if h.Bytes < 1 || h.Bytes > math.MaxInt64-h.Chunk {
+		return 0, false
+	}
+	return (h.Bytes + h.Chunk - 1) / h.Chunk, true
 }
 
 // Zeros returns the ID of a chunk of zeros, which is not stored.

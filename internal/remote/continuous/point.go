@@ -11,7 +11,8 @@ type Point struct {
 
 // Max returns the later of two points.
 func (p Point) Max(q Point) Point {
-	if q.Generation > p.Generation || (q.Generation == p.Generation && q.Change > p.Change) {
+	laterInGeneration := q.Generation == p.Generation && q.Change > p.Change
+	if q.Generation > p.Generation || laterInGeneration {
 		return q
 	}
 	return p

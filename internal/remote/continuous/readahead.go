@@ -73,12 +73,16 @@ func (a *ReadAhead) run(ctx context.Context, c *Client, plan []PlacedSegment) {
 	var window []*Fetched       // requested and not yet taken
 	sizes := map[*Fetched]int{} // the sizes of the segments in window that have arrived
 	arrived := make(chan *Fetched, segmentRequests)
-	held, estimate := 0, SegmentSize
+	held := 0
+	estimate := SegmentSize
 	limit := int(budget.Backup.AtMost(int64(AheadBytes)))
 	hasRoom := func() bool {
-		requests := len(window) - len(sizes) + 1
-		return len(window) == 0 ||
-			(requests <= segmentRequests && len(window) < AheadSegments && held+requests*estimate <= limit)
+		if len(window) == 0 {
+			return true
+		}
+		requests := len(window) - len(sizes) + 1 // including the next one
+		fitsInMemory := held+requests*estimate <= limit
+		return requests <= segmentRequests && len(window) < AheadSegments && fitsInMemory
 	}
 	for len(plan)+len(window) > 0 {
 		for ; len(plan) > 0 && hasRoom(); plan = plan[1:] {
@@ -97,11 +101,14 @@ func (a *ReadAhead) run(ctx context.Context, c *Client, plan []PlacedSegment) {
 		select {
 		case f := <-arrived:
 			size := f.bytes()
-			sizes[f], held, estimate = size, held+size, max(size, estimate-estimate/4)
+			sizes[f] = size
+			held += size
+			estimate = max(size, estimate-estimate/4)
 		case results <- first:
 			held -= sizes[first]
 			delete(sizes, first)
-			window[0], window = nil, window[1:]
+			window[0] = nil
+			window = window[1:]
 		case <-ctx.Done():
 			return
 		}

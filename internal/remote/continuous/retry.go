@@ -98,7 +98,8 @@ func Call[T any](ctx context.Context, c *Client, r *Request, fn func(context.Con
 	}
 	t := tries[T]{client: c, r: r, fn: fn}
 	value, err = t.run(ctx)
-	if t.stop(ctx) && r.writes() && !Permanent(err) {
+	succeededLate := t.stop(ctx)
+	if succeededLate && r.writes() && !Permanent(err) {
 		return value, nil
 	}
 	if err != nil {
@@ -112,9 +113,11 @@ func Call[T any](ctx context.Context, c *Client, r *Request, fn func(context.Con
 
 func (r *Request) describe(err error) error { return fmt.Errorf("%s %s: %w", r.Method, r.Name, err) }
 
+// run starts tries until one succeeds or the call has to give up; see Call.
 func (t *tries[T]) run(ctx context.Context) (none T, err error) {
 	pauses := pace.Backoff{First: FirstPause, Max: LongestPause}
-	began, pause := time.Now(), pauses.Next()
+	began := time.Now()
+	pause := pauses.Next()
 	usual := t.client.overdue(t.r)
 	limit := max(t.r.limit, tryTime, 2*usual) + time.Duration(t.r.size)*timePerByte
 	for {
@@ -126,7 +129,9 @@ func (t *tries[T]) run(ctx context.Context) (none T, err error) {
 			wait *= 2
 		}
 		t.start(ctx)
-		ended, failure := t.await(ctx, min(wait+t.client.backoff(), limit-time.Since(t.first.began)))
+		wait += t.client.backoff()
+		untilExpiry := limit - time.Since(t.first.began)
+		ended, failure := t.await(ctx, min(wait, untilExpiry))
 		if failure == nil {
 			t.client.succeeded(t.r, usual, time.Since(ended.began))
 			return ended.value, nil
@@ -140,7 +145,11 @@ func (t *tries[T]) run(ctx context.Context) (none T, err error) {
 			t.drop(t.first)
 			limit *= 2
 		}
-		if Permanent(err) || ((t.first == nil || expired) && time.Since(began)+pause > t.client.retryLimit(t.r.Method)) {
+		if Permanent(err) {
+			return none, err
+		}
+		mayGiveUp := t.first == nil || expired // Otherwise a try is still within its time limit.
+		if mayGiveUp && time.Since(began)+pause > t.client.retryLimit(t.r.Method) {
 			return none, err
 		}
 		if t.count >= ReportAfter && t.client.failing != nil {
@@ -179,7 +188,8 @@ func (t *tries[T]) start(ctx context.Context) {
 	if t.second != nil {
 		t.drop(t.second)
 	}
-	t.second, t.r.overlapped = next, true
+	t.second = next
+	t.r.overlapped = true
 }
 
 // await waits for the running tries. It returns the first try that succeeds or fails with a
@@ -187,7 +197,8 @@ func (t *tries[T]) start(ctx context.Context) {
 // failed last. If the duration wait passes or ctx is done before that, it returns a nil try and an
 // error.
 func (t *tries[T]) await(ctx context.Context, wait time.Duration) (ended *try[T], err error) {
-	for overdue := time.After(wait); ; {
+	overdue := time.After(wait)
+	for {
 		select {
 		case err = <-t.first.result():
 			ended = t.first

@@ -32,7 +32,9 @@ func (g *Generation) ReadSegment(ctx context.Context, c *Client, s *Segment) (h 
 		if h, b, err = DecodeSegment(b); err != nil {
 			return err
 		}
-		if h.First != s.First || h.Last != s.Last || h.Pos != s.Pos || !h.From.Equal(s.From) || !h.To.Equal(s.To) {
+		sameChanges := h.First == s.First && h.Last == s.Last && h.Pos == s.Pos
+		sameTimes := h.From.Equal(s.From) && h.To.Equal(s.To)
+		if !sameChanges || !sameTimes {
 			return fmt.Errorf("%w: the segment does not match its name: it contains changes %d to %d", engine.ErrCorrupt, h.First, h.Last)
 		}
 		for n := h.First; n <= h.Last; n++ {
@@ -69,7 +71,8 @@ func CutChange(b []byte) (c engine.Change, rest []byte, err error) {
 	if n <= 0 {
 		return c, nil, errChange
 	}
-	c.Time, b = time.UnixMicro(at).UTC(), b[n:]
+	c.Time = time.UnixMicro(at).UTC()
+	b = b[n:]
 	var length uint64
 	for _, v := range []*uint64{&c.LSN, &c.Pos, &length} {
 		*v, n = binary.Uvarint(b)

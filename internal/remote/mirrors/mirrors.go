@@ -136,11 +136,13 @@ func (s *Set) Stored(writes []engine.Write) {
 // be one of those removed.
 func (s *Set) wrote(w *engine.Write) {
 	i := slices.IndexFunc(w.Snapshots, func(snap engine.Snapshot) bool { return snap.Seq == w.Seq })
-	gone := w.Deleted || (len(w.Drop) > 0 && len(w.Snapshots) == 0)
+	onlyDrops := len(w.Drop) > 0 && len(w.Snapshots) == 0
+	gone := w.Deleted || onlyDrops
 	if i < 0 && !gone {
 		return
 	}
-	name, value := s.name(w.Machine), []byte(nil)
+	name := s.name(w.Machine)
+	var value []byte
 	if !gone {
 		var err error
 		value, err = s.env.Seal(context.Background(), w.Machine, w.Snapshots[i].Bytes)
@@ -191,7 +193,7 @@ func (s *Set) Forget(ctx, storing context.Context, key string) error {
 	if s == nil {
 		return nil
 	}
-	name, removed := s.name(key), true
+	name := s.name(key)
 	for _, o := range s.all {
 		if err := o.Remove(name); err != nil {
 			return fmt.Errorf("nothing was removed from the database, because the machine must also be removed from a mirror: %w: repair the mirror, or open the database without it", err)
@@ -199,8 +201,11 @@ func (s *Set) Forget(ctx, storing context.Context, key string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, removalWait)
 	defer cancel()
+	removed := true
 	for _, o := range s.all {
-		removed = o.Await(ctx, name) && removed
+		if !o.Await(ctx, name) {
+			removed = false
+		}
 	}
 	if removed {
 		return nil
@@ -265,7 +270,12 @@ func RemoveEarlier(ctx context.Context, all []Earlier) error {
 	ctx, cancel := context.WithTimeout(ctx, removalWait)
 	defer cancel()
 	for _, e := range all {
-		if err := e.queue.Remove(e.name); err != nil || !e.queue.Await(ctx, e.name) {
+		err := e.queue.Remove(e.name)
+		removed := false
+		if err == nil {
+			removed = e.queue.Await(ctx, e.name)
+		}
+		if !removed {
 			return errors.Join(errors.New("a mirror still has a snapshot of the machine: repair the mirror and repeat the call"), err)
 		}
 	}

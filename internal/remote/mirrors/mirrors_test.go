@@ -115,7 +115,8 @@ func TestSet_Stored(t *testing.T) {
 			run(t, func(f *fixture) {
 				x := f.open()
 				store(x, "old")
-				c.write.Machine, c.write.Seq = key, 2
+				c.write.Machine = key
+				c.write.Seq = 2
 				x.Stored([]engine.Write{c.write})
 				synctest.Wait()
 				assert.Equal(f, c.want, f.find(f.open()))
@@ -152,7 +153,8 @@ func TestSet_Forget_SurvivesACrash(t *testing.T) {
 		f.env.ReadOnly = true
 		assert.Equal(f, "sealed secret", f.find(f.open()), "a reader removes nothing")
 
-		f.env.ReadOnly, f.env.Writable = false, func() error { return engine.ErrStopped }
+		f.env.ReadOnly = false
+		f.env.Writable = func() error { return engine.ErrStopped }
 		x = f.open()
 		assert.Empty(f, f.find(x))
 		x.Close(f.Context(), f.Context())

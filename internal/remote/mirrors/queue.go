@@ -81,7 +81,14 @@ type item struct {
 // newQueue returns a Queue for a mirror. failed is called on the Queue's goroutine when the mirror
 // starts failing.
 func newQueue(s Store, failed func(err error)) *Queue {
-	o := &Queue{mirror: s, failed: failed, most: mostWaiting, gets: make(chan struct{}, maxGets), byName: map[string]*list.Element{}, changed: make(chan struct{})}
+	o := &Queue{
+		mirror:  s,
+		failed:  failed,
+		most:    mostWaiting,
+		gets:    make(chan struct{}, maxGets),
+		byName:  map[string]*list.Element{},
+		changed: make(chan struct{}),
+	}
 	o.ctx, o.end = context.WithCancel(context.Background())
 	return o
 }
@@ -183,7 +190,8 @@ func (q *Queue) next() *item {
 		q.running = false
 		return nil
 	}
-	q.current, q.since = q.take(el), time.Now()
+	q.current = q.take(el)
+	q.since = time.Now()
 	return q.current
 }
 
@@ -225,7 +233,9 @@ func (q *Queue) finish(it *item, err error) {
 		q.counts.Stored++
 	case err == nil:
 	case newer != nil:
-		newer.Value.(*item).remove = newer.Value.(*item).remove || it.remove
+		if it.remove {
+			newer.Value.(*item).remove = true
+		}
 	case it.value != nil && it.tries+1 >= maxTries:
 		q.counts.Dropped++
 		q.withoutValue(it)
@@ -301,8 +311,10 @@ func (q *Queue) Has(name string) bool { return q.latestItem(name) != nil }
 // is done, and immediately if the mirror is failing.
 func (q *Queue) Await(ctx context.Context, name string) bool {
 	for {
+		// These are read before Has is called, so that no delivery is missed.
 		q.mu.Lock()
-		changed, failing := q.changed, q.counts.Err != nil // first, so that no delivery is missed
+		changed := q.changed
+		failing := q.counts.Err != nil
 		q.mu.Unlock()
 		if !q.Has(name) {
 			return true

@@ -70,8 +70,10 @@ func (s *fakeStore) Delete(_ context.Context, name string) error {
 func TestQueue_Random(t *testing.T) {
 	for seed := range long.Seeds(t, 20) {
 		synctest.Test(t, func(t *testing.T) {
-			r, inStore := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))
-			s, told := newFakeStore(), 0
+			r := rand.New(rand.NewPCG(seed, 0))
+			inStore := rand.New(rand.NewPCG(seed, 1))
+			s := newFakeStore()
+			told := 0
 			o := newQueue(s, func(error) { told++ })
 			defer o.End()
 			var well atomic.Bool
@@ -131,7 +133,8 @@ func TestQueue_Random(t *testing.T) {
 // is carried out even if the value that followed it was dropped.
 func TestQueue_Bounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, gate := newFakeStore(), make(chan struct{})
+		s := newFakeStore()
+		gate := make(chan struct{})
 		s.before = func(string, string) error { <-gate; return nil }
 		o := newQueue(s, func(error) {})
 		o.most = 100
@@ -166,7 +169,8 @@ func TestQueue_Bounded(t *testing.T) {
 // number of abandoned calls to the store is bounded.
 func TestQueue_Blocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, gate := newFakeStore(), make(chan struct{})
+		s := newFakeStore()
+		gate := make(chan struct{})
 		s.before = func(string, string) error { <-gate; return nil }
 		o := newQueue(s, func(error) {})
 		o.Put("a", []byte("x"))

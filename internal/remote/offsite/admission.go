@@ -34,12 +34,13 @@ type admission struct {
 }
 
 func (s *Site) newAdmission(heldLast, optional bool) *admission {
-	return &admission{Site: s, began: time.Now(), machine: startup.New(startup.Config{Leased: s.lease != nil, HeldLast: heldLast, Optional: optional, Wait: s.wait})}
+	config := startup.Config{Leased: s.lease != nil, HeldLast: heldLast, Optional: optional, Wait: s.wait}
+	return &admission{Site: s, began: time.Now(), machine: startup.New(config)}
 }
 
-// silence calls Machine.Silence, and reports whether the server may accept moves. It may be called
-// while run is running.
-func (a *admission) silence() bool {
+// reportSilence calls Machine.Silence, and reports whether the server may accept moves. It may be
+// called while run is running.
+func (a *admission) reportSilence() bool {
 	a.deciding.Lock()
 	defer a.deciding.Unlock()
 	a.machine.Silence()
@@ -48,7 +49,8 @@ func (a *admission) silence() bool {
 
 // run returns nil when the server may write to the backup. It then holds the lease, if it uses one.
 func (a *admission) run(ctx context.Context) error {
-	for step := startup.Read; ; {
+	step := startup.Read
+	for {
 		err := a.do(ctx, step)
 		if ctx.Err() != nil && err != nil {
 			return context.Cause(ctx)
@@ -100,7 +102,7 @@ func (a *admission) do(ctx context.Context, step startup.Step) error {
 	case startup.Challenge:
 		r := a.record
 		r.Challenged = true
-		return a.written(a.gate.swap(ctx, r.version, r))
+		return a.leaseWriteError(a.gate.swap(ctx, r.version, r))
 	case startup.Verify:
 		l := &listing{Target: a.target}
 		if a.record.Free { // In a lease that is held, End is only waiting to be passed on.
@@ -110,15 +112,17 @@ func (a *admission) do(ctx context.Context, step startup.Step) error {
 	default:
 		mine := &a.gate.mine
 		if a.record.Holder != mine.Holder {
-			mine.Term, mine.End = a.record.Term+1, a.record.End
+			mine.Term = a.record.Term + 1
+			mine.End = a.record.End
 		}
-		return a.written(a.gate.write(ctx, a.record.version))
+		return a.leaseWriteError(a.gate.write(ctx, a.record.version))
 	}
 }
 
-// written returns the error of a write of the lease. A server without a lease has to work with an
-// object store that has no conditional writes.
-func (a *admission) written(err error) error {
+// leaseWriteError returns the error to report for a write of the lease. A server without a lease
+// has to work with an object store that has no conditional writes, so for that server a permanent
+// error counts as a rejected condition.
+func (a *admission) leaseWriteError(err error) error {
 	if a.lease == nil && permanent(err) {
 		return backup.ErrChanged
 	}
@@ -140,7 +144,8 @@ func (a *admission) read(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.record, a.readAt = r, began
+	a.record = r
+	a.readAt = began
 	holder := a.gate.holder(&r)
 	if holder != startup.Self && holder != startup.Nobody {
 		a.former = r
@@ -149,7 +154,8 @@ func (a *admission) read(ctx context.Context) error {
 		a.removeLeaseFile()
 		a.heldLast = false
 	}
-	if !r.Free && (holder == startup.Stranger || holder == startup.SameDisk) && !a.warned {
+	otherServer := holder == startup.Stranger || holder == startup.SameDisk
+	if otherServer && !r.Free && !a.warned {
 		a.log.Warn("another server holds the backup's lease: waiting to see whether it is still running", "host", r.Host, "backup", a.Location())
 		a.warned = true
 	}
@@ -173,11 +179,13 @@ func (a *admission) otherWriter() bool {
 	return a.lease != nil && a.former.version != "" && a.former.LeaseFileID != a.lease.mine.LeaseFileID
 }
 
+// resultOf classifies the error of a step for the startup.Machine.
 func resultOf(step startup.Step, err error) startup.Result {
+	writesLease := step == startup.Challenge || step == startup.Take
 	switch {
 	case err == nil:
 		return startup.OK
-	case errors.Is(err, backup.ErrChanged) && (step == startup.Challenge || step == startup.Take):
+	case writesLease && errors.Is(err, backup.ErrChanged):
 		return startup.Changed
 	case errors.Is(err, errUnlisted):
 		return startup.Unlisted

@@ -42,10 +42,12 @@ func TestStart_VerifiesAfterTheLastWait(t *testing.T) {
 	for _, missing := range []bool{false, true} {
 		inStudio(t, func(t *testing.T, s *studio) {
 			a, b := s.server().start().play("g", 3), s.server()
-			if a.stop(); missing {
+			a.stop()
+			if missing {
 				a = s.server()
 			}
-			a.opt.LockTimeout, a.opt.Backup.Strict = time.Hour, true
+			a.opt.LockTimeout = time.Hour
+			a.opt.Backup.Strict = true
 			overtake := sync.OnceFunc(func() { b.start() })
 			a.link.fail(func(_ context.Context, method, name string) error {
 				if method == "PUT" && name == "lease" {
@@ -69,7 +71,10 @@ func TestStart_VerifiesAfterTheLastWait(t *testing.T) {
 
 func TestStart_RejectedServerLeavesTheHolderAlone(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
-		a, other, stale, keyless := s.server(), s.server(), s.server(), s.server()
+		a := s.server()
+		other := s.server()
+		stale := s.server()
+		keyless := s.server()
 		db, err := savepoint.Open(other.path, nil)
 		require.NoError(t, err)
 		require.NoError(t, db.Close())
@@ -219,10 +224,12 @@ func TestStart_StoreCannotChangeTheLease(t *testing.T) {
 
 func TestStart_EveryAnswerIsLost(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
-		a, first := s.server(), true
+		a := s.server()
+		first := true
 		a.link.fail(func(_ context.Context, method, name string) error {
 			if method == "PUT" && name == "lease" {
-				if first = !first; !first {
+				first = !first
+				if !first {
 					return errAnswerLost
 				}
 			}
@@ -239,7 +246,8 @@ func TestStart_LateListing(t *testing.T) {
 	for _, missing := range []bool{false, true} {
 		inStudio(t, func(t *testing.T, s *studio) {
 			a, b := s.server().start().play("g", 1), s.server()
-			if a.stop(); !missing {
+			a.stop()
+			if !missing {
 				a.copyDisk(b)
 			}
 			show := s.objects.hide(func() { a.start().play("g", 2).stop() })
@@ -309,7 +317,8 @@ func TestStaging(t *testing.T) {
 // hide removes the objects of the log that were stored during fn, as a store that lists late would
 // hide them. The returned function brings them back.
 func (b *bucket) hide(fn func()) (show func()) {
-	listed, late := b.names(""), map[string][]byte{}
+	listed := b.names("")
+	late := map[string][]byte{}
 	fn()
 	b.change(func(objects map[string][]byte) {
 		for name, data := range objects {

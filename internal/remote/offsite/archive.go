@@ -74,9 +74,10 @@ func (s *Site) uploadDir(ctx context.Context, local string) error {
 		return err
 	}
 	var done atomic.Int64
-	defer s.logEvery(func() {
+	stopLogging := s.logEvery(func() {
 		s.log.Warn("uploading the local archive directory to the backup location", "segments", done.Load(), "of", len(names))
-	})()
+	})
+	defer stopLogging()
 	to := values{s.target, archivePrefix}
 	err = parallel.Do(ctx, uploadWorkers, len(names), func(i int) (struct{}, error) {
 		b, err := os.ReadFile(filepath.Join(dir, filepath.FromSlash(names[i])))

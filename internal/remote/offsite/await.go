@@ -19,9 +19,10 @@ func (s *Site) AwaitFirstCopy(ctx context.Context, stats func() report.Continuou
 	if s.created {
 		s.log.Warn("found neither a database file nor a backup: creating a new database", "file", s.path, "backup", s.Location())
 	}
-	defer s.logEvery(func() {
+	stopLogging := s.logEvery(func() {
 		s.log.Warn("startup is waiting for the first full copy of the database file to be stored in the backup", "backup", s.Location())
-	})()
+	})
+	defer stopLogging()
 	for now := stats(); now.Incomplete; now = stats() {
 		err := s.Held()
 		if err == nil && now.CopyError != "" {
@@ -43,9 +44,12 @@ func (s *Site) AwaitFirstCopy(ctx context.Context, stats func() report.Continuou
 // AwaitChanges waits until everything that has been committed so far can be restored from the
 // backup.
 func (s *Site) AwaitChanges(ctx context.Context, stats func() report.ContinuousStats) error {
-	for began := time.Now(); ; {
-		waited, now := time.Since(began), stats()
-		if !now.Incomplete && (now.Waiting == 0 || now.Behind < waited) {
+	began := time.Now()
+	for {
+		waited := time.Since(began)
+		now := stats()
+		caughtUp := now.Waiting == 0 || now.Behind < waited // Whatever waits was committed after the call.
+		if caughtUp && !now.Incomplete {
 			return nil
 		}
 		if err := s.awaitHeld(ctx); err != nil {

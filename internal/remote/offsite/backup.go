@@ -62,7 +62,9 @@ func NewBackup(env Env) *Backup {
 func (b *Backup) Locate(ctx context.Context, keys *keystore.Store, arch *archive.Archive) (err error) {
 	e := &b.env
 	if e.KeyStoreURL != "" {
-		if *keys, err = KeyStore(e.KeyStoreURL); err == nil && !e.ReadOnly && e.Predecessor == nil {
+		*keys, err = KeyStore(e.KeyStoreURL)
+		checkNow := !e.ReadOnly && e.Predecessor == nil // After a handover, see checkKeyStoreLate.
+		if err == nil && checkNow {
 			err = CheckKeyStore(ctx, *keys, e.Log)
 		}
 		if err != nil {
@@ -113,7 +115,10 @@ func (b *Backup) UsesLeaseFile() bool { return b.site != nil && b.site.lease != 
 // nil if none is configured.
 func (b *Backup) Subscriber() engine.Subscriber {
 	o := b.env.Options
-	if b.env.ReadOnly || (o.Target == nil && o.Directory == "") {
+	if b.env.ReadOnly {
+		return nil
+	}
+	if o.Target == nil && o.Directory == "" {
 		return nil
 	}
 	*o = o.WithDefaults(b.env.Path)
@@ -169,7 +174,11 @@ func (b *Backup) awaitTurn(ctx context.Context) bool {
 // which later changes could not be restored. If that fails, it calls abort, which must close the
 // database, and removes the file if it has just been created.
 func (b *Backup) AwaitFirstCopy(ctx context.Context, file *engine.OpenReport, abort func()) error {
-	if b.site == nil || (!b.site.Created() && !file.Identity.Backup) || file.ReadOnly != nil {
+	if b.site == nil {
+		return nil
+	}
+	newOrRestored := b.site.Created() || file.Identity.Backup
+	if !newOrRestored || file.ReadOnly != nil {
 		return nil
 	}
 	err := b.site.AwaitFirstCopy(ctx, b.continuous.Stats)

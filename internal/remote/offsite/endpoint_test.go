@@ -36,7 +36,8 @@ func init() {
 func (s *server) via(parameters string) *server {
 	l := environmentLink{link: s.link}
 	if endpoint, ok := strings.CutPrefix(parameters, "$"); ok {
-		l.endpoint, parameters = endpoint, ""
+		l.endpoint = endpoint
+		parameters = ""
 	}
 	s.opt.Backup.URL = fmt.Sprintf("endpoint://studio/games?link=%p&%s", s, parameters)
 	links.Store(s.opt.Backup.URL, l)

@@ -80,7 +80,8 @@ func (l *link) do(ctx context.Context, method, name string, request func() error
 	time.Sleep(30 * time.Millisecond)
 	var failed error
 	if f := l.fault.Load(); f != nil && *f != nil {
-		if failed = (*f)(ctx, method, name); failed != nil && failed != errAnswerLost {
+		failed = (*f)(ctx, method, name)
+		if failed != nil && failed != errAnswerLost {
 			return failed
 		}
 	}
@@ -99,7 +100,8 @@ func (l *link) Put(ctx context.Context, name string, data []byte) error {
 
 func (l *link) Read(ctx context.Context, name string) (data []byte, version string, err error) {
 	err = l.do(ctx, "GET", name, func() error {
-		if data = l.objects[name]; data == nil {
+		data = l.objects[name]
+		if data == nil {
 			return fs.ErrNotExist
 		}
 		return nil
@@ -212,7 +214,9 @@ func (s *server) openContext(ctx context.Context) error {
 	}
 	s.t.Cleanup(func() { _ = db.Close() })
 	k := document.Kind("game")
-	k.Erasable, k.Final, k.Retention.ArchiveAfter = true, []string{"over"}, time.Second
+	k.Erasable = true
+	k.Final = []string{"over"}
+	k.Retention.ArchiveAfter = time.Second
 	s.db = db
 	s.games, err = savepoint.Register(db, k)
 	return err

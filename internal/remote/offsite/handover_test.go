@@ -18,7 +18,10 @@ import (
 
 // handOver replaces the server's process, and returns how long writes were unavailable.
 func (s *server) handOver() (gap time.Duration, shutdown <-chan error) {
-	old, released, finished, result := s.db, make(chan struct{}), make(chan struct{}), make(chan error, 1)
+	old := s.db
+	released := make(chan struct{})
+	finished := make(chan struct{})
+	result := make(chan error, 1)
 	var stopped time.Time
 	go func() {
 		defer close(finished)
@@ -38,9 +41,12 @@ func TestHandover_KeepsLeaseAndLog(t *testing.T) {
 	for _, mode := range []string{"url", "strict", "target"} {
 		t.Run(mode, func(t *testing.T) {
 			inStudio(t, func(t *testing.T, s *studio) {
-				a, standby := s.server(), s.server()
-				if a.opt.Backup.Strict = mode == "strict"; mode == "target" {
-					a.opt.Backup, a.opt.Retention.ArchiveAfter = backup.Options{Target: a.link}, time.Hour
+				a := s.server()
+				standby := s.server()
+				a.opt.Backup.Strict = mode == "strict"
+				if mode == "target" {
+					a.opt.Backup = backup.Options{Target: a.link}
+					a.opt.Retention.ArchiveAfter = time.Hour
 				}
 				a.start().play("g", 1)
 				standby.opt.LockTimeout = time.Hour
@@ -48,7 +54,8 @@ func TestHandover_KeepsLeaseAndLog(t *testing.T) {
 				if mode != "target" {
 					go func() { replaced <- standby.open() }()
 				}
-				copies, logged := s.objects.copies(), a.log.String()
+				copies := s.objects.copies()
+				logged := a.log.String()
 				a.link.fail(func(context.Context, string, string) error {
 					s.objects.change(func(objects map[string][]byte) { assert.NotContains(t, string(objects["lease"]), "free") })
 					return nil
@@ -136,7 +143,8 @@ func TestHandover_LeavesTheFullCopyToTheSuccessor(t *testing.T) {
 
 func TestHandover_CalledOff(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
-		a, gone := s.server().start(), errors.New("the successor has died")
+		a := s.server().start()
+		gone := errors.New("the successor has died")
 		assert.ErrorIs(t, a.db.Shutdown(succession.WithLeaving(t.Context(), succession.Leaving{LastCall: func() error { return gone }})), gone)
 		a.play("g", 1).stop()
 		assert.Equal(t, 1, s.server().start().seq("g"))

@@ -36,7 +36,8 @@ func (b *Backup) Join(ctx context.Context, s notes.Store, f File) error {
 		f.Chosen = at
 	}
 	was := recordedLocation(ctx, s)
-	f.Misdirected = b.env.Predecessor != nil || (was != "" && was != b.site.Location())
+	backedUpElsewhere := was != "" && was != b.site.Location()
+	f.Misdirected = b.env.Predecessor != nil || backedUpElsewhere
 	return b.withURL(b.site.Join(ctx, f, b.env.Predecessor))
 }
 
@@ -50,7 +51,9 @@ func (b *Backup) InheritedTag(ctx context.Context, s notes.Store) (tag [4]byte, 
 	}
 	note, err := backupURLNote.Read(ctx, s)
 	known, err2 := endpointsNote.Read(ctx, s)
-	if now := b.site.address(); err != nil || err2 != nil || len(note) <= len(tag) || recordedAddress(note[len(tag):], known.Backup, now) != now {
+	now := b.site.address()
+	recorded := err == nil && err2 == nil && len(note) > len(tag)
+	if !recorded || recordedAddress(note[len(tag):], known.Backup, now) != now {
 		return tag, false
 	}
 	return [4]byte(note), true

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/liap-tui/savepoint/backup"
@@ -65,26 +64,41 @@ func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) er
 			s.gate.handedOver = predecessor != nil
 		}
 	}
-	optional := !s.opt.Strict && !s.created && (s.heldLast || s.lease == nil)
-	j := &joining{admission: s.newAdmission(s.heldLast && s.lease != nil, optional), file: f, optional: optional, result: make(chan error), outage: make(chan error), gone: make(chan struct{})}
-	j.verify, j.failed = j.check, j.report
+	leased := s.lease != nil
+	mustAskForLease := leased && !s.heldLast
+	optional := !s.opt.Strict && !s.created && !mustAskForLease
+	j := &joining{
+		admission: s.newAdmission(leased && s.heldLast, optional),
+		file:      f,
+		optional:  optional,
+		result:    make(chan error),
+		outage:    make(chan error),
+		gone:      make(chan struct{}),
+	}
+	j.verify = j.check
+	j.failed = j.report
 	defer close(j.gone)
-	if predecessor != nil && j.silence() {
-		s.mu.Lock()
-		s.passBy = time.Now().Add(passGrace)
-		s.mu.Unlock()
-		s.running.Go(func() { j.join(predecessor) })
-		return nil
+	if predecessor != nil {
+		mayServe := j.reportSilence()
+		if mayServe {
+			s.mu.Lock()
+			s.passBy = time.Now().Add(passGrace)
+			s.mu.Unlock()
+			s.running.Go(func() { j.join(predecessor) })
+			return nil
+		}
 	}
 	s.running.Go(func() { j.join(predecessor) })
 	var err error
-	for timeout := time.After(startTimeout); err == nil; {
+	timeout := time.After(startTimeout)
+	for err == nil {
 		select {
 		case final := <-j.result:
 			return unavailable(final)
 		case err = <-j.outage:
 		case <-timeout:
-			if j.silence() {
+			mayServe := j.reportSilence()
+			if mayServe {
 				err = errors.New("the object store has not responded yet")
 			}
 		case <-ctx.Done():
@@ -99,13 +113,17 @@ func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) er
 // refused reports whether err means that this file may not use the backup: another server holds the
 // lease, the backup belongs to another database, or the file is older than the backup.
 func refused(err error) bool {
-	return slices.ContainsFunc([]error{engine.ErrLocked, backup.ErrOther, backup.ErrStale}, func(why error) bool { return errors.Is(err, why) })
+	return errors.Is(err, engine.ErrLocked) || errors.Is(err, backup.ErrOther) || errors.Is(err, backup.ErrStale)
 }
 
 // unavailable wraps a startup error in engine.ErrUnavailable, with advice, if the error is due to
 // an outage of the object store. It returns other errors unchanged.
 func unavailable(err error) error {
-	if err == nil || permanent(err) || refused(err) || errors.Is(err, context.Canceled) || errors.Is(err, errUnlisted) {
+	if err == nil {
+		return nil
+	}
+	storeAnswered := permanent(err) || refused(err) || errors.Is(err, errUnlisted)
+	if storeAnswered || errors.Is(err, context.Canceled) {
 		return err
 	}
 	return fmt.Errorf("%w: the backup is unreachable (check the URL and the object store): %w", engine.ErrUnavailable, err)
@@ -115,7 +133,7 @@ func unavailable(err error) error {
 type joining struct {
 	*admission
 	file     File
-	optional bool
+	optional bool          // the server may accept moves while the object store is unreachable
 	result   chan error    // receives the final result, if Join is still waiting
 	outage   chan error    // receives the failure after which the server starts without the backup
 	gone     chan struct{} // closed when Join returns
@@ -148,7 +166,8 @@ func (j *joining) join(predecessor <-chan struct{}) {
 	select {
 	case j.result <- err:
 	case <-j.gone:
-		if err == nil && (j.troubled || predecessor == nil) {
+		smoothHandover := predecessor != nil && !j.troubled
+		if err == nil && !smoothHandover {
 			j.log.Warn("connected to the backup", "backup", j.Location())
 		}
 	}
@@ -181,7 +200,8 @@ func (j *joining) finish(ctx context.Context) error {
 		if err == nil {
 			break
 		}
-		if !j.serving() && (!j.optional || permanent(err)) {
+		preventsStart := !j.optional || permanent(err)
+		if !j.serving() && preventsStart {
 			return err
 		}
 		j.report(err)
@@ -222,7 +242,8 @@ func (j *joining) check(ctx context.Context, l *listing) error {
 			"to discard those changes instead, run `savepoint backup %s COPY` and replace the file with the copy", backup.ErrStale, left.String(), filepath.Base(j.path))
 	}
 	// The file from which the end of the log was stored has those changes, listed or not.
-	if own := j.heldLast && j.file.History.Last >= l.end.Pos; !own {
+	wroteEndOfLog := j.heldLast && j.file.History.Last >= l.end.Pos
+	if !wroteEndOfLog {
 		err = l.complete()
 	}
 	if left == nil || err != nil {

@@ -21,7 +21,8 @@ import (
 // withGames returns a stopped server with n erasable games.
 func (s *studio) withGames(n int) *server {
 	v := s.server()
-	v.opt.Backup.URL, v.opt.Retention.ArchiveAfter = "", time.Hour
+	v.opt.Backup.URL = ""
+	v.opt.Retention.ArchiveAfter = time.Hour
 	v.start()
 	var players sync.WaitGroup
 	for i := range n {
@@ -109,7 +110,8 @@ func TestKeyStore_AnswerAfterPurge(t *testing.T) {
 		var delay atomic.Int64
 		store, err := offsite.KeyStore(a.opt.KeyStoreURL)
 		require.NoError(t, err)
-		a.opt.KeyStoreURL, a.opt.KeyStore = "", slowAnswer{store, func() { time.Sleep(time.Duration(delay.Swap(0))) }}
+		a.opt.KeyStoreURL = ""
+		a.opt.KeyStore = slowAnswer{store, func() { time.Sleep(time.Duration(delay.Swap(0))) }}
 		a.start()
 		time.Sleep(time.Minute)
 		delay.Store(int64(5 * time.Second))
@@ -136,7 +138,8 @@ func TestKeyStore_Throttled(t *testing.T) {
 		a.vault.fail(func(context.Context, string, string) error {
 			defer running.Add(-1)
 			n := running.Add(1)
-			if time.Sleep(time.Millisecond); n > 4 {
+			time.Sleep(time.Millisecond)
+			if n > 4 {
 				return fs.ErrPermission // This error is not retried.
 			}
 			return nil

@@ -43,7 +43,8 @@ func CheckKeyStore(ctx context.Context, store keystore.Store, log *slog.Logger) 
 	})
 	if ok && err == nil {
 		var versioned bool
-		if versioned, err = retry(ctx, 0, bucket.Versioned); versioned {
+		versioned, err = retry(ctx, 0, bucket.Versioned)
+		if versioned {
 			return errors.New("the bucket uses versioning, which keeps deleted encryption keys, so a purged game would stay readable: use a bucket on which versioning was never enabled")
 		}
 	}
@@ -56,13 +57,21 @@ func CheckKeyStore(ctx context.Context, store keystore.Store, log *slog.Logger) 
 // Together reports whether two URLs name the same bucket, or directories of which one contains the
 // other.
 func Together(a, b string) bool {
-	x, isDir := atomicfile.PathOfURL(a)
-	if y, ok := atomicfile.PathOfURL(b); isDir || ok {
-		return isDir && ok && (contains(x, y) || contains(y, x))
+	dirA, aIsDir := atomicfile.PathOfURL(a)
+	dirB, bIsDir := atomicfile.PathOfURL(b)
+	if aIsDir != bIsDir {
+		return false
+	}
+	if aIsDir {
+		return contains(dirA, dirB) || contains(dirB, dirA)
 	}
 	u, err := url.Parse(a)
 	v, err2 := url.Parse(b)
-	if err != nil || err2 != nil || u.Host == "" || u.Scheme != v.Scheme || u.Host != v.Host {
+	if err != nil || err2 != nil {
+		return false
+	}
+	sameBucketName := u.Host != "" && u.Scheme == v.Scheme && u.Host == v.Host
+	if !sameBucketName {
 		return false
 	}
 	// A URL without an endpoint may get the other one's from the environment.

@@ -71,7 +71,13 @@ type lease struct {
 
 func newLease(target backup.Swapper, lasts time.Duration) *lease {
 	host, _ := os.Hostname() // Without a name, a restart waits like any other server.
-	return &lease{target: target, emptied: make(chan struct{}, 1), mine: leaseRecord{Object: leaseObject + leaseFormat, Holder: rand.Text(), Host: strings.ToValidUTF8(host, "?"), Lasts: lasts}}
+	mine := leaseRecord{
+		Object: leaseObject + leaseFormat,
+		Holder: rand.Text(),
+		Host:   strings.ToValidUTF8(host, "?"),
+		Lasts:  lasts,
+	}
+	return &lease{target: target, emptied: make(chan struct{}, 1), mine: mine}
 }
 
 func (l *lease) read(ctx context.Context) (leaseRecord, error) {
@@ -112,7 +118,8 @@ func (l *lease) swap(ctx context.Context, version string, r leaseRecord) error {
 // write stores this process's record as the lease, if the lease object still has the given version.
 func (l *lease) write(ctx context.Context, version string) error {
 	began := time.Now()
-	l.mine.Beat, l.mine.Time = l.mine.Beat+1, began.UTC()
+	l.mine.Beat++
+	l.mine.Time = began.UTC()
 	err := l.swap(ctx, version, l.mine)
 	if err == nil {
 		l.confirmAt(began)
@@ -123,12 +130,14 @@ func (l *lease) write(ctx context.Context, version string) error {
 func (l *lease) confirmAt(t time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.term, l.confirmed = l.mine.Term, t
+	l.term = l.mine.Term
+	l.confirmed = t
 }
 
 // holder returns who has written r. A predecessor has the same lease file, and either the same host
 // or has handed over. It no longer uses the file, because the caller holds the file's lock.
 func (l *lease) holder(r *leaseRecord) startup.Holder {
+	sameHost := r.Host == l.mine.Host && r.Host != ""
 	switch {
 	case r.version == "":
 		return startup.Nobody
@@ -136,7 +145,7 @@ func (l *lease) holder(r *leaseRecord) startup.Holder {
 		return startup.Self
 	case r.LeaseFileID != l.mine.LeaseFileID:
 		return startup.Stranger
-	case l.handedOver || (r.Host == l.mine.Host && r.Host != ""):
+	case l.handedOver || sameHost:
 		return startup.Predecessor
 	}
 	return startup.SameDisk
@@ -149,15 +158,16 @@ func (l *lease) confirm(ctx context.Context) error {
 	for {
 		began := time.Now()
 		r, err := l.read(ctx)
+		exists := r.version != ""
 		switch {
 		case err != nil:
 			return err
-		case r.version != "" && r.Holder != l.mine.Holder:
+		case exists && r.Holder != l.mine.Holder:
 			return fmt.Errorf("%w: a server on %q has taken over the backup's lease", engine.ErrLost, r.Host)
-		case r.version != "" && !r.Challenged && r.Free == l.mine.Free:
+		case exists && !r.Challenged && r.Free == l.mine.Free:
 			l.confirmAt(began)
 			return nil
-		case r.version == "":
+		case !exists:
 			select {
 			case l.emptied <- struct{}{}:
 			default:

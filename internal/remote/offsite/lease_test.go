@@ -166,7 +166,8 @@ func TestCommitStrictly_FrozenDuringCommit(t *testing.T) {
 				return site
 			}
 			a := s.server()
-			site, began := join(a), time.Now()
+			site := join(a)
+			began := time.Now()
 			time.AfterFunc(silence, func() { a.link.fail(nil) })
 			err := site.CommitStrictly(t.Context(), func() error {
 				a.link.fail(down)

@@ -41,8 +41,12 @@ const leaseFileSuffix = ".lease"
 // file without an endpoint gets the current one.
 func (s *Site) loadLeaseFile(database string) string {
 	was := s.validLeaseFile(database)
+	if was.ID == "" {
+		return ""
+	}
 	// Without an endpoint, the lease file would stay valid for all of them.
-	if was.ID != "" && (was.Endpoint == nil || was.Unused || !was.isComplete(s.path)) {
+	outdated := was.Endpoint == nil || was.Unused
+	if outdated || !was.isComplete(s.path) {
 		s.writeLeaseFile(was.ID, database)
 	}
 	return was.ID
@@ -58,7 +62,10 @@ func (s *Site) validLeaseFile(database string) leaseFile {
 
 // isAt reports whether a lease file is for the location of s.
 func (s *Site) isAt(was leaseFile) bool {
-	return was.Location == s.Location() && (was.Endpoint == nil || *was.Endpoint == s.address().Endpoint)
+	if was.Location != s.Location() {
+		return false
+	}
+	return was.Endpoint == nil || *was.Endpoint == s.address().Endpoint
 }
 
 // localLeaseFile returns the lease file of the database file at path. Of two copies, the later one
@@ -67,8 +74,11 @@ func localLeaseFile(path string) (latest leaseFile) {
 	var written time.Time
 	for _, path := range beside.Locate(path).Paths("") {
 		info, err := os.Stat(path + leaseFileSuffix)
-		if was := leaseFileAt(path); err == nil && was.ID != "" && !was.revoked() && !info.ModTime().Before(written) {
-			latest, written = was, info.ModTime()
+		was := leaseFileAt(path)
+		valid := err == nil && was.ID != "" && !was.revoked()
+		if valid && !info.ModTime().Before(written) {
+			latest = was
+			written = info.ModTime()
 		}
 	}
 	return latest
@@ -107,7 +117,9 @@ func readLeaseFileAt(path string) (was leaseFile, err error) {
 		return leaseFile{}, err
 	}
 	then, now := was.Directory, ownership.PlaceOf(filepath.Dir(path))
-	if (then.Host == now.Host && then.Path == now.Path) || (then.Number == now.Number && then.Born == now.Born && now.Born != 0) {
+	sameHostAndPath := then.Host == now.Host && then.Path == now.Path
+	sameDirectory := then.Number == now.Number && then.Born == now.Born && now.Born != 0
+	if sameHostAndPath || sameDirectory {
 		return was, nil
 	}
 	return leaseFile{}, nil
@@ -148,7 +160,8 @@ func (f leaseFile) write(path string) error {
 
 // writeAt stores f next to path. other is the path that has the other copy, or "".
 func (f leaseFile) writeAt(path, other string) error {
-	f.Directory, f.Link = ownership.PlaceOf(filepath.Dir(path)), other
+	f.Directory = ownership.PlaceOf(filepath.Dir(path))
+	f.Link = other
 	return atomicfile.Write(path+leaseFileSuffix, func(w io.Writer) error { return json.NewEncoder(w).Encode(f) })
 }
 

@@ -65,8 +65,10 @@ func TestLeaseFile_BehindAnEarlierLink(t *testing.T) {
 func TestArchive_BehindALink_IsUploaded(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
 		a := s.server()
-		file, url := a.path, a.opt.Backup.URL
-		a.opt.Backup.URL, a.opt.Retention.ArchiveAfter = "", time.Second
+		file := a.path
+		url := a.opt.Backup.URL
+		a.opt.Backup.URL = ""
+		a.opt.Retention.ArchiveAfter = time.Second
 		a.start().stop()
 		old := a.release(file).path
 		require.NoError(t, os.Mkdir(old+".archive", 0o700))

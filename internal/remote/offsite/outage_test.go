@@ -51,7 +51,8 @@ func TestOutage_OthersDoNotStart(t *testing.T) {
 		inStudio(t, func(t *testing.T, s *studio) {
 			a := s.server().start().play("g", 1)
 			a.stop()
-			empty, copied := s.server(), a.copyDisk(s.server())
+			empty := s.server()
+			copied := a.copyDisk(s.server())
 			a.opt.Backup.URL = strings.Replace(a.opt.Backup.URL, "games", "moved", 1)
 			links.Store(a.opt.Backup.URL, a.link)
 			for _, v := range []*server{empty, copied, a} {

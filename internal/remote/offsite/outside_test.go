@@ -21,7 +21,8 @@ func TestArchive_IsUploadedOnce(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
 		a := s.server()
 		url := a.opt.Backup.URL
-		a.opt.Backup.URL, a.opt.Retention.ArchiveAfter = "", time.Second
+		a.opt.Backup.URL = ""
+		a.opt.Retention.ArchiveAfter = time.Second
 		a.start().play("g", 3).archive("g")
 		a.stop()
 		require.DirExists(t, a.path+".archive")
@@ -153,7 +154,8 @@ func TestURL_Changed(t *testing.T) {
 		a.stop()
 		a.start().stop()
 		assert.NotContains(t, a.log.String(), "has changed")
-		a.opt.Backup.URL, a.opt.KeyStoreURL = fileURL(t.TempDir()), fileURL(t.TempDir())
+		a.opt.Backup.URL = fileURL(t.TempDir())
+		a.opt.KeyStoreURL = fileURL(t.TempDir())
 		a.start()
 		assert.Regexp(t, `backup has changed.*was=test://studio/games `, a.log.String())
 		assert.Regexp(t, `key store has changed.*was=test://keys/games `, a.log.String())
@@ -162,8 +164,11 @@ func TestURL_Changed(t *testing.T) {
 
 func TestURL_OfFormerDirectory(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
-		a, b, dir := s.server(), s.server(), t.TempDir()
-		a.opt.Backup, a.opt.Retention.ArchiveAfter = backup.Options{Directory: dir}, time.Hour
+		a := s.server()
+		b := s.server()
+		dir := t.TempDir()
+		a.opt.Backup = backup.Options{Directory: dir}
+		a.opt.Retention.ArchiveAfter = time.Hour
 		a.start().play("g", 1).stop()
 		b.opt.Backup.URL = fileURL(dir)
 		assert.ErrorContains(t, b.open(), "add /games.db to the URL")

@@ -28,7 +28,10 @@ func Required(path string, o backup.Options, database string) bool {
 		return true
 	}
 	defer s.cancel()
-	return o.Strict || (s.lease != nil && s.validLeaseFile(database).ID == "")
+	if o.Strict {
+		return true
+	}
+	return s.lease != nil && s.validLeaseFile(database).ID == ""
 }
 
 // Preflight returns an error unless the file at an absolute path could continue the backup right
@@ -48,7 +51,9 @@ func Preflight(ctx context.Context, path string, o backup.Options, f File, moved
 	}
 	var r leaseRecord
 	if s.gate != nil {
-		if r, err = s.gate.read(ctx); err != nil && (s.lease != nil || !permanent(err)) {
+		r, err = s.gate.read(ctx)
+		tolerated := s.lease == nil && permanent(err) // as in admission.read
+		if err != nil && !tolerated {
 			return err
 		}
 	}
@@ -59,7 +64,9 @@ func Preflight(ctx context.Context, path string, o backup.Options, f File, moved
 	if err := compareOpen(ctx, s.target, f, moved); err != nil {
 		return err
 	}
-	if r.version != "" && (!r.Free || (leaseFileID != "" && s.lease != nil)) {
+	exists := r.version != ""
+	replaced := leaseFileID != "" && s.lease != nil // Another server has held the lease since this file did.
+	if exists && (!r.Free || replaced) {
 		return fmt.Errorf("%w: its lease was taken on %q, and the running process cannot pass it on: correct the URL, or stop the running process first", engine.ErrLocked, r.Host)
 	}
 	return s.probeAccess(ctx)
@@ -76,7 +83,8 @@ func compareOpen(ctx context.Context, target backup.Target, f File, timeline boo
 	}
 	var own, other bool
 	for _, g := range generations {
-		own, other = own || g.Database == f.ID, other || g.Database != ""
+		own = own || g.Database == f.ID
+		other = other || g.Database != ""
 	}
 	if other && !own {
 		return otherError{misdirected: true}

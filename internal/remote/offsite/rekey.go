@@ -61,7 +61,8 @@ func (b *Backup) AddRetiredKeys(ctx context.Context, s notes.Store, use []engine
 	configured := o.URL != "" || o.Directory != "" || o.Target != nil
 	for _, r := range retired {
 		i, listed := slices.BinarySearchFunc(use, r.Key, func(u engine.KeyUse, id uint32) int { return cmp.Compare(u.Key, id) })
-		if !listed && (r.BackedUp || configured) {
+		backupNeedsKey := r.BackedUp || configured
+		if backupNeedsKey && !listed {
 			use = slices.Insert(use, i, engine.KeyUse{Key: r.Key})
 		}
 	}
@@ -85,8 +86,9 @@ func (b *Backup) ReleaseKeys(ctx context.Context, s notes.Store, file boltbridge
 		return nil, err
 	}
 	requestCopy := unexported.Get[continuous.RequestCopy](b.continuous)
-	stored, ended := requestCopy(), make(chan struct{})
-	if !b.env.Tasks.Go("release replaced encryption keys", func(ctx context.Context) {
+	stored := requestCopy()
+	ended := make(chan struct{})
+	started := b.env.Tasks.Go("release replaced encryption keys", func(ctx context.Context) {
 		defer close(ended)
 		select {
 		case <-stored:
@@ -100,7 +102,8 @@ func (b *Backup) ReleaseKeys(ctx context.Context, s notes.Store, file boltbridge
 		if err != nil && ctx.Err() == nil {
 			s.Log.Warn("cannot record that the continuous backup no longer needs the replaced encryption keys, so KeyUse lists them until the next start or Rekey", "error", err)
 		}
-	}) {
+	})
+	if !started {
 		return nil, engine.ErrClosed
 	}
 	return ended, nil
@@ -113,7 +116,8 @@ func (b *Backup) AwaitRelease(ctx context.Context, s notes.Store, file boltbridg
 	if ended == nil {
 		return err
 	}
-	for began := time.Now(); ; {
+	began := time.Now()
+	for {
 		select {
 		case <-ended:
 			return nil

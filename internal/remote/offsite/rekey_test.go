@@ -95,12 +95,14 @@ func TestRekey_WithoutTheBackup(t *testing.T) {
 		a := s.server().withKeys(1).start().play("g", 3)
 		a.stop()
 		url := a.opt.Backup.URL
-		a.opt.Backup.URL, a.opt.Retention.ArchiveAfter = "", time.Hour
+		a.opt.Backup.URL = ""
+		a.opt.Retention.ArchiveAfter = time.Hour
 		a.withKeys(1, 2).start()
 		assert.Equal(t, []uint32{1, 2}, a.keyIDs(a.db.Rekey), "the file has been used with a backup")
 		a.stop()
 
-		a.opt.Backup.URL, a.opt.ReadOnly = url, true
+		a.opt.Backup.URL = url
+		a.opt.ReadOnly = true
 		a.start()
 		assert.Equal(t, []uint32{1, 2}, a.keyIDs(a.db.KeyUse))
 		a.stop()

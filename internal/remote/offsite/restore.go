@@ -25,7 +25,11 @@ import (
 func (s *Site) missing() bool {
 	file := beside.Locate(s.path)
 	info, err := os.Lstat(file.Real)
-	return errors.Is(err, fs.ErrNotExist) || (err == nil && info.Mode().IsRegular() && info.Size() == 0 && !file.Mounted())
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	empty := info.Mode().IsRegular() && info.Size() == 0
+	return empty && !file.Mounted()
 }
 
 // Restore restores a missing database file from the backup, and does nothing if the file exists. It
@@ -57,8 +61,10 @@ func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
 		restored, failed = s.fetch(ctx, l, temp, keys)
 		return failed
 	}
-	switch err := a.run(ctx); {
-	case errors.Is(err, errAppeared) || (err == nil && !s.missing()):
+	err = a.run(ctx)
+	appearedLate := err == nil && !s.missing() // after the last call of verify
+	switch {
+	case errors.Is(err, errAppeared) || appearedLate:
 		return nil // Join compares that file.
 	case err != nil && errors.Is(err, failed):
 		return err
@@ -91,8 +97,10 @@ func (s *Site) fetch(ctx context.Context, l *listing, path string, keys encrypti
 	r, err := s.download(ctx, l, path, keys)
 	refused, incomplete := errors.AsType[*backup.MomentError](err)
 	empty := errors.Is(err, backup.ErrEmpty)
-	switch unlisted := l.complete(); {
-	case unlisted != nil && (err == nil || incomplete || empty):
+	dependsOnListing := err == nil || incomplete || empty
+	unlisted := l.complete()
+	switch {
+	case unlisted != nil && dependsOnListing:
 		return nil, unlisted
 	case empty:
 		return nil, s.checkNotNested(ctx)
@@ -128,9 +136,10 @@ func (s *Site) download(ctx context.Context, l *listing, path string, keys encry
 	p := &progress{listing: l, begin: sync.OnceFunc(func() {
 		s.log.Warn("the database file is missing: restoring it from the backup", "file", s.path, "backup", s.Location())
 	})}
-	defer s.logEvery(func() {
+	stopLogging := s.logEvery(func() {
 		s.log.Warn("restoring the file from the backup", "objects", p.read.Load(), "of", p.expected.Load())
-	})()
+	})
+	defer stopLogging()
 	return backup.Restore(ctx, p, path, backup.Moment{}, keys)
 }
 
@@ -143,7 +152,10 @@ func (s *Site) logEvery(log func()) (stop func()) {
 			log()
 		}
 	})
-	return func() { cancel(); logging.Wait() }
+	return func() {
+		cancel()
+		logging.Wait()
+	}
 }
 
 // progress wraps a target and counts the objects that a restore reads from it, for progress

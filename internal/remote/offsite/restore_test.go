@@ -41,7 +41,8 @@ func TestRestore_LostDisk(t *testing.T) {
 func TestRestore_LogsProgress(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
 		s.server().start().play("g", 1).stop()
-		b, until := s.server(), time.Now().Add(12*time.Second)
+		b := s.server()
+		until := time.Now().Add(12 * time.Second)
 		b.link.fail(func(_ context.Context, _, name string) error {
 			if strings.HasPrefix(name, "chunks") {
 				time.Sleep(time.Until(until))
@@ -68,7 +69,8 @@ func TestRestore_RestartsWithoutRecords(t *testing.T) {
 	inStudio(t, func(t *testing.T, s *studio) {
 		a := s.server()
 		for i := range 6 {
-			if a.start(); i == 2 {
+			a.start()
+			if i == 2 {
 				a.play("g", 1)
 			}
 			time.Sleep(2 * time.Second)

@@ -28,11 +28,15 @@ const (
 func retry[T any](ctx context.Context, size int, request func(context.Context) (T, error)) (T, error) {
 	limit := firstLimit + time.Duration(size/slowestSpeed)*time.Second
 	pauses := pace.Backoff{First: firstPause, Max: time.Second, Factor: 3}
-	for n := 1; ; n, limit = n+1, 3*limit {
+	for n := 1; ; n++ {
 		value, err := attempt(ctx, limit, request)
-		if err == nil || n == attempts || permanent(err) || pauses.Rest(ctx) != nil {
+		if err == nil || n == attempts || permanent(err) {
 			return value, err
 		}
+		if pauses.Rest(ctx) != nil {
+			return value, err
+		}
+		limit *= 3
 	}
 }
 

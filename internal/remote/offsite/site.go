@@ -58,14 +58,23 @@ func New(path string, o backup.Options, wait time.Duration, log *slog.Logger) (*
 	if err != nil {
 		return nil, err
 	}
-	s := &Site{path: path, opt: o.WithDefaults(path), wait: wait, log: log, target: t, lost: make(chan struct{}), tried: make(chan struct{})}
+	s := &Site{
+		path:   path,
+		opt:    o.WithDefaults(path),
+		wait:   wait,
+		log:    log,
+		target: t,
+		lost:   make(chan struct{}),
+		tried:  make(chan struct{}),
+	}
 	if target, ok := t.(backup.Swapper); ok {
 		s.gate = newLease(target, s.opt.Lease)
 		s.gate.mine.LeaseFileID = rand.Text()
 		if s.opt.Lease > 0 {
 			s.lease = s.gate
 		} else {
-			s.gate.mine.Free, s.gate.mine.Lasts = true, unusedLease
+			s.gate.mine.Free = true
+			s.gate.mine.Lasts = unusedLease
 		}
 	}
 	if s.lease == nil && o.Strict {
@@ -118,7 +127,9 @@ func (s *Site) admit() {
 func (s *Site) keepLease() {
 	every := s.opt.Lease / 3
 	_, age := s.lease.state() // The write that took the lease may have been slow.
-	for wait, warned := every-age, false; pace.Rest(s.background, wait) == nil; {
+	wait := every - age
+	warned := false
+	for pace.Rest(s.background, wait) == nil {
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(s.background, max(every, firstLimit))
 		err := s.lease.confirm(ctx)
@@ -153,7 +164,8 @@ func (s *Site) noteFailure(err error) {
 // writes to the location and closes [Site.Lost].
 func (s *Site) lose(why error) {
 	s.removeLeaseFile()
-	if s.end(why) {
+	first := s.end(why)
+	if first {
 		close(s.lost)
 	}
 }

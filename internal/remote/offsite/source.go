@@ -107,7 +107,8 @@ var errPartialCopy = errors.New("records are missing from the backup")
 func timesToTry(generations []backup.Generation) []time.Time {
 	times := []time.Time{{}}
 	for i, g := range slices.Backward(generations) {
-		if g.Newest != nil && i+1 < len(generations) && generations[i+1].Follows != g.Name {
+		notContinued := i+1 < len(generations) && generations[i+1].Follows != g.Name
+		if g.Newest != nil && notContinued {
 			times = append(times, g.Newest.Time)
 		}
 		for _, at := range slices.Backward(g.Copies) {

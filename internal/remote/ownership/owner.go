@@ -79,15 +79,21 @@ func (o *Owner) HexTag() string { return hex.EncodeToString(o.Tag[:]) }
 // Owns reports whether data with the given HexTag belongs to this database, which may therefore
 // delete it. proven means that its digest matches the history of the database's machine.
 func (o *Owner) Owns(tag string, proven bool) bool {
-	return o.OnlyUser || tag == o.HexTag() || (tag == "" && len(o.Older) == 0 && proven)
+	if o.OnlyUser || tag == o.HexTag() {
+		return true
+	}
+	neverCopied := len(o.Older) == 0
+	return tag == "" && neverCopied && proven
 }
 
 // MayOwn reports whether data with the given HexTag, whose ownership is uncertain, could hold
 // records of this database. That is so if it was stored by a database from which this one was
 // copied, or by the first release of savepoint, which recorded no owner.
 func (o *Owner) MayOwn(tag string) bool {
-	return (tag == "" && o.Untagged) ||
-		slices.ContainsFunc(o.Older, func(older [4]byte) bool { return tag == hex.EncodeToString(older[:]) })
+	if tag == "" && o.Untagged {
+		return true
+	}
+	return slices.ContainsFunc(o.Older, func(older [4]byte) bool { return tag == hex.EncodeToString(older[:]) })
 }
 
 // MayBelongToOthers returns an error that explains why data outside the file may belong to another

@@ -91,7 +91,8 @@ func TestOwner_Load_LeavesACorruptClaim(t *testing.T) {
 }
 
 func TestOwner_Owns_UntaggedDataNeedsProof(t *testing.T) {
-	s, old := notes.Store{Engine: memory.New()}, at(original)
+	s := notes.Store{Engine: memory.New()}
+	old := at(original)
 	assert.False(t, load(t, notes.Store{Engine: memory.New()}, old).MayOwn(""), "the database has always had a tag")
 	old.HasMachines = func() (bool, error) { return true, nil }
 	o := load(t, s, old)
@@ -108,7 +109,8 @@ func newFile(t *testing.T) string {
 }
 
 func TestOwner_ClaimNewFile(t *testing.T) {
-	s, path := notes.Store{Engine: memory.New()}, newFile(t)
+	s := notes.Store{Engine: memory.New()}
+	path := newFile(t)
 	o := load(t, s, at(PlaceOf(path)))
 	require.NoError(t, os.Rename(newFile(t), path))
 	require.NoError(t, o.ClaimNewFile(t.Context(), s))
@@ -116,8 +118,11 @@ func TestOwner_ClaimNewFile(t *testing.T) {
 }
 
 func TestOwner_Succeed(t *testing.T) {
-	s, path, temp := notes.Store{Engine: memory.New()}, newFile(t), newFile(t)
-	first, staged := load(t, s, at(PlaceOf(path))), load(t, s, at(PlaceOf(temp)))
+	s := notes.Store{Engine: memory.New()}
+	path := newFile(t)
+	temp := newFile(t)
+	first := load(t, s, at(PlaceOf(path)))
+	staged := load(t, s, at(PlaceOf(temp)))
 	require.NoError(t, staged.Succeed(t.Context(), s, first, temp))
 	require.NoError(t, os.Rename(temp, path))
 	assert.Equal(t, Claim{Tag: first.Tag, Place: PlaceOf(path)}, staged.Claim)

@@ -84,7 +84,8 @@ func (c *Claim) MoveTo(now Place, taken func(path string) bool) {
 	if samePath && (sameHost || sameFile) {
 		return
 	}
-	if renamed := sameHost && sameFile; renamed && !taken(was.Path) {
+	renamed := sameHost && sameFile
+	if renamed && !taken(was.Path) {
 		return
 	}
 	c.Older = append(c.Older, c.Tag)
@@ -104,8 +105,10 @@ func (c *Claim) MoveTo(now Place, taken func(path string) bool) {
 func (c *Claim) Inherit(tag [4]byte, now Place) {
 	c.Place = now
 	if c.Tag != tag {
-		c.Older = append(slices.DeleteFunc(c.Older, func(older [4]byte) bool { return older == tag }), c.Tag)
-		c.Tag, c.Other = tag, writtenWithoutBackup
+		c.Older = slices.DeleteFunc(c.Older, func(older [4]byte) bool { return older == tag })
+		c.Older = append(c.Older, c.Tag)
+		c.Tag = tag
+		c.Other = writtenWithoutBackup
 	}
 }
 
@@ -115,9 +118,11 @@ const writtenWithoutBackup = "the copy that was written to without its backup"
 // IsCopy reports whether the database was copied from another one, and has not inherited its tag.
 func (c *Claim) IsCopy() bool { return len(c.Older) > 0 && c.Other != writtenWithoutBackup }
 
+// renew gives the claim a random tag that is not zero.
 func (c *Claim) renew(now Place) {
 	c.Place = now
-	for c.Tag = [4]byte{}; c.Tag == ([4]byte{}); {
+	c.Tag = [4]byte{}
+	for c.Tag == ([4]byte{}) {
 		rand.Read(c.Tag[:])
 	}
 }

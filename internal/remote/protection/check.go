@@ -31,7 +31,8 @@ func (v *verdict) drop(name string, why error) {
 		v.log.Warn("handover: "+offsite.DropVariable+" allows this deploy to give up a protection; unset the variable afterwards", "dropped", name)
 		return
 	}
-	v.problems, v.unlisted = append(v.problems, why), true
+	v.problems = append(v.problems, why)
+	v.unlisted = true
 }
 
 func (v *verdict) err() error {
@@ -68,16 +69,20 @@ func (inv *Inventory) expendable(s Store) bool {
 	if s.Kind == kindMirror && s.Opaque && len(inv.ofKind(kindMirror)) > 1 {
 		return false // The failure may be another mirror's.
 	}
-	return s.Failing && (s.Kind == kindBackup || s.Kind == kindMirror)
+	onlyCopies := s.Kind == kindBackup || s.Kind == kindMirror
+	return s.Failing && onlyCopies
 }
 
 // checkStore returns an error if an external store does not work, unless the deploy makes nothing
 // worse.
 func (s *Setup) checkStore(ctx context.Context, st Store, old *Inventory, log *slog.Logger) error {
 	was, kept := old.find(st)
-	unknown := old.inferred && len(old.ofKind(st.Kind)) == 0
+	// If the old process has sent no Inventory, it is unknown whether st is failing there.
+	mayBeInUse := kept || len(old.ofKind(st.Kind)) == 0
+	unknown := old.inferred && mayBeInUse
+	alreadyFailing := kept && was.URL == st.URL && was.Failing
 	required := st.Kind == kindBackup && offsite.Required(s.Path, s.Backup, old.Database)
-	mayBeDown := !required && (unknown || (kept && (old.inferred || (was.URL == st.URL && was.Failing))))
+	mayBeDown := !required && (unknown || alreadyFailing)
 	limit := longLimit
 	if mayBeDown {
 		limit = briefLimit
@@ -87,12 +92,15 @@ func (s *Setup) checkStore(ctx context.Context, st Store, old *Inventory, log *s
 			return err
 		}
 		// The backup in use is ahead of old.History by now.
-		return offsite.Preflight(ctx, s.Path, s.Backup, offsite.File{ID: old.Database, History: old.History}, !kept && !old.inferred)
+		moved := !kept && !old.inferred
+		return offsite.Preflight(ctx, s.Path, s.Backup, offsite.File{ID: old.Database, History: old.History}, moved)
 	})
-	switch denied := offsite.Denied(err); {
+	denied := offsite.Denied(err)
+	alreadyDenied := was.Denied && !required && !errors.Is(err, engine.ErrLocked)
+	switch {
 	case err == nil:
 		return nil
-	case mayBeDown && !denied, was.Denied && !required && !errors.Is(err, engine.ErrLocked):
+	case mayBeDown && !denied, alreadyDenied:
 		log.Warn("handover: "+st.String()+" is failing; the deploy continues, because it is not the cause", "error", err)
 		return nil
 	case denied:
@@ -110,11 +118,15 @@ func (s *Setup) checkStore(ctx context.Context, st Store, old *Inventory, log *s
 func (s *Setup) checkKept(ctx context.Context, was Store, old, now *Inventory) error {
 	now.inferred = old.inferred // Endpoints cannot be compared then.
 	_, kept := now.find(was)
-	switch fewer := len(now.ofKind(was.Kind)) < len(old.ofKind(was.Kind)); {
+	fewer := len(now.ofKind(was.Kind)) < len(old.ofKind(was.Kind))
+	archiveInBackup := was.Kind == kindArchive && was.URL != ""
+	archiveEmpty := len(old.Segments) == 0 && !was.Unread
+	backupDropped := len(now.ofKind(kindBackup)) == 0
+	switch {
 	case kept && !was.Opaque:
 		return nil
-	case fewer && was.Kind == kindArchive && was.URL != "" && len(old.Segments) == 0 && !was.Unread && len(now.ofKind(kindBackup)) == 0:
-		return nil // It is empty, and goes with the backup.
+	case fewer && archiveInBackup && archiveEmpty && backupDropped:
+		return nil // The archive goes with the backup.
 	case fewer:
 		return errDropped(was)
 	case old.inferred:

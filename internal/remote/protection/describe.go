@@ -53,11 +53,17 @@ func Describe(ctx context.Context, db *Running, next *Inventory) (_ *Inventory, 
 		if st.Kind == kindArchive && st.URL != "" {
 			err = errs[0] // of the backup
 		}
-		st.Failing, st.Denied = err != nil, offsite.Denied(err) || errors.Is(err, errMirrorFailing)
+		st.Failing = err != nil
+		st.Denied = offsite.Denied(err) || errors.Is(err, errMirrorFailing)
 		_, kept := next.find(*st)
 		holdsData := st.Kind == kindKeyStore || st.Kind == kindArchive
 		sealed := st.Kind == kindArchive || st.Kind == kindMirror
-		needsSamples = needsSamples || (holdsData && (!kept || st.Opaque)) || (sealed && next.Rotated)
+		mayBeReplaced := !kept || st.Opaque
+		mayLoseData := holdsData && mayBeReplaced
+		mayLoseKey := sealed && next.Rotated
+		if mayLoseData || mayLoseKey {
+			needsSamples = true
+		}
 	}
 	if err := db.listKeys(ctx, inv); err != nil {
 		return nil, err
@@ -160,10 +166,11 @@ func (r *Running) sample(ctx context.Context, inv *Inventory) error {
 	}
 	for i := range inv.Stores {
 		st := &inv.Stores[i]
-		used := err != nil || len(erasable) > 0 || (st.Kind == kindArchive && len(compacted) > 0)
-		st.Unread = st.Failing && used
+		holdsSegments := st.Kind == kindArchive && len(compacted) > 0
+		mayHoldData := err != nil || len(erasable) > 0 || holdsSegments
+		st.Unread = st.Failing && mayHoldData
 	}
-	needs := func(user string, value []byte) {
+	addKeyOf := func(user string, value []byte) {
 		if key, ok := r.Sealing.KeyOf(value); ok {
 			inv.addKey(Key{key.ID(), key.Check(), user})
 		}
@@ -172,21 +179,26 @@ func (r *Running) sample(ctx context.Context, inv *Inventory) error {
 		compacted = append(compacted, erasable...) // Their heads do not show it without the key.
 		for _, m := range erasable {
 			name := erasure.NameOf(m.machine, m.secret)
-			if within(ctx, longLimit, func(ctx context.Context) error { return r.Setup.findSecret(ctx, name) }) == nil {
+			err := within(ctx, longLimit, func(ctx context.Context) error { return r.Setup.findSecret(ctx, name) })
+			if err == nil {
 				inv.Secrets = append(inv.Secrets, name)
 			}
 		}
 	}
 	if works(kindArchive) {
 		for _, m := range compacted {
-			var base []byte
 			s, ok := r.LastSegment(ctx, m.machine)
-			if ok && within(ctx, longLimit, func(ctx context.Context) (err error) {
+			if !ok {
+				continue
+			}
+			var base []byte
+			err := within(ctx, longLimit, func(ctx context.Context) (err error) {
 				base, err = r.Setup.findSegment(ctx, s)
 				return err
-			}) == nil {
+			})
+			if err == nil {
 				inv.Segments = append(inv.Segments, s)
-				needs(kindArchive, base)
+				addKeyOf(kindArchive, base)
 			}
 		}
 	}
@@ -195,7 +207,7 @@ func (r *Running) sample(ctx context.Context, inv *Inventory) error {
 			for _, m := range all {
 				kind, id, _ := record.SplitMachineKey(m.machine)
 				if found, err := source.Find(ctx, kind, id, 0); err == nil {
-					needs(kindMirror, found.Snapshot)
+					addKeyOf(kindMirror, found.Snapshot)
 				}
 			}
 		}

@@ -139,7 +139,8 @@ func storeOf(kind string, value any) Store {
 	case reflect.TypeOf(keystore.Dir("")), reflect.TypeFor[atomicfile.Store]():
 		s.Location = v.FieldByName("Dir").String()
 	default:
-		s.Location, s.Opaque = fmt.Sprintf("%T", value), true
+		s.Location = fmt.Sprintf("%T", value)
+		s.Opaque = true
 	}
 	return s
 }
@@ -156,7 +157,8 @@ func (s Store) String() string {
 // find returns the entry for the same external store as s.
 func (inv *Inventory) find(s Store) (Store, bool) {
 	for _, o := range inv.ofKind(s.Kind) {
-		if o.Location == s.Location && (o.Endpoint == s.Endpoint || inv.inferred) {
+		endpointMatches := o.Endpoint == s.Endpoint || inv.inferred // An inferred endpoint is unknown.
+		if o.Location == s.Location && endpointMatches {
 			return o, true
 		}
 	}

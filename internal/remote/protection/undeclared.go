@@ -48,7 +48,10 @@ func (inv *Inventory) without(other *Inventory) []Store {
 	if inv == nil || other == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(inv.Stores), func(s Store) bool { _, ok := other.find(s); return ok })
+	return slices.DeleteFunc(slices.Clone(inv.Stores), func(s Store) bool {
+		_, ok := other.find(s)
+		return ok
+	})
 }
 
 // Infer returns the argument of Check for an old process that has sent no Inventory.
@@ -59,7 +62,8 @@ func (s *Setup) Infer(pid int) *Inventory {
 	location, database, unused := offsite.LastLease(s.Path)
 	old.Database = database
 	// A backup without a lease leaves the lease file of an earlier one in place.
-	if location != "" && !unused && (theirs == nil || len(theirs.ofKind(kindBackup)) == 0) {
+	environmentNamesBackup := theirs != nil && len(theirs.ofKind(kindBackup)) > 0
+	if location != "" && !unused && !environmentNamesBackup {
 		old.Stores = append(old.Stores, storeAt(kindBackup, location))
 	}
 	return old
@@ -70,7 +74,8 @@ func (s *Setup) Infer(pid int) *Inventory {
 func (s *Setup) CheckUndeclared(pid int, log *slog.Logger) error {
 	theirs, allowed := startedWith(pid, s.Path)
 	ours, _ := startedWith(os.Getpid(), s.Path)
-	v, used := &verdict{allowed: allowed, log: log}, s.Declare()
+	v := &verdict{allowed: allowed, log: log}
+	used := s.Declare()
 	for _, was := range ours.without(theirs) {
 		switch _, ok := used.find(was); {
 		case !ok:

@@ -138,7 +138,8 @@ func (k *Keys) SealSegment(s *archive.Segment) *archive.Segment {
 	}
 	_ = z.Close()
 	sealed := *s
-	sealed.Base, sealed.Records = k.seal(sortSegment, machineOf(s), packed.Bytes()), nil
+	sealed.Base = k.seal(sortSegment, machineOf(s), packed.Bytes())
+	sealed.Records = nil
 	return &sealed
 }
 
@@ -164,7 +165,8 @@ func (k *Keys) OpenSegment(s *archive.Segment) error {
 	next := func() (v uint64) {
 		v, n := binary.Uvarint(rest)
 		if n <= 0 {
-			err, n = errors.Join(err, io.ErrUnexpectedEOF), len(rest)
+			err = errors.Join(err, io.ErrUnexpectedEOF)
+			n = len(rest)
 		}
 		rest = rest[n:]
 		return v
@@ -172,12 +174,14 @@ func (k *Keys) OpenSegment(s *archive.Segment) error {
 	cut := func() (b []byte) {
 		n := next()
 		if n > uint64(len(rest)) {
-			err, n = errors.Join(err, io.ErrUnexpectedEOF), uint64(len(rest))
+			err = errors.Join(err, io.ErrUnexpectedEOF)
+			n = uint64(len(rest))
 		}
 		b, rest = rest[:n:n], rest[n:]
 		return b
 	}
-	base, records := cut(), []archive.Record(nil)
+	base := cut()
+	var records []archive.Record
 	for len(rest) > 0 && err == nil {
 		records = append(records, archive.Record{Seq: next(), Pos: next(), Bytes: cut()})
 	}

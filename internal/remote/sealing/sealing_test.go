@@ -31,7 +31,8 @@ func TestKeys_Snapshot(t *testing.T) {
 	source := secrets{1}
 	k, err := New(&source)
 	require.NoError(t, err)
-	machine, text := record.MachineKey("game", "g-1"), []byte("a state")
+	machine := record.MachineKey("game", "g-1")
+	text := []byte("a state")
 	sealed := k.SealSnapshot(machine, text)
 	assert.NotContains(t, string(sealed), "state")
 	assert.NotEqual(t, sealed, k.SealSnapshot(machine, text), "each value has a nonce of its own")

@@ -123,7 +123,8 @@ func (w *world) run() {
 		}
 	}()
 	w.reached["seed"]++
-	if w.forgetful = w.chance(5); w.chance(2) {
+	w.forgetful = w.chance(5)
+	if w.chance(2) {
 		w.lag = w.upTo(45 * second)
 	}
 	disks := []*disk{{host: 1}, {host: 2}, {host: 3}}
@@ -156,7 +157,9 @@ func (w *world) operate(d, other *disk) {
 	if w.chance(3) {
 		config.Wait = time.Hour
 	}
-	switch p, n := d.running, w.rng.IntN(10); {
+	p := d.running
+	n := w.rng.IntN(10)
+	switch {
 	case n == 0:
 		d.downUntil = w.now + w.upTo(3*lasts)
 	case n == 1:
@@ -166,14 +169,19 @@ func (w *world) operate(d, other *disk) {
 	case p != nil && !p.dead && n < 5:
 		p.closing = true
 	case p != nil && !p.dead && n < 7:
-		if p.dead = true; n == 5 && p.joined {
+		p.dead = true
+		if n == 5 && p.joined {
 			w.start(d, config, true)
 		}
 	case p != nil && !p.dead:
 	case n == 3:
-		d.exists, d.file, d.leaseFile = false, nil, 0
+		d.exists = false
+		d.file = nil
+		d.leaseFile = 0
 	case n == 4: // A clone of a disk, which may be in use, or a snapshot of it.
-		d.exists, d.file, d.leaseFile = other.exists, other.file, other.leaseFile
+		d.exists = other.exists
+		d.file = other.file
+		d.leaseFile = other.leaseFile
 		for d.file != nil && !w.chance(3) {
 			d.file = d.file.before
 		}
@@ -208,14 +216,17 @@ func (w *world) start(d *disk, c startup.Config, handover bool) *process {
 		w.leaseFiles++
 		p.myLeaseFile = w.leaseFiles
 	}
-	d.running, w.processes = p, append(w.processes, p)
+	d.running = p
+	w.processes = append(w.processes, p)
 	w.spawn(func(sleep sleeper) {
 		if !handover && !sleep(3*second) {
 			return
 		}
 		was := p.machine.Serving()
 		p.machine.Silence()
-		w.check(was || !p.machine.Serving() || (c.Optional && !p.answered), "5: moves are accepted although the store has answered")
+		beganServing := !was && p.machine.Serving()
+		mayServe := c.Optional && !p.answered
+		w.check(!beganServing || mayServe, "5: moves are accepted although the store has answered")
 		for !p.dead {
 			if !p.closing && (p.joined || p.machine.Serving()) {
 				d.file = &move{d.file}
@@ -256,7 +267,8 @@ func (p *process) swap(r record, applied func()) startup.Result {
 		if p.lease.version == p.read.version {
 			applied()
 			r.version = p.lease.version + 1
-			if p.lease = r; !p.forgetful { // Otherwise the request is repeated, and then rejected.
+			p.lease = r
+			if !p.forgetful { // Otherwise the request is repeated, and then rejected.
 				result = startup.OK
 			}
 		}
@@ -287,9 +299,12 @@ func (p *process) holder(r record) startup.Holder {
 
 // join carries out the steps of the machine.
 func (p *process) join() bool {
-	m, began := p.machine, p.now
+	m := p.machine
+	began := p.now
 	for !p.dead && !p.closing {
-		step, result, at := m.Step(), startup.OK, p.now
+		step := m.Step()
+		result := startup.OK
+		at := p.now
 		switch step {
 		case startup.Read:
 			var r record
@@ -297,7 +312,8 @@ func (p *process) join() bool {
 				result = startup.Unreachable
 				break
 			}
-			if p.observe(r, p.now-began); r.holder == p && !r.challenged {
+			p.observe(r, p.now-began)
+			if r.holder == p && !r.challenged {
 				p.confirmed = at
 				p.reached["own write"]++
 			}
@@ -313,7 +329,8 @@ func (p *process) join() bool {
 		case startup.Verify:
 			result = p.verify()
 		case startup.Take:
-			if result = p.swap(p.mine(), p.taking); result == startup.OK {
+			result = p.swap(p.mine(), p.taking)
+			if result == startup.OK {
 				p.confirmed = at
 			}
 		case startup.Pause:
@@ -330,7 +347,8 @@ func (p *process) join() bool {
 			return false
 		}
 		was := m.Serving()
-		if m.Done(p.now-began, result); m.Serving() && !was {
+		m.Done(p.now-began, result)
+		if m.Serving() && !was {
 			p.check(p.config.Optional && result == startup.Unreachable && !p.doubted, "5: moves are accepted although another server has held the lease")
 			p.reached["early"]++
 		}
@@ -343,12 +361,15 @@ func (p *process) observe(r record, since time.Duration) {
 	if r.holder != nil {
 		l.Version, l.Beat = fmt.Sprint(r.version), fmt.Sprint(r.beat)
 	}
-	running := l.Holder == startup.SameDisk && !r.free && p.holder(p.read) == l.Holder && !p.read.free && r.beat != p.read.beat
+	heldByClone := func(r record) bool { return p.holder(r) == startup.SameDisk && !r.free }
+	running := heldByClone(r) && heldByClone(p.read) && r.beat != p.read.beat
 	serving := p.machine.Serving()
-	p.read, p.answered = r, true
+	p.read = r
+	p.answered = true
 	p.machine.Read(since, l)
 	if l.Holder == startup.Stranger {
-		p.doubted, p.leaseFile = true, 0
+		p.doubted = true
+		p.leaseFile = 0
 	}
 	if serving && (l.Holder == startup.Stranger || running) {
 		p.check(!p.machine.Serving(), "4: a server that has been replaced still accepts moves")
@@ -357,7 +378,9 @@ func (p *process) observe(r record, since time.Duration) {
 }
 
 func (p *process) verify() startup.Result {
-	p.accepted, p.verifiedAt, p.takesSeen = false, p.now, p.takes
+	p.accepted = false
+	p.verifiedAt = p.now
+	p.takesSeen = p.takes
 	listed := 0
 	answered := p.request(func() {
 		for listed < len(p.uploads) && p.uploads[listed].listedAt <= p.now {
@@ -371,7 +394,8 @@ func (p *process) verify() startup.Result {
 		p.reached["unlisted"]++
 		return startup.Unlisted
 	}
-	if p.downloaded = nil; listed > 0 {
+	p.downloaded = nil
+	if listed > 0 {
 		p.downloaded = p.uploads[listed-1].tip
 	}
 	if p.exists && !p.file.contains(p.downloaded) {
@@ -386,7 +410,8 @@ func (p *process) verify() startup.Result {
 // taking is called when the store applies a Take.
 func (p *process) taking() {
 	p.check(p.accepted, "2: the lease is taken for a file that has not been accepted")
-	if p.took = true; p.lease.holder == p {
+	p.took = true
+	if p.lease.holder == p {
 		return
 	}
 	p.check(p.takes == p.takesSeen, "1: another server has held the lease since the file was verified")
@@ -406,10 +431,12 @@ func (p *process) admitted() {
 		return
 	}
 	if !p.exists {
-		p.exists, p.file = true, p.downloaded
+		p.exists = true
+		p.file = p.downloaded
 		p.reached["restored"]++
 	}
-	p.joined, p.leaseFile = true, p.myLeaseFile
+	p.joined = true
+	p.leaseFile = p.myLeaseFile
 	if p.lease.holder != p { // It was replaced while the answer was under way, and stores nothing.
 		return
 	}
@@ -426,10 +453,12 @@ func (p *process) admitted() {
 func (p *process) hold() {
 	stored := p.read.end
 	for {
-		at, closing := p.now, p.closing
+		at := p.now
+		closing := p.closing
 		var r record
 		if p.request(func() { r = p.lease }) {
-			if p.read = r; r.holder != p {
+			p.read = r
+			if r.holder != p {
 				p.leaseFile = 0
 				return
 			}
@@ -445,7 +474,8 @@ func (p *process) hold() {
 		}
 		if closing && p.read.holder == p {
 			r := p.mine()
-			r.free, r.end = true, stored
+			r.free = true
+			r.end = stored
 			p.swap(r, func() {
 				if stored > 0 {
 					p.uploads[stored-1].released = true

@@ -145,16 +145,22 @@ func (m *Machine) Serving() bool { return m.serving && m.step != Refuse }
 
 // Silence reports that players should not wait any longer for the object store's first answer. That
 // is the case after a few seconds, and at once after a handover.
-func (m *Machine) Silence() { m.serving = m.serving || (m.config.Optional && !m.answered) }
+func (m *Machine) Silence() {
+	if m.config.Optional && !m.answered {
+		m.serving = true
+	}
+}
 
 // Read reports the result of the step Read.
 func (m *Machine) Read(now time.Duration, l Lease) {
 	holderAnswered := m.waiting && l.Beat != m.lease.Beat
 	if l.Version != m.lease.Version {
-		m.seen, m.rejected = now, 0
+		m.seen = now
+		m.rejected = 0
 		m.verified = m.verified && l.Holder == Self
 	}
-	held := !l.Free && (l.Holder == SameDisk || l.Holder == Stranger)
+	otherServer := l.Holder == SameDisk || l.Holder == Stranger
+	held := otherServer && !l.Free
 	replaced := m.config.Leased && l.Holder == Stranger
 	m.lease = l
 	m.waiting = held
@@ -164,10 +170,14 @@ func (m *Machine) Read(now time.Duration, l Lease) {
 	expired := l.Challenged && now-m.seen > l.Lasts
 	waits := held && !expired && m.rejected < maxRejections // Otherwise no holder could answer.
 
+	holderRuns := held && holderAnswered
+	outOfPatience := m.serving || now >= m.config.Wait
+	newToStore := !m.config.HeldLast || l.Holder == Nobody
+
 	switch {
-	case m.serving && replaced, held && holderAnswered && (m.serving || now >= m.config.Wait):
+	case m.serving && replaced, holderRuns && outOfPatience:
 		m.refuse(Locked)
-	case !m.probed && (!m.config.HeldLast || l.Holder == Nobody):
+	case newToStore && !m.probed:
 		m.step = Probe
 	case m.rejected >= maxRejections && m.config.Leased:
 		m.rejected = 0
@@ -203,7 +213,8 @@ func (m *Machine) Done(now time.Duration, r Result) {
 		m.refuse(Failed)
 	case r == Unlisted:
 		if !m.lagging {
-			m.lagging, m.lagSince = true, now
+			m.lagging = true
+			m.lagSince = now
 		}
 		m.step = Pause
 		if now-m.lagSince > maxListingLag {
@@ -213,7 +224,8 @@ func (m *Machine) Done(now time.Duration, r Result) {
 		m.rejected++
 		m.step = Pause
 	case m.step == Probe:
-		m.probed, m.step = true, Read
+		m.probed = true
+		m.step = Read
 	case m.step == Verify:
 		// Take or another Read shows whether the lease has changed in the meantime.
 		m.verified = true
@@ -234,11 +246,18 @@ func (m *Machine) Done(now time.Duration, r Result) {
 // fail handles a step that the object store has made impossible. A server that accepts moves tries
 // again for as long as it runs.
 func (m *Machine) fail(r Result, why Reason) {
-	m.serving = m.serving || (r == Unreachable && m.config.Optional && !m.doubted)
-	m.step, m.reason = Pause, why
+	mayStartWithoutStore := m.config.Optional && !m.doubted
+	if r == Unreachable && mayStartWithoutStore {
+		m.serving = true
+	}
+	m.step = Pause
+	m.reason = why
 	if !m.serving {
 		m.refuse(why)
 	}
 }
 
-func (m *Machine) refuse(why Reason) { m.step, m.reason = Refuse, why }
+func (m *Machine) refuse(why Reason) {
+	m.step = Refuse
+	m.reason = why
+}

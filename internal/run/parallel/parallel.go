@@ -31,7 +31,8 @@ func Do[R any](ctx context.Context, workers, n int, do func(i int) (R, error), r
 	var wg sync.WaitGroup
 	var work func()
 	work = func() {
-		i, returned := 0, true
+		i := 0
+		returned := true
 		defer func() {
 			var none R
 			if !returned && finish(i, none, ErrEnded) {

@@ -41,7 +41,8 @@ func TestDo_Workers(t *testing.T) {
 
 // TestDo_Stops checks that no further call starts after a report fails or the context is canceled.
 func TestDo_Stops(t *testing.T) {
-	full, calls := errors.New("full"), 0
+	full := errors.New("full")
+	calls := 0
 	err := Do(context.Background(), 1, 10, func(int) (int, error) { calls++; return 0, nil }, func(i, _ int, _ error) error {
 		if i == 3 {
 			return full
