@@ -24,7 +24,7 @@ type pruneState struct {
 // periodic self-check that does not lead to a copy. f is a recent listing of the target, or nil if
 // the caller has none.
 func (c *copier) prune(ctx context.Context, f *finder) {
-	c.release(ctx)
+	c.unmarkBusy(ctx)
 	if time.Since(c.pruning.refused).Abs() < c.backup.opt.maxCopyAge() {
 		return
 	}
@@ -62,28 +62,28 @@ func (c *copier) removeExpired(ctx context.Context, f *finder) (_ Pruned, err er
 		stays:   map[string]bool{},
 	}
 	own := f.Named(c.backup.writer.g.Name)
-	for _, way := range f.routes(target{g: own, change: math.MaxUint64}) {
+	for _, way := range f.routes(destination{g: own, change: math.MaxUint64}) {
 		if len(p.stays) < o.Keep { // An idle database must not look like an abandoned timeline.
 			p.stays[way.g.Object(way.copy.Name())] = true
 		}
 	}
-	err = p.copies(ctx)
+	err = p.removeCopies(ctx)
 	state.clean = state.clean && p.removed.Copies == 0
 	if p.expired {
 		state.swept = time.Time{}
 	}
 	if err == nil && !state.clean {
-		err = p.logs(ctx)
+		err = p.removeLogs(ctx)
 	}
 	if err == nil && !state.clean && time.Since(state.swept).Abs() >= o.maxCopyAge() {
-		err = p.chunks(ctx)
+		err = p.removeChunks(ctx)
 		if err == nil && !p.removed.Busy {
 			state.clean = true
 			state.swept = time.Now()
 		}
 	}
 	if err == nil {
-		err = p.covered(ctx)
+		err = p.removeCovered(ctx)
 	}
 	return p.removed, err
 }

@@ -34,9 +34,9 @@ func isBusyName(name string) bool {
 	return err == nil && name == busyName(opening)
 }
 
-// begin stores the marker object that keeps a prune from removing chunks while a full copy is in
+// markBusy stores the marker object that keeps a prune from removing chunks while a full copy is in
 // progress.
-func (c *copier) begin(ctx context.Context) error {
+func (c *copier) markBusy(ctx context.Context) error {
 	c.busy = busyName(c.backup.writer.g.Opening)
 	return putMarker(ctx, c.client, c.busy, time.Now())
 }
@@ -61,10 +61,11 @@ func markerLife(ctx context.Context, c *continuous.Client, name string) time.Dur
 	return busyFor - time.Since(since).Abs()
 }
 
-// release removes the marker object that begin has stored. If a manifest may still arrive, release
-// shortens the marker instead. If the target denies the delete, release overwrites the marker with
-// a time long past, so that the marker does not block a Prune that runs with other credentials.
-func (c *copier) release(ctx context.Context) {
+// unmarkBusy removes the marker object that markBusy has stored. If a manifest may still arrive,
+// unmarkBusy shortens the marker instead. If the target denies the delete, unmarkBusy overwrites
+// the marker with a time long past, so that the marker does not block a Prune that runs with other
+// credentials.
+func (c *copier) unmarkBusy(ctx context.Context) {
 	if c.busy == "" {
 		return
 	}
@@ -88,9 +89,9 @@ func (c *copier) release(ctx context.Context) {
 	}
 }
 
-// endCopies shortens the markers of full copies in progress that earlier processes of this database
-// have left behind. If the target denies the write, the markers expire after busyFor.
-func endCopies(ctx context.Context, c *continuous.Client, before uint64, eras []engine.Era) error {
+// shortenLeftMarkers shortens the markers of full copies in progress that earlier processes of this
+// database have left behind. If the target denies the write, the markers expire after busyFor.
+func shortenLeftMarkers(ctx context.Context, c *continuous.Client, before uint64, eras []engine.Era) error {
 	busy, err := c.List(ctx, continuous.BusyIn)
 	if err != nil {
 		return err

@@ -88,7 +88,7 @@ func (c *checker) run(ctx context.Context) error {
 	}
 	copies := copiesOf(all)
 	err = parallel.Each(ctx, continuous.Concurrency, len(copies), func(ctx context.Context, i int) error {
-		return c.manifest(ctx, &copies[i])
+		return c.checkManifest(ctx, &copies[i])
 	})
 	if err != nil {
 		return err
@@ -96,9 +96,9 @@ func (c *checker) run(ctx context.Context) error {
 	var reads []func(context.Context) error
 	f := finder{continuous.NewCatalog(c.client, all)}
 	for _, g := range all {
-		reads = append(reads, func(ctx context.Context) error { return c.start(ctx, &f, g) })
+		reads = append(reads, func(ctx context.Context) error { return c.checkStart(ctx, &f, g) })
 		for i := range g.Log {
-			reads = append(reads, func(ctx context.Context) error { return c.segment(ctx, g, &g.Log[i]) })
+			reads = append(reads, func(ctx context.Context) error { return c.checkSegment(ctx, g, &g.Log[i]) })
 		}
 	}
 	for id, length := range c.chunks {
@@ -131,8 +131,8 @@ func (c *checker) run(ctx context.Context) error {
 	return nil
 }
 
-// start reads the start object of a generation and adds it to f.
-func (c *checker) start(ctx context.Context, f *finder, g *continuous.Generation) error {
+// checkStart reads the start object of a generation and adds it to f.
+func (c *checker) checkStart(ctx context.Context, f *finder, g *continuous.Generation) error {
 	s, err := g.ReadStart(ctx, c.client)
 	c.mu.Lock()
 	if err == nil {
@@ -154,8 +154,8 @@ func (c *checker) start(ctx context.Context, f *finder, g *continuous.Generation
 	return c.add(ctx, g.Object(continuous.StartName), err, &c.found.Generations, 0)
 }
 
-// manifest reads the manifest of a full copy and collects its chunks.
-func (c *checker) manifest(ctx context.Context, at *placed) error {
+// checkManifest reads the manifest of a full copy and collects its chunks.
+func (c *checker) checkManifest(ctx context.Context, at *placedCopy) error {
 	h, chunks, err := at.g.ReadCopy(ctx, c.client, &at.FullCopy)
 	if err == nil {
 		c.mu.Lock()
@@ -171,7 +171,7 @@ func (c *checker) manifest(ctx context.Context, at *placed) error {
 	return c.add(ctx, at.g.Object(at.Name()), err, &c.found.Copies, 0)
 }
 
-func (c *checker) segment(ctx context.Context, g *continuous.Generation, s *continuous.Segment) error {
+func (c *checker) checkSegment(ctx context.Context, g *continuous.Generation, s *continuous.Segment) error {
 	_, changes, err := g.ReadSegment(ctx, c.client, s)
 	var bytes int64
 	for _, change := range changes {

@@ -38,21 +38,21 @@ type Continuous struct {
 	log    *slog.Logger
 	client *continuous.Client
 
-	mu      sync.Mutex
-	origin  engine.Origin
-	since   time.Time // when the database was opened
-	queue   []*packed // new changes are appended to the last one
-	spare   [][]byte  // buffers of stored segments, for reuse
-	needed  time.Time // when a segment last filled a quarter of its buffer
-	packed  uint64    // the first change taken from the queue but not yet stored; 0 if none
-	waiting int64     // size in bytes of the changes not yet stored
-	largest int64     // size of the largest change since waiting was 0, if it is large; see capacity
-	stall   stall
-	oldest  time.Time // when the first of them was committed; zero if none
-	broken  uint64    // a full copy must include this change, because the log has a gap up to it
-	copied  uint64    // the last change in the latest full copy
-	tails   tails
-	stats   report.ContinuousStats
+	mu         sync.Mutex
+	origin     engine.Origin
+	since      time.Time // when the database was opened
+	queue      []*packed // new changes are appended to the last one
+	spare      [][]byte  // buffers of stored segments, for reuse
+	lastFilled time.Time // when a segment last filled a quarter of its buffer
+	inFlight   uint64    // the first change taken from the queue but not yet stored; 0 if none
+	waiting    int64     // size in bytes of the changes not yet stored
+	largest    int64     // size of the largest change since waiting was 0, if it is large; see capacity
+	stall      stall
+	oldest     time.Time // when the first of them was committed; zero if none
+	gapUpTo    uint64    // a full copy must include this change, because the log has a gap up to it
+	copied     uint64    // the last change in the latest full copy
+	tails      tails
+	stats      report.ContinuousStats
 
 	stop     func()          // stops Run; guarded by mu
 	requests []chan struct{} // see requestCopy; guarded by mu
@@ -78,10 +78,10 @@ func New(path string, o Options, log *slog.Logger) *Continuous {
 		log = slog.New(slog.DiscardHandler)
 	}
 	c := &Continuous{path: path, opt: o.WithDefaults(path), log: log, copyNow: make(chan struct{}, 1), started: make(chan struct{})}
-	c.client = continuous.NewClient(c.opt.Target).OnFailure(c.failed)
+	c.client = continuous.NewClient(c.opt.Target).OnFailure(c.noteFailure)
 	c.flush = make(chan struct{}, 1)
 	c.stop = func() {}
-	c.client.OnLost = c.failed
+	c.client.OnLost = c.noteFailure
 	c.checkNow = make(chan struct{}, 1)
 	c.writer.backup = c
 	c.writer.joins = newJoiner(&c.writer)
@@ -154,7 +154,7 @@ func (c *Continuous) Committed(change engine.Change) {
 	if c.waiting == 0 {
 		c.oldest = change.Time
 	}
-	p := c.last(&change)
+	p := c.segmentFor(&change)
 	p.add(&change)
 	p.size += size
 	c.waiting += size
@@ -180,9 +180,9 @@ func signal(c chan struct{}) {
 	}
 }
 
-// last returns the queued segment to which change should be added. It starts a new segment if the
-// last one is full, or if change does not follow it directly. The caller holds mu.
-func (c *Continuous) last(change *engine.Change) *packed {
+// segmentFor returns the queued segment to which change should be added. It starts a new segment if
+// the last one is full, or if change does not follow it directly. The caller holds mu.
+func (c *Continuous) segmentFor(change *engine.Change) *packed {
 	if n := len(c.queue); n > 0 {
 		p := c.queue[n-1]
 		follows := p.header.Last+1 == change.Number
@@ -201,7 +201,7 @@ func (c *Continuous) last(change *engine.Change) *packed {
 
 // needCopy requests a full copy that includes the given change. The caller holds mu.
 func (c *Continuous) needCopy(change uint64) {
-	c.broken = change
+	c.gapUpTo = change
 	signal(c.copyNow)
 }
 
@@ -237,7 +237,7 @@ func (c *Continuous) take(last uint64) (p *packed) {
 	if len(c.queue) > 0 && c.queue[0].header.First <= last {
 		p = c.queue[0]
 		c.queue = c.queue[1:]
-		c.packed = p.header.First
+		c.inFlight = p.header.First
 	}
 	return p
 }
@@ -251,32 +251,32 @@ func (c *Continuous) reuse(p *packed) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(p.body) >= cap(p.body)/4 {
-		c.needed = time.Now()
+		c.lastFilled = time.Now()
 	}
-	if time.Since(c.needed) > keepSpare {
+	if time.Since(c.lastFilled) > keepSpare {
 		c.spare = nil
 	} else if len(c.spare) < 2 { // One is filled while the other is being stored.
 		c.spare = append(c.spare, p.body[:0])
 	}
 }
 
-// stored records that size bytes of changes have reached the target.
-func (c *Continuous) stored(size int64) {
+// noteStored records that size bytes of changes have reached the target.
+func (c *Continuous) noteStored(size int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.stats.Error = ""
 	c.waiting -= size
-	c.packed = 0
+	c.inFlight = 0
 	c.oldest = time.Time{}
 	if len(c.queue) > 0 {
 		c.oldest = c.queue[0].began
 	}
 }
 
-// failed records why changes cannot be stored now. If another server has taken over the backup,
-// failed stops Run. It logs no warning in that case, because the code that manages this server's
-// lease reports the takeover.
-func (c *Continuous) failed(err error) {
+// noteFailure records why changes cannot be stored now. If another server has taken over the
+// backup, noteFailure stops Run. It logs no warning in that case, because the code that manages
+// this server's lease reports the takeover.
+func (c *Continuous) noteFailure(err error) {
 	c.mu.Lock()
 	first := c.stats.Error == ""
 	stop := c.stop
@@ -295,7 +295,7 @@ func (c *Continuous) awaitLog(ctx context.Context, change uint64) error {
 	for {
 		c.mu.Lock()
 		queued := len(c.queue) > 0 && c.queue[0].header.First <= change
-		uploading := c.packed > 0 && c.packed <= change
+		uploading := c.inFlight > 0 && c.inFlight <= change
 		if queued {
 			signal(c.flush)
 		}
@@ -320,7 +320,7 @@ func (c *Continuous) Stats() report.ContinuousStats {
 		s.Behind = max(time.Since(c.oldest), 0)
 	}
 	lacksFirstCopy := s.Copies == 0 && !c.writer.linked
-	logHasGap := c.broken > c.copied
+	logHasGap := c.gapUpTo > c.copied
 	s.Incomplete = lacksFirstCopy || logHasGap
 	s.Stalled = c.stall.duration(&s)
 	// If nothing can be stored at all, report that now rather than after a minute.
@@ -381,7 +381,7 @@ func (c *Continuous) Close(ctx context.Context) error {
 		err = c.makeLastCopy(storing)
 	}
 	if c.copies != nil {
-		c.copies.end(ctx)
+		c.copies.finish(ctx)
 	}
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrBehind, err)

@@ -135,7 +135,7 @@ func TestFollowed(t *testing.T) {
 		require.NoError(t, p.encode())
 		g := continuous.Generation{Name: continuous.GenerationName(1, test.lsn), Log: []continuous.Segment{p.Segment}}
 		require.NoError(t, c.Put(t.Context(), g.Object(p.Name()), p.object))
-		got, err := followed(t.Context(), c, &g, &engine.Origin{LSN: test.from, Repeated: test.repeated})
+		got, err := findLink(t.Context(), c, &g, &engine.Origin{LSN: test.from, Repeated: test.repeated})
 		require.NoError(t, err)
 		if test.first == 0 {
 			assert.Nil(t, got, "%+v", test)

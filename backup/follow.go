@@ -12,14 +12,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
-// followed determines whether a database that has just been opened, as described by o, continues
+// findLink determines whether a database that has just been opened, as described by o, continues
 // the generation g. If so, it returns the link to the change of g at which it continues. It returns
 // nil if changes may be missing in between, and an error if a later attempt may find out.
-func followed(ctx context.Context, c *continuous.Client, g *continuous.Generation, o *engine.Origin) (l *continuous.Link, err error) {
+func findLink(ctx context.Context, c *continuous.Client, g *continuous.Generation, o *engine.Origin) (l *continuous.Link, err error) {
 	if o.Restored > 0 {
-		l = followedRestore(g, o.Restored)
+		l = linkAfterRestore(g, o.Restored)
 	} else {
-		l, err = followedRestart(ctx, c, g, o)
+		l, err = linkAfterRestart(ctx, c, g, o)
 	}
 	if l != nil && o.Logged {
 		l.Next = o.LSN + l.First
@@ -27,10 +27,10 @@ func followed(ctx context.Context, c *continuous.Client, g *continuous.Generatio
 	return l, err
 }
 
-// followedRestart implements followed for the file that wrote g and has now been reopened. The
+// linkAfterRestart implements findLink for the file that wrote g and has now been reopened. The
 // file's journal must still contain every group after the last one that g has stored; otherwise the
 // result is nil.
-func followedRestart(ctx context.Context, c *continuous.Client, g *continuous.Generation, o *engine.Origin) (*continuous.Link, error) {
+func linkAfterRestart(ctx context.Context, c *continuous.Client, g *continuous.Generation, o *engine.Origin) (*continuous.Link, error) {
 	end, err := lastLogged(ctx, c, g)
 	if err != nil || end == nil {
 		return nil, unlessUnreadable(err)
@@ -95,11 +95,11 @@ func unlessUnreadable(err error) error {
 
 var errLogEnd = errors.New("cannot read where the previous run's log ends")
 
-// followedRestore implements followed for a file that was restored to the given change of g. It
+// linkAfterRestore implements findLink for a file that was restored to the given change of g. It
 // does not matter if g has later segments, because a restore switches to the new generation at the
 // link. But if g has a later full copy, the result is nil. The server that writes g is then
 // probably still running, and may prune the older copy that the link depends on.
-func followedRestore(g *continuous.Generation, change uint64) *continuous.Link {
+func linkAfterRestore(g *continuous.Generation, change uint64) *continuous.Link {
 	n := len(g.Copies)
 	hasLaterCopy := n > 0 && g.Copies[n-1].Change > change
 	if change > g.Last() || hasLaterCopy {
@@ -117,7 +117,7 @@ func followedRestore(g *continuous.Generation, change uint64) *continuous.Link {
 // continues has since received more segments.
 func (f *finder) followedCopy(now time.Time, age time.Duration) map[string]bool {
 	g := f.All[len(f.All)-1]
-	routes := f.routes(target{g: g, change: g.Last()})
+	routes := f.routes(destination{g: g, change: g.Last()})
 	s := f.Starts[g]
 	continuesAnother := s != nil && s.Follows != nil
 	if !continuesAnother || len(routes) == 0 || now.Sub(s.Time) > age {
@@ -126,12 +126,13 @@ func (f *finder) followedCopy(now time.Time, age time.Duration) map[string]bool 
 	return map[string]bool{routes[0].g.Object(routes[0].copy.Name()): true}
 }
 
-// leftAt returns the change of generation g at which a timeline branched off from g. end is the
-// last generation of that timeline. Later changes of g do not belong to the timeline.
+// branchChange returns the change of generation g at which a timeline branched off from g. end is
+// the last generation of that timeline. Later changes of g do not belong to the timeline.
 //
-// leftAt returns 0 if no generation of the timeline continues g. It also returns 0 if the one that
-// continues g began by repeating later records of g, which Open delivered again from the journal.
-func (f *finder) leftAt(g, end *continuous.Generation) uint64 {
+// branchChange returns 0 if no generation of the timeline continues g. It also returns 0 if the one
+// that continues g began by repeating later records of g, which Open delivered again from the
+// journal.
+func (f *finder) branchChange(g, end *continuous.Generation) uint64 {
 	for next := end; next != nil && next.Number > g.Number; {
 		s := f.Starts[next]
 		if s == nil || s.Follows == nil {
@@ -154,13 +155,13 @@ func (f *finder) leftAt(g, end *continuous.Generation) uint64 {
 	return 0
 }
 
-// withoutLate keeps a restore target within the timeline whose last generation is end. That
+// limitToTimeline keeps a destination within the timeline whose last generation is end. That
 // timeline may have branched off from to.g, which then received more segments. If to.change lies
-// after the branch, withoutLate returns the point of the branch (see leftAt). Otherwise it returns
-// the target unchanged.
-func (f *finder) withoutLate(to target, end *continuous.Generation) target {
-	if left := f.leftAt(to.g, end); left > 0 && to.change > left {
-		return target{g: to.g, change: left, pos: min(to.pos, f.own(to.g, end)), parted: to.parted}
+// after the branch, limitToTimeline returns the point of the branch (see branchChange). Otherwise
+// it returns the destination unchanged.
+func (f *finder) limitToTimeline(to destination, end *continuous.Generation) destination {
+	if left := f.branchChange(to.g, end); left > 0 && to.change > left {
+		return destination{g: to.g, change: left, pos: min(to.pos, f.sharedUpTo(to.g, end)), parted: to.parted}
 	}
 	return to
 }

@@ -35,14 +35,14 @@ func TestFinder_Predecessor_FailedRead(t *testing.T) {
 			}
 
 			fail(fakestore.ErrTransient)
-			_, _, err = f.predecessor(t.Context(), origin)
+			_, _, err = f.findContinued(t.Context(), origin)
 			assert.ErrorIs(t, err, fakestore.ErrTransient, part)
 			_, err = f.writtenBefore(t.Context(), origin)
 			assert.ErrorIs(t, err, fakestore.ErrTransient, part)
 
 			for _, lasting := range []error{fs.ErrNotExist, fs.ErrPermission, engine.ErrCorrupt} {
 				fail(lasting)
-				link, _, err := f.predecessor(t.Context(), origin)
+				link, _, err := f.findContinued(t.Context(), origin)
 				assert.NoError(t, err, part)
 				assert.Nil(t, link, part)
 				_, err = f.writtenBefore(t.Context(), origin)
@@ -65,7 +65,7 @@ func TestFinder_Predecessor_NewerSegment(t *testing.T) {
 	_, _, err = g.ReadSegment(t.Context(), w.client, &g.Log[0])
 	require.ErrorIs(t, err, engine.ErrNewer)
 
-	link, _, err := f.predecessor(t.Context(), &engine.Origin{Before: g.Opening})
+	link, _, err := f.findContinued(t.Context(), &engine.Origin{Before: g.Opening})
 	assert.NoError(t, err)
 	assert.Nil(t, link)
 }

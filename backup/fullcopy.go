@@ -34,8 +34,8 @@ type copier struct {
 	checks     checkState
 	pruning    pruneState
 
-	mu   sync.Mutex
-	sure map[string]bool // the chunks that were found intact or corrupt since the latest copy
+	mu     sync.Mutex
+	intact map[string]bool // the chunks that were found intact (true) or corrupt (false) since the latest copy
 }
 
 func newCopier(c *Continuous, source engine.Backuper, tempParent string, rate int64) *copier {
@@ -46,7 +46,7 @@ func newCopier(c *Continuous, source engine.Backuper, tempParent string, rate in
 		tempParent: tempParent,
 		rate:       rate,
 		awaitLog:   c.awaitLog,
-		sure:       map[string]bool{},
+		intact:     map[string]bool{},
 	}
 	copies.checks = checkState{turn: int(rand.Uint32() >> 2), unwatched: c.watchEdits()}
 	return copies
@@ -84,19 +84,19 @@ func (c *copier) make(ctx context.Context) error {
 	requests := b.requests
 	b.mu.Unlock()
 	if len(requests) > 0 { // The file was re-encrypted, so the earlier copies have to expire.
-		c.latest.hidden = true
+		c.latest.mayHideEdit = true
 	}
-	if err := c.begin(ctx); err != nil {
+	if err := c.markBusy(ctx); err != nil {
 		return err
 	}
-	report, stored, err := c.copy(ctx)
+	report, stored, err := c.storeCopy(ctx)
 	for errors.Is(err, errPruned) {
-		report, stored, err = c.copy(ctx)
+		report, stored, err = c.storeCopy(ctx)
 	}
 	if err != nil {
 		return err // The next attempt reuses the stored chunks.
 	}
-	clear(c.sure)
+	clear(c.intact)
 	b.mu.Lock()
 	b.copied = max(b.copied, report.Change)
 	b.stats.Copies++
@@ -107,7 +107,7 @@ func (c *copier) make(ctx context.Context) error {
 		close(stored)
 	}
 	b.requests = b.requests[len(requests):]
-	if b.broken <= b.copied && len(b.requests) == 0 {
+	if b.gapUpTo <= b.copied && len(b.requests) == 0 {
 		select {
 		case <-b.copyNow: // This copy satisfies a request made in the meantime.
 		default:
@@ -120,14 +120,14 @@ func (c *copier) make(ctx context.Context) error {
 	return nil
 }
 
-// end is called by Close, after the last change has been stored.
-func (c *copier) end(ctx context.Context) {
-	c.release(ctx)
+// finish is called by Close, after the last change has been stored.
+func (c *copier) finish(ctx context.Context) {
+	c.unmarkBusy(ctx)
 	c.storeUnedited(ctx)
 }
 
-// copy stores a full copy, and returns how many of its bytes were new to the target.
-func (c *copier) copy(ctx context.Context) (report engine.BackupReport, stored int64, err error) {
+// storeCopy stores a full copy, and returns how many of its bytes were new to the target.
+func (c *copier) storeCopy(ctx context.Context) (report engine.BackupReport, stored int64, err error) {
 	known, first, err := c.knownChunks(ctx)
 	if err != nil {
 		return report, 0, err
@@ -226,7 +226,7 @@ func (c *copier) knownChunks(ctx context.Context) (known map[string]bool, first 
 		name := continuous.ChunkName(id)
 		known[name] = there[name]
 	}
-	for name, intact := range c.sure {
+	for name, intact := range c.intact {
 		known[name] = intact && there[name]
 	}
 	return known, first, nil
@@ -283,7 +283,7 @@ func (c *copier) storeChunks(ctx context.Context, s *spool) (stored int64, err e
 		c.backup.chunkStored()
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.sure[name] = true
+		c.intact[name] = true
 		stored += int64(len(object))
 		return nil
 	})

@@ -68,8 +68,8 @@ func newFinder(ctx context.Context, c *continuous.Client) (*finder, error) {
 	return &finder{catalog}, nil
 }
 
-// describe returns the error for a point in time that is in several timelines.
-func (f *finder) describe(when Moment, ends []*continuous.Generation) *MomentError {
+// ambiguityError returns the error for a point in time that is in several timelines.
+func (f *finder) ambiguityError(when Moment, ends []*continuous.Generation) *MomentError {
 	why := &HistoriesError{}
 	for _, end := range ends {
 		h := History{Newest: *latestMoment(end, math.MaxUint64)}
@@ -83,7 +83,7 @@ func (f *finder) describe(when Moment, ends []*continuous.Generation) *MomentErr
 			if !slices.ContainsFunc(f.ErasOf(end), func(e engine.Era) bool { return e.ID == g.Opening }) {
 				continue // It may be a copy that was opened after this timeline's own records.
 			}
-			if m := latestMoment(g, min(h.Common.Pos, f.own(g, end))); m != nil {
+			if m := latestMoment(g, min(h.Common.Pos, f.sharedUpTo(g, end))); m != nil {
 				h.Common.Time = m.Time
 				break
 			}
@@ -93,27 +93,27 @@ func (f *finder) describe(when Moment, ends []*continuous.Generation) *MomentErr
 	return &MomentError{Wanted: when, Why: why}
 }
 
-// latestOfTimeline returns the latest point in time of the timeline that contains the restore
-// target to.
-func (f *finder) latestOfTimeline(to target) Moment {
+// latestOfTimeline returns the latest point in time of the timeline that contains the
+// destination to.
+func (f *finder) latestOfTimeline(to destination) Moment {
 	g := to.g
 	ends := f.Histories()
 	if slices.Contains(ends, g) {
 		ends = nil
 	}
 	for _, end := range ends {
-		if slices.Contains(f.History(end), g) && to.pos <= f.own(g, end) {
+		if slices.Contains(f.History(end), g) && to.pos <= f.sharedUpTo(g, end) {
 			return *latestMoment(end, math.MaxUint64)
 		}
 	}
 	return *latestMoment(g, math.MaxUint64)
 }
 
-// copied returns the time of the latest full copy from which the given change of g can be restored,
-// or the zero time if there is none. The copy's manifest must be intact, and the log from the copy
-// to that change must have no gap.
-func (f *finder) copied(ctx context.Context, g *continuous.Generation, change uint64) (time.Time, error) {
-	for _, way := range f.routes(target{g: g, change: change}) {
+// latestCopyTime returns the time of the latest full copy from which the given change of g can be
+// restored, or the zero time if there is none. The copy's manifest must be intact, and the log from
+// the copy to that change must have no gap.
+func (f *finder) latestCopyTime(ctx context.Context, g *continuous.Generation, change uint64) (time.Time, error) {
+	for _, way := range f.routes(destination{g: g, change: change}) {
 		if !way.complete() {
 			continue
 		}

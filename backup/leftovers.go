@@ -12,14 +12,14 @@ import (
 // prevent a restore of the latest state and contain nothing that could be restored. It does not
 // change the target. It reports whether it found any.
 func (f *finder) dropLeftovers(ctx context.Context) (bool, error) {
-	ends := f.current()
+	ends := f.currentEnds()
 	if len(ends) == 1 {
-		abortive, err := f.abortive(ctx, ends[0])
-		if abortive {
+		cutShort, err := f.wasCutShort(ctx, ends[0])
+		if cutShort {
 			ends[0].Log = nil
 			ends[0].Copies = nil
 		}
-		return abortive, err
+		return cutShort, err
 	}
 	// A restore stops before an incomplete last segment. Once the restored file has records of its
 	// own, the name of that segment looks like a second timeline.
@@ -50,10 +50,10 @@ func completeLog(ctx context.Context, c *continuous.Client, g *continuous.Genera
 	return g.Log, continuous.UnlessMissing(err)
 }
 
-// abortive reports whether a generation can be ignored because it was cut short. That is the case
-// if it ended before there was a complete full copy to restore it from, and it has no record or
-// edit that the earlier generations lack.
-func (f *finder) abortive(ctx context.Context, g *continuous.Generation) (bool, error) {
+// wasCutShort reports whether a generation can be ignored because it was cut short. That is the
+// case if it ended before there was a complete full copy to restore it from, and it has no record
+// or edit that the earlier generations lack.
+func (f *finder) wasCutShort(ctx context.Context, g *continuous.Generation) (bool, error) {
 	s := f.Starts[g]
 	pos := g.Pos()
 	hasAllRecords := func(h *continuous.Generation) bool {
@@ -70,7 +70,7 @@ func (f *finder) abortive(ctx context.Context, g *continuous.Generation) (bool, 
 	if g.Reach(skipped) < g.Last() {
 		return false, nil
 	}
-	for _, way := range f.routes(target{g: g, change: g.Last()}) {
+	for _, way := range f.routes(destination{g: g, change: g.Last()}) {
 		if _, _, err := way.g.ReadCopy(ctx, f.Client, &way.copy); !errors.Is(err, continuous.ErrIncomplete) {
 			return false, continuous.UnlessMissing(err)
 		}

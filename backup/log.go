@@ -64,7 +64,7 @@ func (w *logWriter) ship(ctx context.Context) error {
 		if w.next == nil {
 			w.next = w.backup.take(last)
 			if w.next == nil {
-				w.backup.stored(0)
+				w.backup.noteStored(0)
 				return nil
 			}
 		}
@@ -73,7 +73,7 @@ func (w *logWriter) ship(ctx context.Context) error {
 		}
 	}
 	if ctx.Err() == nil {
-		w.backup.failed(err)
+		w.backup.noteFailure(err)
 	}
 	return err
 }
@@ -81,7 +81,7 @@ func (w *logWriter) ship(ctx context.Context) error {
 // store stores p, unless an earlier generation already contains its changes.
 func (w *logWriter) store(ctx context.Context, p *packed) error {
 	if p.header.Last <= w.skip {
-		w.backup.stored(p.size)
+		w.backup.noteStored(p.size)
 		return nil
 	}
 	if p.object == nil {
@@ -93,7 +93,7 @@ func (w *logWriter) store(ctx context.Context, p *packed) error {
 		return err
 	}
 	w.backup.segmentStored()
-	w.backup.stored(p.size)
+	w.backup.noteStored(p.size)
 	w.joins.add(p)
 	w.backup.reuse(p)
 	return nil

@@ -61,7 +61,7 @@ func TestManifest_WaitsForTheLog(t *testing.T) {
 		time.Sleep(time.Second)
 		assert.Empty(t, bucket.Names(manifestsIn), "the change is being uploaded")
 
-		c.backup.stored(segment.size)
+		c.backup.noteStored(segment.size)
 		require.NoError(t, <-made)
 		assert.Len(t, bucket.Names(manifestsIn), 1)
 	})

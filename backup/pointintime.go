@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
-// target identifies the last change to restore.
-type target struct {
+// A destination is where a restore stops: it identifies the last change to restore.
+type destination struct {
 	g      *continuous.Generation
 	change uint64
 	pos    uint64 // the position of the restored state
@@ -24,10 +24,10 @@ type target struct {
 // find returns the last change that must be restored to reach the point in time when. If the backup
 // has several timelines and their states at that point differ, find fails, even if only one of
 // those states can be restored.
-func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
+func (f *finder) find(ctx context.Context, when Moment) (to destination, _ error) {
 	ends := f.Histories()
 	if when == (Moment{}) {
-		ends = f.current()
+		ends = f.currentEnds()
 	}
 	if when.Generation != "" {
 		ends = nil
@@ -35,7 +35,7 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 			ends = []*continuous.Generation{g}
 		}
 	}
-	var found []target
+	var found []destination
 	var having, lacking []*continuous.Generation
 	var refused error
 	for _, end := range ends {
@@ -55,7 +55,7 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 		if when.Generation == "" && one.parted { // This timeline diverged only after the requested time.
 			continue
 		}
-		if !slices.ContainsFunc(found, func(other target) bool { return f.same(one, other) }) {
+		if !slices.ContainsFunc(found, func(other destination) bool { return f.sameState(one, other) }) {
 			found = append(found, one)
 			having = append(having, end)
 		}
@@ -70,13 +70,13 @@ func (f *finder) find(ctx context.Context, when Moment) (to target, _ error) {
 	}
 	if len(having) > 1 {
 		ends = slices.DeleteFunc(ends, func(end *continuous.Generation) bool { return !slices.Contains(having, end) })
-		return to, f.describe(when, ends)
+		return to, f.ambiguityError(when, ends)
 	}
 	return found[0], nil
 }
 
-// same reports whether two targets are the same state.
-func (f *finder) same(a, b target) bool {
+// sameState reports whether two destinations are the same state.
+func (f *finder) sameState(a, b destination) bool {
 	if a == b {
 		return true
 	}
@@ -85,7 +85,7 @@ func (f *finder) same(a, b target) bool {
 }
 
 // findIn is like find, but searches only the timeline that ends with the generation end.
-func (f *finder) findIn(ctx context.Context, end *continuous.Generation, when Moment) (to target, err error) {
+func (f *finder) findIn(ctx context.Context, end *continuous.Generation, when Moment) (to destination, err error) {
 	switch {
 	case when.Pos > 0 && !when.Time.IsZero():
 		return f.findBoth(ctx, end, when)
@@ -96,12 +96,13 @@ func (f *finder) findIn(ctx context.Context, end *continuous.Generation, when Mo
 	case end.Last() == 0: // The generation has no changes of its own yet.
 		return f.findTime(ctx, end, when, continuous.LastTime)
 	}
-	return target{g: end, change: end.Last(), pos: end.Pos()}, nil
+	return destination{g: end, change: end.Last(), pos: end.Pos()}, nil
 }
 
-// own returns the last position up to which the records of g are part of the timeline that ends
-// with the generation end. If g is end, there is no limit, and own returns math.MaxUint64.
-func (f *finder) own(g, end *continuous.Generation) uint64 {
+// sharedUpTo returns the last position up to which the records of g are part of the timeline that
+// ends with the generation end. If g is end, there is no limit, and sharedUpTo returns
+// math.MaxUint64.
+func (f *finder) sharedUpTo(g, end *continuous.Generation) uint64 {
 	if g == end {
 		return math.MaxUint64
 	}
@@ -111,7 +112,7 @@ func (f *finder) own(g, end *continuous.Generation) uint64 {
 // findPos implements findIn for a Moment that has only a position. If the database was reopened at
 // that position, several generations contain it. findPos then prefers a generation that reaches the
 // position by replaying the log over one that only has a full copy at the position.
-func (f *finder) findPos(end *continuous.Generation, when Moment) (to target, _ error) {
+func (f *finder) findPos(end *continuous.Generation, when Moment) (to destination, _ error) {
 	refused := &MomentError{Wanted: when, Why: errNoMoment}
 	best := -1
 	for _, g := range f.History(end) {
@@ -119,8 +120,8 @@ func (f *finder) findPos(end *continuous.Generation, when Moment) (to target, _ 
 		if s != nil && s.Pos > when.Pos {
 			continue
 		}
-		if change := g.AtPos(when.Pos); change > 0 && f.own(g, end) >= when.Pos {
-			one := target{g: g, change: change, pos: when.Pos, until: when.Pos}
+		if change := g.AtPos(when.Pos); change > 0 && f.sharedUpTo(g, end) >= when.Pos {
+			one := destination{g: g, change: change, pos: when.Pos, until: when.Pos}
 			rank := 0
 			switch routes := f.routes(one); {
 			case len(routes) == 0:
@@ -136,7 +137,7 @@ func (f *finder) findPos(end *continuous.Generation, when Moment) (to target, _ 
 				best = rank
 			}
 		}
-		near := latestMoment(g, min(when.Pos, f.own(g, end)))
+		near := latestMoment(g, min(when.Pos, f.sharedUpTo(g, end)))
 		if near == nil {
 			continue
 		}
@@ -153,20 +154,20 @@ func (f *finder) findPos(end *continuous.Generation, when Moment) (to target, _ 
 // findBoth implements findIn for a Moment that has both a position and a time. Several states can
 // share a position, because edits add no record. findBoth selects the last of them that is not
 // later than the time. If all of them are later, it selects the first.
-func (f *finder) findBoth(ctx context.Context, end *continuous.Generation, when Moment) (target, error) {
+func (f *finder) findBoth(ctx context.Context, end *continuous.Generation, when Moment) (destination, error) {
 	for _, g := range f.Ancestors(end) {
 		s := f.Starts[g]
 		beginsLater := s != nil && s.Pos > when.Pos
-		if beginsLater || min(g.Pos(), f.own(g, end)) < when.Pos {
+		if beginsLater || min(g.Pos(), f.sharedUpTo(g, end)) < when.Pos {
 			continue
 		}
 		if change := changeNamed(g, when); change > 0 {
-			return f.withoutLate(target{g: g, change: change, pos: when.Pos}, end), nil
+			return f.limitToTimeline(destination{g: g, change: change, pos: when.Pos}, end), nil
 		}
-		one, err := targetAt(ctx, f.Client, g, when, when.Time, when.Pos)
+		one, err := destinationAt(ctx, f.Client, g, when, when.Time, when.Pos)
 		found := one.change > 0 && one.pos == when.Pos
 		if err != nil || found {
-			return f.withoutLate(one, end), err
+			return f.limitToTimeline(one, end), err
 		}
 	}
 	return f.findPos(end, when)
@@ -192,7 +193,7 @@ func changeNamed(g *continuous.Generation, when Moment) (change uint64) {
 // findTime implements findIn for the time t. Among the generations that had begun by t, it selects
 // the one with the most records, and the latest one if there is a tie. A later generation with
 // fewer records comes from an outdated copy of the file that was opened but only read.
-func (f *finder) findTime(ctx context.Context, end *continuous.Generation, when Moment, t time.Time) (to target, _ error) {
+func (f *finder) findTime(ctx context.Context, end *continuous.Generation, when Moment, t time.Time) (to destination, _ error) {
 	// better reports whether a state at position pos should replace the best one so far.
 	better := func(pos uint64) bool {
 		if to.g == nil || pos > to.pos {
@@ -203,15 +204,15 @@ func (f *finder) findTime(ctx context.Context, end *continuous.Generation, when 
 	}
 	parted := false
 	for _, g := range f.Ancestors(end) {
-		own := f.own(g, end)
+		own := f.sharedUpTo(g, end)
 		if !better(min(g.Pos(), own)) {
 			continue
 		}
-		one, err := targetAt(ctx, f.Client, g, when, t, math.MaxUint64)
+		one, err := destinationAt(ctx, f.Client, g, when, t, math.MaxUint64)
 		if err == nil && one.pos > own {
 			one, err = lastShared(ctx, f.Client, g, when, t, own)
 		} else if err == nil && better(one.pos) {
-			err = f.unsure(g, one.change, when)
+			err = f.checkNoGap(g, one.change, when)
 		}
 		if err != nil {
 			return to, err
@@ -219,7 +220,7 @@ func (f *finder) findTime(ctx context.Context, end *continuous.Generation, when 
 		if one.change > 0 && better(one.pos) {
 			stillParted := parted && one.pos == to.pos
 			parted = one.parted || stillParted
-			to = f.withoutLate(one, end)
+			to = f.limitToTimeline(one, end)
 		}
 	}
 	if to.g == nil {
@@ -230,7 +231,7 @@ func (f *finder) findTime(ctx context.Context, end *continuous.Generation, when 
 		return to, nil
 	}
 	// The time is after the end of the generation, so changes may be missing in between.
-	if f.unsaved(to, end) || f.pruned(to.g, end, t) {
+	if f.lacksNextRecord(to, end) || f.prunedBetween(to.g, end, t) {
 		return to, &MomentError{Wanted: when, Why: errGap, Nearest: latestMoment(to.g, to.pos)}
 	}
 	return to, nil
@@ -239,19 +240,19 @@ func (f *finder) findTime(ctx context.Context, end *continuous.Generation, when 
 // lastShared returns the last state of g at position own, which is the last position that g shares
 // with the requested timeline. The caller has established that g went beyond that position at or
 // before time t.
-func lastShared(ctx context.Context, c *continuous.Client, g *continuous.Generation, when Moment, t time.Time, own uint64) (target, error) {
-	to, err := targetAt(ctx, c, g, when, t, own)
+func lastShared(ctx context.Context, c *continuous.Client, g *continuous.Generation, when Moment, t time.Time, own uint64) (destination, error) {
+	to, err := destinationAt(ctx, c, g, when, t, own)
 	if err == nil && to.pos != own { // The timelines diverge in the middle of a change.
-		to = target{g: g, change: cmp.Or(g.AtPos(own), g.Last()), pos: own, until: own}
+		to = destination{g: g, change: cmp.Or(g.AtPos(own), g.Last()), pos: own, until: own}
 	}
 	to.parted = true
 	return to, err
 }
 
-// unsure returns an error if the state at the requested time is uncertain, because g's log may lack
-// changes just before that time. change is the last change of g that was found before that time, or
-// 0 if none was found.
-func (f *finder) unsure(g *continuous.Generation, change uint64, when Moment) error {
+// checkNoGap returns an error if the state at the requested time is uncertain, because g's log may
+// lack changes just before that time. change is the last change of g that was found before that
+// time, or 0 if none was found.
+func (f *finder) checkNoGap(g *continuous.Generation, change uint64, when Moment) error {
 	if change > 0 {
 		if change < g.Last() && g.Reach(change) == change {
 			return &MomentError{Wanted: when, Why: errGap, Nearest: momentAfter(g, change)}
@@ -269,14 +270,14 @@ func (f *finder) unsure(g *continuous.Generation, change uint64, when Moment) er
 	return nil
 }
 
-// unsaved reports whether the record that follows the target was never backed up. That happens if
-// the server that wrote the record ran without a backup, or crashed before the upload. The time of
-// that record is then unknown, so the target may not be the state at a later time.
+// lacksNextRecord reports whether the record that follows the destination was never backed up. That
+// happens if the server that wrote the record ran without a backup, or crashed before the upload.
+// The time of that record is then unknown, so the destination may not be the state at a later time.
 //
 // Positions that a salvage skipped (see positionJump) look like missing records. They are ignored
-// if the jump starts exactly at the target, and the era before the jump was backed up as far as the
-// target. The salvaged file and the backup then ended with the same record.
-func (f *finder) unsaved(to target, end *continuous.Generation) bool {
+// if the jump starts exactly at the destination, and the era before the jump was backed up as far
+// as the destination. The salvaged file and the backup then ended with the same record.
+func (f *finder) lacksNextRecord(to destination, end *continuous.Generation) bool {
 	eras := f.ErasOf(end)
 	pos := to.pos
 	for i, e := range eras[:len(eras)-1] {
@@ -298,9 +299,9 @@ func (f *finder) unsaved(to target, end *continuous.Generation) bool {
 	return false
 }
 
-// pruned reports whether a generation between g and end has been removed from the backup, and may
-// have begun at or before time t.
-func (f *finder) pruned(g, end *continuous.Generation, t time.Time) bool {
+// prunedBetween reports whether a generation between g and end has been removed from the backup,
+// and may have begun at or before time t.
+func (f *finder) prunedBetween(g, end *continuous.Generation, t time.Time) bool {
 	number := g.Number
 	for _, next := range f.All {
 		if next.Number <= g.Number || next.Number > end.Number {
@@ -349,10 +350,11 @@ func latestIntactMoment(ctx context.Context, c *continuous.Client, g *continuous
 	return latestMoment(&intact, math.MaxUint64), nil
 }
 
-// targetAt returns a target for the last change of g that was committed at or before t and whose
-// position is at most upTo. If there is no such change, the target's change field is 0.
-func targetAt(ctx context.Context, c *continuous.Client, g *continuous.Generation, when Moment, t time.Time, upTo uint64) (target, error) {
-	to := target{g: g}
+// destinationAt returns a destination for the last change of g that was committed at or before t
+// and whose position is at most upTo. If there is no such change, the destination's change field is
+// 0.
+func destinationAt(ctx context.Context, c *continuous.Client, g *continuous.Generation, when Moment, t time.Time, upTo uint64) (destination, error) {
+	to := destination{g: g}
 	for _, f := range g.Copies {
 		if !f.Time.After(t) && f.Pos <= upTo {
 			to.change, to.pos = f.Change, f.Pos

@@ -58,8 +58,8 @@ func Prune(ctx context.Context, t Target, keep int, keepFor time.Duration) (Prun
 	return p, err
 }
 
-// placed is a full copy and its generation.
-type placed struct {
+// placedCopy is a full copy and its generation.
+type placedCopy struct {
 	g *continuous.Generation
 	continuous.FullCopy
 }
@@ -75,7 +75,7 @@ const longestThinned = thinAfter + time.Hour
 
 // redundant reports whether p can be thinned out. before is the last earlier copy that stays, and
 // next is the copy after p.
-func (p *placed) redundant(before, next *placed) bool {
+func (p *placedCopy) redundant(before, next *placedCopy) bool {
 	if before == nil || before.g != p.g || p.Time.Sub(before.Time).Abs() >= thinAfter {
 		return false
 	}
@@ -83,10 +83,10 @@ func (p *placed) redundant(before, next *placed) bool {
 }
 
 // copiesOf returns the full copies of all generations, oldest first.
-func copiesOf(all []*continuous.Generation) (copies []placed) {
+func copiesOf(all []*continuous.Generation) (copies []placedCopy) {
 	for _, g := range all {
 		for _, at := range g.Copies {
-			copies = append(copies, placed{g, at})
+			copies = append(copies, placedCopy{g, at})
 		}
 	}
 	return copies
@@ -113,7 +113,7 @@ func prune(ctx context.Context, c *continuous.Client, keep int, keepFor time.Dur
 		return Pruned{}, err
 	}
 	p := pruner{finder: f, keep: keep, keepFor: keepFor, most: most}
-	for _, step := range []func(context.Context) error{p.copies, p.logs, p.chunks, p.covered} {
+	for _, step := range []func(context.Context) error{p.removeCopies, p.removeLogs, p.removeChunks, p.removeCovered} {
 		if err := step(ctx); err != nil {
 			return p.removed, err
 		}
@@ -135,14 +135,14 @@ func (p *pruner) remove(ctx context.Context, names []string, count *int) error {
 	return err
 }
 
-// copies removes the manifests of the full copies that are no longer kept.
-func (p *pruner) copies(ctx context.Context) error {
+// removeCopies removes the manifests of the full copies that are no longer kept.
+func (p *pruner) removeCopies(ctx context.Context) error {
 	copies := copiesOf(p.All)
 	if len(copies) == 0 {
 		return nil
 	}
-	nows := p.nows(copies[len(copies)-1].Time)
-	stays := p.protected(nows[0].Add(p.idle), p.keep, max(p.keepFor, forgetAfter))
+	nows := p.referenceTimes(copies[len(copies)-1].Time)
+	stays := p.protectedCopies(nows[0].Add(p.idle), p.keep, max(p.keepFor, forgetAfter))
 	maps.Copy(stays, p.stays)
 	age := func(i int) time.Duration {
 		least := time.Duration(math.MaxInt64)
@@ -151,7 +151,7 @@ func (p *pruner) copies(ctx context.Context) error {
 		}
 		return least
 	}
-	var before *placed // the last one that stays
+	var before *placedCopy // the last one that stays
 	for i := range len(copies) - p.keep {
 		if p.most != 0 && p.removed.Copies >= p.most {
 			break
@@ -181,13 +181,13 @@ func (p *pruner) copies(ctx context.Context) error {
 // timeline's last change.
 const forgetAfter = 30 * 24 * time.Hour
 
-// nows returns the times that count as "now" when the age of a full copy is computed. A copy's age
-// is its distance from the nearest of these times.
+// referenceTimes returns the times that count as "now" when the age of a full copy is computed. A
+// copy's age is its distance from the nearest of these times.
 //
 // The first is the argument last, which is the time of the latest copy in the last generation. The
 // server of another timeline may have kept running and made a later copy. For each such timeline,
 // the result also contains the time of its latest copy.
-func (f *finder) nows(last time.Time) []time.Time {
+func (f *finder) referenceTimes(last time.Time) []time.Time {
 	nows := []time.Time{last}
 	for _, end := range f.Histories() {
 		if n := len(end.Copies); n > 0 && end.Copies[n-1].Time.After(last) {
@@ -197,14 +197,14 @@ func (f *finder) nows(last time.Time) []time.Time {
 	return nows
 }
 
-// protected returns the names of the manifests that must not be pruned. For each timeline, these
-// are the latest full copies, up to keep of them, from which the end of the timeline can be
+// protectedCopies returns the names of the manifests that must not be pruned. For each timeline,
+// these are the latest full copies, up to keep of them, from which the end of the timeline can be
 // restored. A timeline that ended more than age before now is not protected.
 //
 // This is needed even if there is only one timeline. An outdated copy of the file that is open but
 // receives no records belongs to the same timeline. Its full copies lack the later records, and
 // must not displace the copies that have those records.
-func (f *finder) protected(now time.Time, keep int, age time.Duration) map[string]bool {
+func (f *finder) protectedCopies(now time.Time, keep int, age time.Duration) map[string]bool {
 	stays := f.followedCopy(now, age)
 	for _, end := range append(f.Histories(), f.salvagedEnds()...) {
 		if now.Sub(latestMoment(end, math.MaxUint64).Time) > age {
@@ -215,8 +215,8 @@ func (f *finder) protected(now time.Time, keep int, age time.Duration) map[strin
 			if len(own) == keep {
 				break
 			}
-			for _, way := range f.routes(target{g: g, change: g.Last()}) {
-				if len(own) < keep && way.copy.Pos <= f.own(way.g, end) {
+			for _, way := range f.routes(destination{g: g, change: g.Last()}) {
+				if len(own) < keep && way.copy.Pos <= f.sharedUpTo(way.g, end) {
 					own[way.g.Object(way.copy.Name())] = true
 				}
 			}
@@ -252,9 +252,9 @@ func (f *finder) uselessLogs(busy []string) map[*continuous.Generation]uint64 {
 	return useless
 }
 
-// logs removes the segments that are useless because there is no earlier full copy to replay them
-// on. It also removes the generations that this leaves empty.
-func (p *pruner) logs(ctx context.Context) error {
+// removeLogs removes the segments that are useless because there is no earlier full copy to replay
+// them on. It also removes the generations that this leaves empty.
+func (p *pruner) removeLogs(ctx context.Context) error {
 	busy, err := copiesInProgress(ctx, p.Client)
 	if err != nil {
 		return err
@@ -273,12 +273,12 @@ func (p *pruner) logs(ctx context.Context) error {
 			return err
 		}
 	}
-	return p.unedited(ctx)
+	return p.removeUnedited(ctx)
 }
 
-// unedited removes the continuous.UneditedHeader objects of the generations that no longer have a
-// log.
-func (p *pruner) unedited(ctx context.Context) error {
+// removeUnedited removes the continuous.UneditedHeader objects of the generations that no longer
+// have a log.
+func (p *pruner) removeUnedited(ctx context.Context) error {
 	names, err := p.Client.List(ctx, continuous.UneditedIn)
 	if err != nil {
 		return err
@@ -308,10 +308,10 @@ func (p *pruner) removeSegments(ctx context.Context, g *continuous.Generation, u
 	return p.remove(ctx, names, &p.removed.Segments)
 }
 
-// covered removes each segment whose changes are all contained in a longer, intact segment. The
-// backup joins short segments into long ones and then deletes the short ones. They are left behind
-// if the process exits in between, or if the delete fails.
-func (p *pruner) covered(ctx context.Context) error {
+// removeCovered removes each segment whose changes are all contained in a longer, intact segment.
+// The backup joins short segments into long ones and then deletes the short ones. They are left
+// behind if the process exits in between, or if the delete fails.
+func (p *pruner) removeCovered(ctx context.Context) error {
 	for _, g := range p.All {
 		var joins [][]continuous.Segment // each is a segment, followed by the ones that it covers
 		for rest := g.Log; len(rest) > 0; {
@@ -348,11 +348,11 @@ func (p *pruner) covered(ctx context.Context) error {
 	return nil
 }
 
-// chunks removes the chunks that no manifest refers to. It lists the chunks first, then the full
-// copies in progress, and then the manifests. This order protects the chunks of a concurrent copy:
-// if one of its chunks is in the first list, the copy appears in the second list or in the third.
-// For a copy that begins later, see sweep.
-func (p *pruner) chunks(ctx context.Context) error {
+// removeChunks removes the chunks that no manifest refers to. It lists the chunks first, then the
+// full copies in progress, and then the manifests. This order protects the chunks of a concurrent
+// copy: if one of its chunks is in the first list, the copy appears in the second list or in the
+// third. For a copy that begins later, see sweep.
+func (p *pruner) removeChunks(ctx context.Context) error {
 	_, expired, err := listPrunes(ctx, p.Client)
 	if err != nil {
 		return err
@@ -390,7 +390,7 @@ func (p *pruner) dropUsed(ctx context.Context, unused, read map[string]bool) err
 		return err
 	}
 	var mu sync.Mutex
-	copies := slices.DeleteFunc(copiesOf(all), func(at placed) bool { return read[at.g.Object(at.Name())] })
+	copies := slices.DeleteFunc(copiesOf(all), func(at placedCopy) bool { return read[at.g.Object(at.Name())] })
 	err = parallel.Each(ctx, continuous.Concurrency, len(copies), func(ctx context.Context, i int) error {
 		_, chunks, err := copies[i].g.ReadCopy(ctx, p.Client, &copies[i].FullCopy)
 		mu.Lock()

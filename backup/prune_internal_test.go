@@ -78,7 +78,7 @@ func reachable(t *testing.T, c *continuous.Client) map[string][]string {
 	found := map[string][]string{}
 	for _, g := range f.All {
 		for change := uint64(1); change <= g.Last(); change++ {
-			for _, r := range f.routes(target{g: g, change: change}) {
+			for _, r := range f.routes(destination{g: g, change: change}) {
 				whole := true
 				for _, part := range r.log {
 					for n := part.first; n <= part.last; n++ {
@@ -182,7 +182,7 @@ func TestPrune_Thinning(t *testing.T) {
 		f, err := newFinder(t.Context(), continuous.NewClient(target))
 		require.NoError(t, err)
 		p := pruner{finder: f, keep: 1, keepFor: 1000 * time.Hour}
-		require.NoError(t, p.copies(t.Context()))
+		require.NoError(t, p.removeCopies(t.Context()))
 		var left []int
 		for _, c := range f.All[0].Copies {
 			left = append(left, int(c.Change-1))

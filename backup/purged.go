@@ -32,8 +32,8 @@ func (c *Continuous) forgetEdits(change uint64) {
 	}
 }
 
-// edited reports whether one of the changes from first to last may be an edit.
-func (c *Continuous) edited(first, last uint64) bool {
+// mayHaveEdit reports whether one of the changes from first to last may be an edit.
+func (c *Continuous) mayHaveEdit(first, last uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if first <= last && c.tails.after(first) == continuous.TailEdit {
@@ -49,12 +49,12 @@ func (c *Continuous) edited(first, last uint64) bool {
 // reports whether h is the first full copy in the backup.
 func (c *copier) lastEdited(h *continuous.CopyHeader, first bool) time.Time {
 	b := &c.latest
-	mayHaveMissedEdit := b.hidden || !b.watched
+	mayHaveMissedEdit := b.mayHideEdit || !b.watched
 	if mayHaveMissedEdit && !first {
 		return h.Time
 	}
 	clockWentBack := b.header.Edited.After(h.Time)
-	if c.backup.edited(b.unedited+1, h.Change) || clockWentBack {
+	if c.backup.mayHaveEdit(b.unedited+1, h.Change) || clockWentBack {
 		return h.Time
 	}
 	return b.header.Edited
@@ -105,7 +105,7 @@ func (c *copier) storeUnedited(ctx context.Context) {
 	b.mu.Unlock()
 	stats := b.Stats()
 	behind := stats.Incomplete || stats.Waiting > 0
-	if behind || h.First > h.Last || b.edited(h.First, h.Last) {
+	if behind || h.First > h.Last || b.mayHaveEdit(h.First, h.Last) {
 		return
 	}
 	if object, err := continuous.EncodeObject(&h, nil); err == nil {

@@ -89,7 +89,7 @@ type restorer struct {
 	before  *Moment  // the one before last
 	logErr  error    // why the log could not be read
 
-	applied target // the last change that the file contains
+	applied destination // the last change that the file contains
 }
 
 func (r *restorer) restore(ctx context.Context, path string, keys []encryption.Keys) (Restored, error) {
@@ -207,13 +207,13 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 		}
 		return err
 	}
-	if err := r.mark(f, to, temp.Name()); err != nil {
+	if err := r.markRestored(f, to, temp.Name()); err != nil {
 		return err
 	}
 	return atomicfile.InDir(dir, func() error { return atomicfile.Rename(temp.Name(), path) })
 }
 
-// mark starts a new era in the restored file, and records whether the file may continue the
+// markRestored starts a new era in the restored file, and records whether the file may continue the
 // backup's log. It may do so only if it has the latest state of a timeline and the restore skipped
 // no corrupt copy. Otherwise its next generation starts with a full copy, so that it does not
 // depend on parts of the backup that are corrupt or about to expire.
@@ -221,7 +221,7 @@ func (r *restorer) restoreFrom(ctx context.Context, f *finder) error {
 // The file is dated just after the latest change that the restore has seen. It may thus replace the
 // changes that the operator has given up, but none that a server stored in the meantime. A
 // date in the future would let it replace later changes too, so the present is the limit.
-func (r *restorer) mark(f *finder, to target, path string) error {
+func (r *restorer) markRestored(f *finder, to destination, path string) error {
 	change := r.applied.change
 	endOfGeneration := to.until == 0 && to.change >= to.g.Last()
 	mayContinueLog := endOfGeneration && len(r.report.Skipped) == 0 && slices.Contains(f.Histories(), to.g)
@@ -248,7 +248,7 @@ func (r *restorer) tryRoutes(ctx context.Context, routes []route, to *os.File) e
 		if inLog != nil && !routes[i].direct() { // This route needs the part of the log that has just failed.
 			continue
 		}
-		switch err := r.follow(ctx, &routes[i], to); {
+		switch err := r.restoreRoute(ctx, &routes[i], to); {
 		case errors.Is(err, errEdited):
 			inCopy = cmp.Or(inCopy, err)
 		case errors.As(err, new(*copyError)):
@@ -266,13 +266,13 @@ func (r *restorer) tryRoutes(ctx context.Context, routes []route, to *os.File) e
 
 // noRouteError returns the error for a point in time that no route reaches. The error names the
 // latest earlier point that has a route.
-func (r *restorer) noRouteError(ctx context.Context, f *finder, to target, why error) error {
+func (r *restorer) noRouteError(ctx context.Context, f *finder, to destination, why error) error {
 	e := &MomentError{Wanted: r.when, Why: why}
 	for _, g := range f.Ancestors(to.g) {
-		if g == to.g || g.Pos() > min(to.pos, f.own(g, to.g)) {
+		if g == to.g || g.Pos() > min(to.pos, f.sharedUpTo(g, to.g)) {
 			continue
 		}
-		copied, err := r.hasCopy(ctx, f.routes(target{g: g, change: g.Last()}))
+		copied, err := r.hasCopy(ctx, f.routes(destination{g: g, change: g.Last()}))
 		if copied {
 			e.Nearest, err = latestIntactMoment(ctx, r.client, g)
 		}
@@ -299,7 +299,7 @@ func (r *restorer) withFirst(ctx context.Context, f *finder, err error) error {
 		if end == nil { // No timeline was requested.
 			return true
 		}
-		return slices.Contains(f.History(end), g) && pos <= f.own(g, end)
+		return slices.Contains(f.History(end), g) && pos <= f.sharedUpTo(g, end)
 	}
 	for _, g := range f.All {
 		for _, at := range g.Copies {
@@ -353,9 +353,10 @@ func copyFailure(ctx context.Context, err error) error {
 	return err
 }
 
-// follow restores one route into the file to: it downloads the route's full copy and replays the
-// route's log on it. It starts reading the log while the copy's chunks are still being downloaded.
-func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
+// restoreRoute restores one route into the file to: it downloads the route's full copy and replays
+// the route's log on it. It starts reading the log while the copy's chunks are still being
+// downloaded.
+func (r *restorer) restoreRoute(ctx context.Context, way *route, to *os.File) error {
 	h, hashes, err := way.g.ReadCopy(ctx, r.client, &way.copy)
 	if err != nil {
 		return copyFailure(ctx, err)
@@ -373,7 +374,7 @@ func (r *restorer) follow(ctx context.Context, way *route, to *os.File) error {
 		return copyFailure(ctx, err)
 	}
 	r.logErr = nil
-	r.applied = target{g: way.g, change: h.Change}
+	r.applied = destination{g: way.g, change: h.Change}
 	r.last = &Moment{Generation: way.g.Name, Pos: h.Pos, Time: h.Time}
 	r.before = r.last
 	r.report.Copy = h.Time
@@ -436,7 +437,7 @@ func (r *restorer) changes(ctx context.Context, log *routeReader) iter.Seq2[engi
 						return
 					}
 					next = c.Number + 1
-					r.applied = target{g: part.g, change: c.Number}
+					r.applied = destination{g: part.g, change: c.Number}
 					r.before = r.last
 					r.last = &Moment{Generation: part.g.Name, Pos: c.Pos, Time: c.Time}
 					r.report.Changes++

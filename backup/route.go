@@ -34,10 +34,10 @@ func (r *route) reached(pos uint64) bool { return r.until > 0 && pos >= r.until 
 // followed its last record (see continuous.TailRecord).
 func (r *route) direct() bool { return r.until > 0 && r.copy.Pos == r.until }
 
-// routes returns the routes by which a target can be restored, starting with the route from the
-// latest full copy. Direct routes (see route.direct) come last, because their copies may have been
-// made after the requested point in time.
-func (f *finder) routes(to target) (routes []route) {
+// routes returns the routes by which a destination can be restored, starting with the route from
+// the latest full copy. Direct routes (see route.direct) come last, because their copies may have
+// been made after the requested point in time.
+func (f *finder) routes(to destination) (routes []route) {
 	var after []stretch
 	var direct []route
 	g := to.g

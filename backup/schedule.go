@@ -137,7 +137,7 @@ func (c *copier) copyDue(f *finder, ways []route) bool {
 	if age < o.maxCopyAge() {
 		return age < 0
 	}
-	mayHaveChanged := c.latest.changed || c.latest.hidden
+	mayHaveChanged := c.latest.changed || c.latest.mayHideEdit
 	copiesWhenIdle := o.Every < continuous.ShortPeriod
 	return mayHaveChanged || copiesWhenIdle || keepsEdited(f, ways, o.Keep, c.latest.header.Edited)
 }

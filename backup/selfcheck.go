@@ -28,13 +28,13 @@ type baseline struct {
 	header continuous.CopyHeader
 	chunks [][sha256.Size]byte
 
-	read     map[string]uint64 // the last change that was read back, by generation
-	segments int               // the number of segments read back
-	bytes    int64             // the size of the changes read back
-	changed  bool              // one of those changes added a record, or may be an edit
-	hidden   bool              // one of those changes may be an edit that this process did not record
-	watched  bool              // this process has recorded all edits that were not read back
-	unedited uint64            // this generation has no edit between the copy and this change
+	read        map[string]uint64 // the last change that was read back, by generation
+	segments    int               // the number of segments read back
+	bytes       int64             // the size of the changes read back
+	changed     bool              // one of those changes added a record, or may be an edit
+	mayHideEdit bool              // one of those changes may be an edit that this process did not record
+	watched     bool              // this process has recorded all edits that were not read back
+	unedited    uint64            // this generation has no edit between the copy and this change
 }
 
 // logIsLong reports whether the log that was read back is long enough for a full copy. limit is the
@@ -78,7 +78,7 @@ func (c *copier) check(ctx context.Context) (due bool, err error) {
 		err = c.checkCopy(ctx, &ways[0], there)
 	}
 	if err == nil {
-		c.latest.hidden = c.latest.hidden || f.rolledBack(f.Named(b.writer.g.Name), ways[0].g)
+		c.latest.mayHideEdit = c.latest.mayHideEdit || f.rolledBack(f.Named(b.writer.g.Name), ways[0].g)
 		due, err = c.checkLog(ctx, &ways[0])
 	}
 	if continuous.IsMissing(err) {
@@ -99,11 +99,11 @@ func (c *copier) check(ctx context.Context) (due bool, err error) {
 func (c *copier) requireRepair(why error) {
 	b := c.backup
 	b.mu.Lock()
-	known := b.broken > b.copied
+	known := b.gapUpTo > b.copied
 	b.copied = 0
-	b.broken = max(b.broken, 1)
+	b.gapUpTo = max(b.gapUpTo, 1)
 	b.mu.Unlock()
-	c.latest.hidden = true // Treat it as an edit, so that Options.Keep new copies are made.
+	c.latest.mayHideEdit = true // Treat it as an edit, so that Options.Keep new copies are made.
 	if !known {
 		b.log.Warn("a part of the continuous backup is missing or corrupt, so a full copy is being stored; check that nothing, such as a lifecycle rule of the bucket, removes its objects", "error", why)
 	}
@@ -119,7 +119,7 @@ func (c *copier) findRoutes(ctx context.Context, change uint64) (f *finder, ways
 		}
 		g := f.Named(c.backup.writer.g.Name)
 		c.checks.lostStart = f.Starts[g] == nil && c.checks.start != nil
-		ways = f.routes(target{g: g, change: change})
+		ways = f.routes(destination{g: g, change: change})
 		i := slices.IndexFunc(ways, func(r route) bool { return r.copy.Time.Equal(copied) })
 		if i >= 0 && ways[i].complete() && !c.checks.lostStart {
 			return f, ways[i:], nil
@@ -214,7 +214,7 @@ func (c *copier) checkChunks(ctx context.Context, indexes []int) error {
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.sure[continuous.ChunkName(id)] = false
+		c.intact[continuous.ChunkName(id)] = false
 		corrupt = err
 		return nil
 	})
@@ -248,7 +248,7 @@ func (c *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 		for next := max(part.first, b.read[part.g.Name]+1); next <= part.last; {
 			changes, err := part.g.ReadCurrent(ctx, c.client, next)
 			if err != nil {
-				b.hidden = true
+				b.mayHideEdit = true
 				return false, err
 			}
 			for _, change := range changes {
@@ -258,17 +258,17 @@ func (c *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 				group := len(change.Bytes) > 0 && change.Bytes[0] == continuous.GroupChange
 				rekeyed := !group && len(change.Bytes) <= 1 // A change without updates means that the file was re-encrypted.
 				if rekeyed {
-					b.hidden = true
+					b.mayHideEdit = true
 				}
-				if group && !b.hidden { // accountedFor may make a request.
-					b.hidden = !accountedFor(next)
+				if group && !b.mayHideEdit { // accountedFor may make a request.
+					b.mayHideEdit = !accountedFor(next)
 				}
 				addedRecord := change.Pos > way.copy.Pos
-				if b.hidden || addedRecord {
+				if b.mayHideEdit || addedRecord {
 					b.changed = true
 				}
 				if group && own && !b.changed {
-					b.changed = c.backup.edited(next, next)
+					b.changed = c.backup.mayHaveEdit(next, next)
 				}
 				if own && !b.changed {
 					b.unedited = next
@@ -280,7 +280,7 @@ func (c *copier) checkLog(ctx context.Context, way *route) (long bool, err error
 			b.segments++
 			if b.logIsLong(limit) {
 				// The rest of the log stays unread, and may contain an edit.
-				b.hidden = b.hidden || !own || !accountedFor(next)
+				b.mayHideEdit = b.mayHideEdit || !own || !accountedFor(next)
 				return true, nil
 			}
 		}

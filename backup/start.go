@@ -42,7 +42,7 @@ func (w *logWriter) start(ctx context.Context) error {
 	if err := w.link(ctx, stored, &origin, header); err != nil {
 		return err
 	}
-	if err := endCopies(ctx, w.backup.client, origin.Before, header.Eras); err != nil {
+	if err := shortenLeftMarkers(ctx, w.backup.client, origin.Before, header.Eras); err != nil {
 		return err
 	}
 	if err := putStart(ctx, w.backup.client, next, header); err != nil {
@@ -63,7 +63,7 @@ func (w *logWriter) start(ctx context.Context) error {
 // outage. If that happens again although the target has been listed in between, only that object is
 // failing. The generation then claims no relation, and begins with a full copy.
 func (w *logWriter) link(ctx context.Context, stored *finder, origin *engine.Origin, header *continuous.StartHeader) (err error) {
-	header.Follows, header.Copied, err = stored.predecessor(ctx, origin)
+	header.Follows, header.Copied, err = stored.findContinued(ctx, origin)
 	if err == nil && header.Follows == nil {
 		header.After, err = stored.writtenBefore(ctx, origin)
 	}
@@ -78,10 +78,10 @@ func (w *logWriter) link(ctx context.Context, stored *finder, origin *engine.Ori
 	return nil
 }
 
-// predecessor returns the link to the generation that a database with the given origin continues
+// findContinued returns the link to the generation that a database with the given origin continues
 // without a gap, or nil if there is none. copied is the time of the full copy from which the linked
 // change can be restored, or zero if there is no such copy.
-func (f *finder) predecessor(ctx context.Context, origin *engine.Origin) (follows *continuous.Link, copied time.Time, err error) {
+func (f *finder) findContinued(ctx context.Context, origin *engine.Origin) (follows *continuous.Link, copied time.Time, err error) {
 	if origin.Before == 0 {
 		return nil, time.Time{}, nil
 	}
@@ -91,11 +91,11 @@ func (f *finder) predecessor(ctx context.Context, origin *engine.Origin) (follow
 		if g.Opening != origin.Before {
 			continue
 		}
-		if follows, err = followed(ctx, f.Client, g, origin); err != nil {
+		if follows, err = findLink(ctx, f.Client, g, origin); err != nil {
 			return nil, time.Time{}, err
 		}
 		if follows != nil {
-			copied, err = f.copied(ctx, g, follows.Change)
+			copied, err = f.latestCopyTime(ctx, g, follows.Change)
 			return follows, copied, err
 		}
 	}
@@ -147,7 +147,7 @@ func (w *logWriter) adopt(g *continuous.Generation, header *continuous.StartHead
 	w.backup.stats.OtherDatabase = false
 	w.backup.stats.Copy = header.Copied
 	if header.Copied.IsZero() {
-		w.backup.needCopy(max(w.backup.broken, 1))
+		w.backup.needCopy(max(w.backup.gapUpTo, 1))
 	}
 }
 

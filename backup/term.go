@@ -11,11 +11,11 @@ func leaseTerm(t Target) (uint64, error) {
 	return 0, nil
 }
 
-// current returns the last generation of each timeline that a restore of the latest state may
+// currentEnds returns the last generation of each timeline that a restore of the latest state may
 // choose from. If the timeline that began last was written under a lease, it is the only choice.
 // Changes that an earlier lease holder uploaded after losing the lease can then be restored only by
 // naming their generation.
-func (f *finder) current() []*continuous.Generation {
+func (f *finder) currentEnds() []*continuous.Generation {
 	ends := f.Histories()
 	if len(ends) > 1 && f.Starts[ends[0]] != nil && f.Starts[ends[0]].Term > 0 {
 		return ends[:1]

@@ -126,15 +126,15 @@ func (s *Set) Stored(writes []engine.Write) {
 		return
 	}
 	for i := range writes {
-		s.wrote(&writes[i])
+		s.forward(&writes[i])
 	}
 }
 
-// wrote updates the mirrors after a durable write. If the write stores a snapshot at the machine's
-// latest seq, wrote sends that snapshot to the mirrors. It removes the machine from the mirrors if
-// the machine is deleted, or if the write only removes snapshots, because the mirrored snapshot may
-// be one of those removed.
-func (s *Set) wrote(w *engine.Write) {
+// forward updates the mirrors after a durable write. If the write stores a snapshot at the
+// machine's latest seq, forward sends that snapshot to the mirrors. It removes the machine from the
+// mirrors if the machine is deleted, or if the write only removes snapshots, because the mirrored
+// snapshot may be one of those removed.
+func (s *Set) forward(w *engine.Write) {
 	i := slices.IndexFunc(w.Snapshots, func(snap engine.Snapshot) bool { return snap.Seq == w.Seq })
 	onlyDrops := len(w.Drop) > 0 && len(w.Snapshots) == 0
 	gone := w.Deleted || onlyDrops
@@ -148,11 +148,11 @@ func (s *Set) wrote(w *engine.Write) {
 		value, err = s.env.Seal(context.Background(), w.Machine, w.Snapshots[i].Bytes)
 		gone = err != nil // Without its key, the machine cannot be mirrored.
 	}
-	for _, o := range s.all {
+	for _, q := range s.all {
 		if gone {
-			_ = o.Remove(name) // If the queue is full, the mirror keeps the snapshot until a purge.
+			_ = q.Remove(name) // If the queue is full, the mirror keeps the snapshot until a purge.
 		} else {
-			o.Put(name, value)
+			q.Put(name, value)
 		}
 	}
 }
@@ -194,16 +194,16 @@ func (s *Set) Forget(ctx, storing context.Context, key string) error {
 		return nil
 	}
 	name := s.name(key)
-	for _, o := range s.all {
-		if err := o.Remove(name); err != nil {
+	for _, q := range s.all {
+		if err := q.Remove(name); err != nil {
 			return fmt.Errorf("nothing was removed from the database, because the machine must also be removed from a mirror: %w: repair the mirror, or open the database without it", err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, removalWait)
 	defer cancel()
 	removed := true
-	for _, o := range s.all {
-		if !o.Await(ctx, name) {
+	for _, q := range s.all {
+		if !q.Await(ctx, name) {
 			removed = false
 		}
 	}
@@ -225,7 +225,7 @@ func (s *Set) Forget(ctx, storing context.Context, key string) error {
 // stillOwed returns the keys of the purged machines that a mirror may still have. s.mu is held.
 func (s *Set) stillOwed() []string {
 	return slices.DeleteFunc(slices.Clone(s.owed), func(key string) bool {
-		return !slices.ContainsFunc(s.all, func(o *Queue) bool { return slices.ContainsFunc(s.owedNames(key), o.Has) })
+		return !slices.ContainsFunc(s.all, func(q *Queue) bool { return slices.ContainsFunc(s.owedNames(key), q.Has) })
 	})
 }
 
@@ -290,8 +290,8 @@ func (s *Set) Close(ctx, storing context.Context) {
 		return
 	}
 	left := 0
-	for _, o := range s.all {
-		left += o.Flush(ctx)
+	for _, q := range s.all {
+		left += q.Flush(ctx)
 	}
 	if left > 0 {
 		s.env.Notes.Log.Warn("the database was closed before its mirrors received the latest snapshots: the database itself has lost nothing, but the mirrors are out of date", "missing", left)
@@ -303,8 +303,8 @@ func (s *Set) Close(ctx, storing context.Context) {
 			s.env.Notes.Log.Warn("cannot record that purged machines were removed from mirrors, so the removal will be repeated", "error", err)
 		}
 	}
-	for _, o := range s.all {
-		o.End()
+	for _, q := range s.all {
+		q.End()
 	}
 }
 
@@ -314,8 +314,8 @@ func (s *Set) Stats() (stats report.MirrorStats) {
 		return stats
 	}
 	stats.Rebuilt = s.rebuilt.Load()
-	for _, o := range s.all {
-		c := o.Counts()
+	for _, q := range s.all {
+		c := q.Counts()
 		stats.Waiting += c.Waiting
 		stats.Stored += c.Stored
 		stats.Failed += c.Failed

@@ -32,7 +32,7 @@ const (
 	callTime    = 30 * time.Second // timeout of a call's context
 	getTime     = 5 * time.Second  // how long Get waits
 	maxGets     = 8                // maximum concurrent Gets, including abandoned ones
-	progress    = time.Second      // how long Flush waits for a call to finish
+	flushWait   = time.Second      // how long Flush waits for a call to finish
 )
 
 // ErrFull is returned by Remove if too many removals are queued.
@@ -81,7 +81,7 @@ type item struct {
 // newQueue returns a Queue for a mirror. failed is called on the Queue's goroutine when the mirror
 // starts failing.
 func newQueue(s Store, failed func(err error)) *Queue {
-	o := &Queue{
+	q := &Queue{
 		mirror:  s,
 		failed:  failed,
 		most:    mostWaiting,
@@ -89,8 +89,8 @@ func newQueue(s Store, failed func(err error)) *Queue {
 		byName:  map[string]*list.Element{},
 		changed: make(chan struct{}),
 	}
-	o.ctx, o.end = context.WithCancel(context.Background())
-	return o
+	q.ctx, q.end = context.WithCancel(context.Background())
+	return q
 }
 
 // Put queues a value for delivery. The caller must not modify value afterwards. If the queue is
@@ -105,7 +105,7 @@ func (q *Queue) Put(name string, value []byte) {
 	q.add(&it)
 	for q.bytes > mostBytes || q.values.Len() > q.most {
 		q.counts.Dropped++
-		q.withoutValue(q.take(q.values.Front()))
+		q.requeueRemoval(q.take(q.values.Front()))
 	}
 }
 
@@ -124,7 +124,7 @@ func (q *Queue) Remove(name string) error {
 }
 
 // add queues an item, and starts the delivering goroutine if necessary. No item with the same name
-// may be queued. The caller must hold q.mu, and so must the callers of take and withoutValue.
+// may be queued. The caller must hold q.mu, and so must the callers of take and requeueRemoval.
 func (q *Queue) add(it *item) {
 	if it.value != nil {
 		q.byName[it.name] = q.values.PushBack(it)
@@ -151,9 +151,9 @@ func (q *Queue) take(el *list.Element) *item {
 	return it
 }
 
-// withoutValue is called for an item whose value is being dropped. If the item was also meant to
-// delete the previously stored value, withoutValue queues that removal again.
-func (q *Queue) withoutValue(it *item) {
+// requeueRemoval is called for an item whose value is being dropped. If the item was also meant to
+// delete the previously stored value, requeueRemoval queues that removal again.
+func (q *Queue) requeueRemoval(it *item) {
 	if it.remove {
 		q.add(&item{name: it.name, remove: true})
 	}
@@ -238,7 +238,7 @@ func (q *Queue) finish(it *item, err error) {
 		}
 	case it.value != nil && it.tries+1 >= maxTries:
 		q.counts.Dropped++
-		q.withoutValue(it)
+		q.requeueRemoval(it)
 	default:
 		it.tries++
 		q.add(it)
@@ -342,7 +342,7 @@ func (q *Queue) Flush(ctx context.Context) (left int) {
 		if left == 0 || failing {
 			return left
 		}
-		timer := time.NewTimer(progress)
+		timer := time.NewTimer(flushWait)
 		select {
 		case <-changed:
 			timer.Stop()

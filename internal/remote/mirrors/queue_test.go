@@ -176,7 +176,7 @@ func TestQueue_Blocked(t *testing.T) {
 		o.Put("a", []byte("x"))
 		began := time.Now()
 		require.Equal(t, 1, o.Flush(t.Context()))
-		require.Equal(t, progress, time.Since(began))
+		require.Equal(t, flushWait, time.Since(began))
 		require.NoError(t, o.Counts().Err, "it may just be slow")
 		for range maxGets {
 			_, err := o.Get(t.Context(), "b")

@@ -57,7 +57,7 @@ func (a *admission) run(ctx context.Context) error {
 		}
 		a.deciding.Lock()
 		if now := time.Since(a.began); step == startup.Read && err == nil {
-			a.machine.Read(now, a.describe())
+			a.machine.Read(now, a.latestLease())
 		} else {
 			a.machine.Done(now, resultOf(step, err))
 		}
@@ -68,7 +68,7 @@ func (a *admission) run(ctx context.Context) error {
 
 		switch {
 		case next == startup.Join:
-			a.hold(step)
+			a.noteHeld(step)
 			return nil
 		case next == startup.Refuse:
 			return a.explain(reason, err)
@@ -88,7 +88,7 @@ func (a *admission) do(ctx context.Context, step startup.Step) error {
 		}
 		return pace.Rest(ctx, min(a.gate.mine.Lasts/30, time.Second))
 	}
-	if err := a.reachable(); err != nil {
+	if err := a.checkMounted(); err != nil {
 		return err
 	}
 	switch step {
@@ -162,8 +162,8 @@ func (a *admission) read(ctx context.Context) error {
 	return nil
 }
 
-// describe returns the latest record in the terms of package startup.
-func (a *admission) describe() startup.Lease {
+// latestLease returns the latest record in the terms of package startup.
+func (a *admission) latestLease() startup.Lease {
 	r := &a.record
 	if r.version == "" {
 		return startup.Lease{}
@@ -197,8 +197,8 @@ func resultOf(step startup.Step, err error) startup.Result {
 	return startup.Unreachable
 }
 
-// hold records that this process has the lease. last is the step that has shown it.
-func (a *admission) hold(last startup.Step) {
+// noteHeld records that this process has the lease. last is the step that has shown it.
+func (a *admission) noteHeld(last startup.Step) {
 	if a.lease == nil {
 		return
 	}

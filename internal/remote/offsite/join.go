@@ -75,14 +75,14 @@ func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) er
 		outage:    make(chan error),
 		gone:      make(chan struct{}),
 	}
-	j.verify = j.check
-	j.failed = j.report
+	j.verify = j.verifyFile
+	j.failed = j.noteOutage
 	defer close(j.gone)
 	if predecessor != nil {
 		mayServe := j.reportSilence()
 		if mayServe {
 			s.mu.Lock()
-			s.passBy = time.Now().Add(passGrace)
+			s.takeoverBy = time.Now().Add(takeoverGrace)
 			s.mu.Unlock()
 			s.running.Go(func() { j.join(predecessor) })
 			return nil
@@ -173,8 +173,8 @@ func (j *joining) join(predecessor <-chan struct{}) {
 	}
 }
 
-// report records a failure that does not keep the server from accepting moves.
-func (j *joining) report(err error) {
+// noteOutage records a failure that does not keep the server from accepting moves.
+func (j *joining) noteOutage(err error) {
 	j.noteFailure(err)
 	j.endFirstAttempt()
 	j.troubled = true
@@ -204,7 +204,7 @@ func (j *joining) finish(ctx context.Context) error {
 		if !j.serving() && preventsStart {
 			return err
 		}
-		j.report(err)
+		j.noteOutage(err)
 		if pace.Rest(ctx, time.Second) != nil {
 			return err
 		}
@@ -225,8 +225,8 @@ func (j *joining) serving() bool {
 	}
 }
 
-// check returns an error if the file may not continue the backup.
-func (j *joining) check(ctx context.Context, l *listing) error {
+// verifyFile returns an error if the file may not continue the backup.
+func (j *joining) verifyFile(ctx context.Context, l *listing) error {
 	left, err := j.file.compare(ctx, l, j.otherWriter())
 	if errors.Is(err, backup.ErrOther) {
 		return otherError{j.file.Misdirected}
@@ -244,7 +244,7 @@ func (j *joining) check(ctx context.Context, l *listing) error {
 	// The file from which the end of the log was stored has those changes, listed or not.
 	wroteEndOfLog := j.heldLast && j.file.History.Last >= l.end.Pos
 	if !wroteEndOfLog {
-		err = l.complete()
+		err = l.checkComplete()
 	}
 	if left == nil || err != nil {
 		return err

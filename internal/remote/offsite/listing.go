@@ -59,8 +59,8 @@ func (l *listing) ListPage(ctx context.Context, prefix, token string) (names []s
 
 var errUnlisted = fmt.Errorf("%w: the object store does not list the latest changes that the previous server stored", engine.ErrUnavailable)
 
-// complete returns an error that matches errUnlisted if the listings end before the log does.
-func (l *listing) complete() error {
+// checkComplete returns an error that matches errUnlisted if the listings end before the log does.
+func (l *listing) checkComplete() error {
 	if at := l.listed.point(); at.Max(l.end) != at {
 		return fmt.Errorf("%w (up to change %d of generation %d): try again later; if they have been deleted, remove the lease from the backup's location to start without them",
 			errUnlisted, l.end.Change, l.end.Generation)

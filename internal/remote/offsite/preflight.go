@@ -46,7 +46,7 @@ func Preflight(ctx context.Context, path string, o backup.Options, f File, moved
 		return fmt.Errorf("%w: %w", fs.ErrInvalid, err)
 	}
 	defer s.cancel()
-	if err := s.reachable(); err != nil {
+	if err := s.checkMounted(); err != nil {
 		return err
 	}
 	var r leaseRecord
@@ -107,7 +107,7 @@ func probeListing(ctx context.Context, target backup.Target) error {
 }
 
 func (s *Site) probeAccess(ctx context.Context) error {
-	if err := s.reachable(); err != nil {
+	if err := s.checkMounted(); err != nil {
 		return err
 	}
 	if err := probeListing(ctx, s.target); err != nil {

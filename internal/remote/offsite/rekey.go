@@ -124,20 +124,20 @@ func (b *Backup) AwaitRelease(ctx context.Context, s notes.Store, file boltbridg
 		case <-ctx.Done():
 		case <-time.After(pollEvery):
 		}
-		if why := cmp.Or(context.Cause(ctx), b.stalled(began)); why != nil {
+		if why := cmp.Or(context.Cause(ctx), b.stallReason(began)); why != nil {
 			s.Log.Warn("the file has been re-encrypted, but its continuous backup still needs the old encryption keys: keep them until KeyUse no longer lists them", "error", why)
 			return nil
 		}
 	}
 }
 
-// stalled returns the reason why a full copy that was requested at the given time cannot be
+// stallReason returns the reason why a full copy that was requested at the given time cannot be
 // expected soon, or nil.
-func (b *Backup) stalled(requested time.Time) error {
+func (b *Backup) stallReason(requested time.Time) error {
 	if now := b.continuous.Stats(); now.Error != "" || now.CopyError != "" {
 		return errors.New(cmp.Or(now.Error, now.CopyError))
 	}
-	if time.Since(requested) < passGrace {
+	if time.Since(requested) < takeoverGrace {
 		return nil
 	}
 	// The backup reports no error while it is not running.

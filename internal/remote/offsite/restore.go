@@ -20,9 +20,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
-// missing reports whether there is no database at the path. An empty file is not a database, but
-// if it is a mount point, nothing can take its place, and the engine reports that.
-func (s *Site) missing() bool {
+// fileMissing reports whether there is no database at the path. An empty file is not a database,
+// but if it is a mount point, nothing can take its place, and the engine reports that.
+func (s *Site) fileMissing() bool {
 	file := beside.Locate(s.path)
 	info, err := os.Lstat(file.Real)
 	if err != nil {
@@ -37,7 +37,7 @@ func (s *Site) missing() bool {
 // store confirms that there is no backup, Restore returns nil without creating a file. An
 // unreachable object store is an error.
 func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
-	if !s.missing() {
+	if !s.fileMissing() {
 		return nil
 	}
 	file := beside.Locate(s.path)
@@ -55,14 +55,14 @@ func (s *Site) Restore(ctx context.Context, keys encryption.Keys) error {
 	var failed error
 	a := s.newAdmission(false, false)
 	a.verify = func(ctx context.Context, l *listing) error {
-		if !s.missing() {
+		if !s.fileMissing() {
 			return errAppeared
 		}
 		restored, failed = s.fetch(ctx, l, temp, keys)
 		return failed
 	}
 	err = a.run(ctx)
-	appearedLate := err == nil && !s.missing() // after the last call of verify
+	appearedLate := err == nil && !s.fileMissing() // after the last call of verify
 	switch {
 	case errors.Is(err, errAppeared) || appearedLate:
 		return nil // Join compares that file.
@@ -98,7 +98,7 @@ func (s *Site) fetch(ctx context.Context, l *listing, path string, keys encrypti
 	refused, incomplete := errors.AsType[*backup.MomentError](err)
 	empty := errors.Is(err, backup.ErrEmpty)
 	dependsOnListing := err == nil || incomplete || empty
-	unlisted := l.complete()
+	unlisted := l.checkComplete()
 	switch {
 	case unlisted != nil && dependsOnListing:
 		return nil, unlisted

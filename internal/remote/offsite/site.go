@@ -39,11 +39,11 @@ type Site struct {
 	running     sync.WaitGroup
 	lost, tried chan struct{}
 
-	mu      sync.Mutex
-	passBy  time.Time // see passing
-	joined  bool      // the file may write to the backup, as long as the lease is held
-	failure error     // why the last attempt to join, or to confirm the lease, failed
-	ended   error     // why the file will never write to the backup again; it matches engine.ErrLost
+	mu         sync.Mutex
+	takeoverBy time.Time // see takingOver
+	joined     bool      // the file may write to the backup, as long as the lease is held
+	failure    error     // why the last attempt to join, or to confirm the lease, failed
+	ended      error     // why the file will never write to the backup again; it matches engine.ErrLost
 }
 
 // unusedLease is the period in the record of a server whose lease is off. A record must have one.
@@ -53,7 +53,7 @@ const unusedLease = 30 * time.Second
 func New(path string, o backup.Options, wait time.Duration, log *slog.Logger) (*Site, error) {
 	t, err := backup.At(o.URL)
 	if dir, ok := atomicfile.PathOfURL(o.URL); ok && err != nil && !permanent(err) {
-		t, err = backup.Dir(dir), nil // A missing disk is an outage; see reachable.
+		t, err = backup.Dir(dir), nil // A missing disk is an outage; see checkMounted.
 	}
 	if err != nil {
 		return nil, err
@@ -94,9 +94,9 @@ func Location(url string) string {
 // Location returns the location of the backup.
 func (s *Site) Location() string { return Location(s.opt.URL) }
 
-// reachable returns an error if the location is a directory that does not exist, such as an
+// checkMounted returns an error if the location is a directory that does not exist, such as an
 // unmounted disk. Without this check, listing the directory would suggest an empty backup.
-func (s *Site) reachable() error {
+func (s *Site) checkMounted() error {
 	if _, ok := atomicfile.PathOfURL(s.opt.URL); !ok {
 		return nil
 	}
@@ -164,14 +164,14 @@ func (s *Site) noteFailure(err error) {
 // writes to the location and closes [Site.Lost].
 func (s *Site) lose(why error) {
 	s.removeLeaseFile()
-	first := s.end(why)
+	first := s.stopWrites(why)
 	if first {
 		close(s.lost)
 	}
 }
 
-// end stops all writes to the location, and reports whether this is the first call.
-func (s *Site) end(why error) bool {
+// stopWrites stops all writes to the location, and reports whether this is the first call.
+func (s *Site) stopWrites(why error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ended != nil {
@@ -215,13 +215,13 @@ func (s *Site) heldWithin(limit time.Duration) error {
 	return fmt.Errorf("%w: %s", engine.ErrUnavailable, what)
 }
 
-// passGrace is how long the takeover of the lease may take after a handover. A longer delay counts
-// as an outage of the backup.
-const passGrace = 10 * time.Second
+// takeoverGrace is how long the takeover of the lease may take after a handover. A longer delay
+// counts as an outage of the backup.
+const takeoverGrace = 10 * time.Second
 
-// passing reports whether this process is still taking over the lease after a handover. That is the
-// case until the first attempt to join has ended, but for at most passGrace.
-func (s *Site) passing() bool {
+// takingOver reports whether this process is still taking over the lease after a handover. That is
+// the case until the first attempt to join has ended, but for at most takeoverGrace.
+func (s *Site) takingOver() bool {
 	select {
 	case <-s.tried:
 		return false
@@ -229,13 +229,13 @@ func (s *Site) passing() bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.ended == nil && time.Now().Before(s.passBy)
+	return s.ended == nil && time.Now().Before(s.takeoverBy)
 }
 
 // awaitHeld is like Held, but first waits while the lease is being taken over after a handover.
 // Otherwise a Purge would fail during that time.
 func (s *Site) awaitHeld(ctx context.Context) error {
-	for s.passing() && pace.Rest(ctx, pollEvery) == nil {
+	for s.takingOver() && pace.Rest(ctx, pollEvery) == nil {
 	}
 	return s.Held()
 }
@@ -274,11 +274,11 @@ func (s *Site) Count(stats *report.ContinuousStats) {
 	if s.lease == nil {
 		return
 	}
-	passing := s.passing()
+	takingOver := s.takingOver()
 	switch err := s.Held(); {
 	case err == nil:
 		stats.Lease = "held"
-	case passing, errors.Is(err, errLeft):
+	case takingOver, errors.Is(err, errLeft):
 	case errors.Is(err, engine.ErrLost):
 		stats.Lease, stats.LeaseError = "lost", err.Error()
 	default:
@@ -297,7 +297,7 @@ const releaseLimit = 2 * time.Second
 func (s *Site) PassOn() {
 	s.cancel()
 	s.running.Wait()
-	s.end(errLeft)
+	s.stopWrites(errLeft)
 }
 
 // Leave releases the lease. It is called after the continuous backup has been closed.

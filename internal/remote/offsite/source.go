@@ -119,7 +119,7 @@ func timesToTry(generations []backup.Generation) []time.Time {
 }
 
 func (s *Source) restore(ctx context.Context, at time.Time) (err error) {
-	s.forget()
+	s.removeRestored()
 	if s.dir, err = atomicfile.NewTempDir(filepath.Dir(beside.Locate(s.backup.env.Path).Home())); err != nil {
 		return err
 	}
@@ -163,11 +163,11 @@ func (s *Source) load(ctx context.Context, kind, id string, to uint64) (c *machi
 func (s *Source) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forget()
+	s.removeRestored()
 }
 
-// forget removes the restored file. s.mu is held.
-func (s *Source) forget() {
+// removeRestored removes the restored file. s.mu is held.
+func (s *Source) removeRestored() {
 	if s.dir != nil {
 		_ = s.dir.Remove() // Creating the next temporary directory here cleans up any leftovers.
 		s.dir = nil

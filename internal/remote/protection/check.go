@@ -47,7 +47,7 @@ func (v *verdict) err() error {
 func (s *Setup) Check(ctx context.Context, old *Inventory, log *slog.Logger) error {
 	now := s.Declare()
 	v := &verdict{allowed: os.Getenv(offsite.DropVariable), log: log}
-	if err := errors.Join(each(now.Stores, func(st Store) error { return s.checkStore(ctx, st, old, log) })...); err != nil {
+	if err := errors.Join(forEachStore(now.Stores, func(st Store) error { return s.checkStore(ctx, st, old, log) })...); err != nil {
 		return err
 	}
 	s.checkKeys(old, v)
@@ -87,7 +87,7 @@ func (s *Setup) checkStore(ctx context.Context, st Store, old *Inventory, log *s
 	if mayBeDown {
 		limit = briefLimit
 	}
-	err := within(ctx, limit, func(ctx context.Context) error {
+	err := callWithin(ctx, limit, func(ctx context.Context) error {
 		if err := s.probe(ctx, st, log); err != nil || st.Kind != kindBackup {
 			return err
 		}
@@ -151,7 +151,7 @@ func errDropped(was Store) error {
 // findMost returns an error unless find succeeds for at least half of the samples. Some may have
 // been purged since they were taken.
 func findMost[T any](ctx context.Context, was Store, samples []T, find func(context.Context, T) error) error {
-	return within(ctx, longLimit, func(ctx context.Context) error {
+	return callWithin(ctx, longLimit, func(ctx context.Context) error {
 		missing := 0
 		for _, sample := range samples {
 			if err := find(ctx, sample); err != nil {

@@ -40,12 +40,12 @@ type Running struct {
 func Describe(ctx context.Context, db *Running, next *Inventory) (_ *Inventory, err error) {
 	inv := db.Setup.Declare()
 	inv.Database = db.ID
-	errs := each(inv.Stores, func(st Store) error {
+	errs := forEachStore(inv.Stores, func(st Store) error {
 		limit := leaveLimit
 		if _, kept := next.find(st); kept {
 			limit = briefLimit
 		}
-		return within(ctx, limit, func(ctx context.Context) error { return db.probe(ctx, st) })
+		return callWithin(ctx, limit, func(ctx context.Context) error { return db.probe(ctx, st) })
 	})
 	needsSamples := false
 	for i, err := range errs {
@@ -93,7 +93,7 @@ func (r *Running) probe(ctx context.Context, st Store) error {
 			return errMirrorFailing
 		}
 		_, err := st.value.(mirror.Mirror).Get(ctx, probeName)
-		return unless(err, fs.ErrNotExist)
+		return ignoreError(err, fs.ErrNotExist)
 	}
 	return r.Setup.probe(ctx, st, slog.New(slog.DiscardHandler))
 }
@@ -179,7 +179,7 @@ func (r *Running) sample(ctx context.Context, inv *Inventory) error {
 		compacted = append(compacted, erasable...) // Their heads do not show it without the key.
 		for _, m := range erasable {
 			name := erasure.NameOf(m.machine, m.secret)
-			err := within(ctx, longLimit, func(ctx context.Context) error { return r.Setup.findSecret(ctx, name) })
+			err := callWithin(ctx, longLimit, func(ctx context.Context) error { return r.Setup.findSecret(ctx, name) })
 			if err == nil {
 				inv.Secrets = append(inv.Secrets, name)
 			}
@@ -192,7 +192,7 @@ func (r *Running) sample(ctx context.Context, inv *Inventory) error {
 				continue
 			}
 			var base []byte
-			err := within(ctx, longLimit, func(ctx context.Context) (err error) {
+			err := callWithin(ctx, longLimit, func(ctx context.Context) (err error) {
 				base, err = r.Setup.findSegment(ctx, s)
 				return err
 			})

@@ -28,8 +28,8 @@ const (
 	probeName = probeKind + "/00/probe"
 )
 
-// within calls fn, which may run application code that hangs or panics.
-func within(ctx context.Context, limit time.Duration, fn func(context.Context) error) error {
+// callWithin calls fn, which may run application code that hangs or panics.
+func callWithin(ctx context.Context, limit time.Duration, fn func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	select {
@@ -40,8 +40,8 @@ func within(ctx context.Context, limit time.Duration, fn func(context.Context) e
 	}
 }
 
-// each calls fn for all external stores concurrently, and returns the results in order.
-func each(stores []Store, fn func(Store) error) []error {
+// forEachStore calls fn for all external stores concurrently, and returns the results in order.
+func forEachStore(stores []Store, fn func(Store) error) []error {
 	errs := make([]error, len(stores))
 	var all sync.WaitGroup
 	for i, s := range stores {
@@ -80,7 +80,7 @@ func (s *Setup) probe(ctx context.Context, st Store, log *slog.Logger) error {
 		return probeDirectory(st.Location)
 	case st.Kind == kindArchive: // It may be unable to delete, so nothing is written.
 		_, err := s.Archive.Get(ctx, probeKind, "probe", 1, strings.Repeat("0", 32))
-		return unless(err, archive.ErrNotFound)
+		return ignoreError(err, archive.ErrNotFound)
 	}
 	if st.Kind == kindMirror {
 		return probeValues(ctx, optionalDelete{st.value.(keystore.Store)}) // It has the same methods.
@@ -102,7 +102,7 @@ func probeValues(ctx context.Context, store keystore.Store) error {
 		return err
 	}
 	_, err := store.Get(ctx, probeName) // Another process may have deleted it.
-	return errors.Join(unless(err, fs.ErrNotExist), store.Delete(ctx, probeName))
+	return errors.Join(ignoreError(err, fs.ErrNotExist), store.Delete(ctx, probeName))
 }
 
 // probeDirectory checks that dir can be written to or created. It leaves nothing behind.
@@ -114,10 +114,10 @@ func probeDirectory(dir string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Close(), unless(os.Remove(f.Name()), fs.ErrNotExist))
+	return errors.Join(f.Close(), ignoreError(os.Remove(f.Name()), fs.ErrNotExist))
 }
 
-func unless(err, expected error) error {
+func ignoreError(err, expected error) error {
 	if errors.Is(err, expected) {
 		return nil
 	}

@@ -36,8 +36,8 @@ type Keys struct {
 
 // The types of encrypted values. The type is part of the authenticated data.
 const (
-	sortSnapshot = 's'
-	sortSegment  = 'a'
+	typeSnapshot = 's'
+	typeSegment  = 'a'
 )
 
 const headLen = 1 + 4 + encryption.NonceLen
@@ -66,14 +66,14 @@ func (k *Keys) Renew() error {
 }
 
 // SealSnapshot encrypts a snapshot of a machine.
-func (k *Keys) SealSnapshot(machine string, b []byte) []byte { return k.seal(sortSnapshot, machine, b) }
+func (k *Keys) SealSnapshot(machine string, b []byte) []byte { return k.seal(typeSnapshot, machine, b) }
 
 // OpenSnapshot reverses SealSnapshot. An unsealed snapshot is returned unchanged.
 func (k *Keys) OpenSnapshot(machine string, b []byte) ([]byte, error) {
-	return k.open(sortSnapshot, machine, b)
+	return k.open(typeSnapshot, machine, b)
 }
 
-func (k *Keys) seal(sort byte, machine string, b []byte) []byte {
+func (k *Keys) seal(valueType byte, machine string, b []byte) []byte {
 	if k == nil {
 		return b
 	}
@@ -83,10 +83,10 @@ func (k *Keys) seal(sort byte, machine string, b []byte) []byte {
 	binary.BigEndian.PutUint32(out[1:], key.ID())
 	nonce := out[5:headLen]
 	rand.Read(nonce)
-	return key.Cipher([encryption.PrefixLen]byte(nonce)).Seal(out, nonce[encryption.PrefixLen:], b, additional(sort, machine))
+	return key.Cipher([encryption.PrefixLen]byte(nonce)).Seal(out, nonce[encryption.PrefixLen:], b, additionalData(valueType, machine))
 }
 
-func (k *Keys) open(sort byte, machine string, b []byte) ([]byte, error) {
+func (k *Keys) open(valueType byte, machine string, b []byte) ([]byte, error) {
 	if !record.Sealed(b) {
 		return b, nil
 	}
@@ -102,7 +102,7 @@ func (k *Keys) open(sort byte, machine string, b []byte) ([]byte, error) {
 		return nil, err
 	}
 	nonce := b[5:headLen]
-	text, err := key.Cipher([encryption.PrefixLen]byte(nonce)).Open(nil, nonce[encryption.PrefixLen:], b[headLen:], additional(sort, machine))
+	text, err := key.Cipher([encryption.PrefixLen]byte(nonce)).Open(nil, nonce[encryption.PrefixLen:], b[headLen:], additionalData(valueType, machine))
 	if err != nil {
 		return nil, fmt.Errorf("%v cannot decrypt the value: the value was modified, or encrypted with a different secret", key)
 	}
@@ -118,7 +118,9 @@ func (k *Keys) KeyOf(b []byte) (encryption.Key, bool) {
 	return key, err == nil
 }
 
-func additional(sort byte, machine string) []byte { return append([]byte{sort}, machine...) }
+func additionalData(valueType byte, machine string) []byte {
+	return append([]byte{valueType}, machine...)
+}
 
 // SealSegment returns a copy of s that has no Records, and whose Base holds both the base and the
 // records, compressed and encrypted.
@@ -138,7 +140,7 @@ func (k *Keys) SealSegment(s *archive.Segment) *archive.Segment {
 	}
 	_ = z.Close()
 	sealed := *s
-	sealed.Base = k.seal(sortSegment, machineOf(s), packed.Bytes())
+	sealed.Base = k.seal(typeSegment, machineOf(s), packed.Bytes())
 	sealed.Records = nil
 	return &sealed
 }
@@ -154,7 +156,7 @@ func (k *Keys) OpenSegment(s *archive.Segment) error {
 	if !record.Sealed(s.Base) {
 		return nil
 	}
-	packed, err := k.open(sortSegment, machineOf(s), s.Base)
+	packed, err := k.open(typeSegment, machineOf(s), s.Base)
 	if err != nil {
 		return err
 	}
