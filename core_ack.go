@@ -19,7 +19,7 @@ func (a *Ack) wait(ctx context.Context) (Head, error) {
 	if a.resolved() {
 		return a.result()
 	}
-	w := a.own()
+	w := a.outcomeHolder()
 	if w.kind != nil {
 		if err := w.kind.callbacks.CheckAlone(); err != nil {
 			return Head{}, outward(err)
@@ -95,7 +95,7 @@ func (a *Ack) resolve(err error) {
 }
 
 // resolved reports whether the result is known.
-func (a *Ack) resolved() bool { return a.own().done.Load() == resolvedDone }
+func (a *Ack) resolved() bool { return a.outcomeHolder().done.Load() == resolvedDone }
 
 // result returns the result of a resolved Ack.
 func (a *Ack) result() (Head, error) {
@@ -110,9 +110,9 @@ func (a *Ack) result() (Head, error) {
 	return a.head, a.err
 }
 
-// own returns the Ack that holds the outcome: a.of if a shares the outcome of another write, and
+// outcomeHolder returns the Ack that holds the outcome: a.of if a shares the outcome of another write, and
 // otherwise a itself.
-func (a *Ack) own() *Ack {
+func (a *Ack) outcomeHolder() *Ack {
 	if a.of != nil {
 		return a.of
 	}
@@ -123,7 +123,7 @@ func (a *Ack) own() *Ack {
 // the head h. It is for a call that stores nothing itself, but whose result is valid only once the
 // write of a is durable.
 func (a *Ack) follow(h Head) *Ack {
-	a = a.own()
+	a = a.outcomeHolder()
 	return &Ack{of: a, head: h, unsaved: a.unsaved}
 }
 
@@ -131,13 +131,13 @@ func (a *Ack) follow(h Head) *Ack {
 // idempotency key. The new Ack reports the result of a, with Head.Repeated set.
 func (a *Ack) repeat() *Ack { return &Ack{of: a, repeated: true} }
 
-// retry reports whether the write failed because another process changed the machine first, and so
+// lostToOtherProcess reports whether the write failed because another process changed the machine first, and so
 // may be retried. The Ack must be resolved.
-func (a *Ack) retry() bool { return a.again || (a.of != nil && a.of.again) }
+func (a *Ack) lostToOtherProcess() bool { return a.again || (a.of != nil && a.of.again) }
 
-// decidedAgain reports whether the library itself retries the failed write because another process
+// retriedByLibrary reports whether the library itself retries the failed write because another process
 // wrote first. Retrying Go and GoUpdate is left to the caller.
-func (a *Ack) decidedAgain() bool { return a.again && a.op != opGo && a.op != opGoUpdate }
+func (a *Ack) retriedByLibrary() bool { return a.again && a.op != opGo && a.op != opGoUpdate }
 
 // token returns the InDoubtError.Token by which DB.Outcome identifies a write. The token encodes
 // the machine's engine key, its seq after the write (0 after a purge) and digest, which is the

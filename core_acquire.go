@@ -152,7 +152,7 @@ func (db *DB) acquire(ctx context.Context, a address, who *callback.Waiter) (*ma
 		db.metrics.hits.Add(1)
 		return m, nil
 	}
-	if err := db.whileHeld(m, func() error { return db.load(ctx, m) }); err != nil {
+	if err := db.runOrRelease(m, func() error { return db.load(ctx, m) }); err != nil {
 		if errors.Is(err, ErrUnavailable) {
 			db.uptime.Block()
 		}
@@ -167,20 +167,20 @@ func (db *DB) acquire(ctx context.Context, a address, who *callback.Waiter) (*ma
 // start.
 func (db *DB) lockAsOwner(ctx context.Context, a address, who *callback.Waiter, start time.Time) (*machine, error) {
 	for {
-		m, err := db.locked(ctx, a, who)
+		m, err := db.lockMachine(ctx, a, who)
 		if err != nil || db.owner == nil || db.owner.Held() == nil {
 			return m, err
 		}
 		db.release(m)
-		if err := db.awaitHeld(ctx, start); err != nil {
+		if err := db.awaitOwnership(ctx, start); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// awaitHeld waits until this process is certain to own the database, if the engine is an
+// awaitOwnership waits until this process is certain to own the database, if the engine is an
 // engine.Owner. The engine's timeout counts from start.
-func (db *DB) awaitHeld(ctx context.Context, start time.Time) error {
+func (db *DB) awaitOwnership(ctx context.Context, start time.Time) error {
 	if db.owner == nil {
 		return nil
 	}
@@ -211,8 +211,8 @@ func (db *DB) awaitHeld(ctx context.Context, start time.Time) error {
 // database.
 const ownershipCheckInterval = 5 * time.Millisecond
 
-// locked returns the machine with its lock held. It does not load the machine.
-func (db *DB) locked(ctx context.Context, a address, who *callback.Waiter) (*machine, error) {
+// lockMachine returns the machine with its lock held. It does not load the machine.
+func (db *DB) lockMachine(ctx context.Context, a address, who *callback.Waiter) (*machine, error) {
 	for {
 		m := db.cache.get(a.kind, a.id)
 		if err := m.acquire(ctx, who); err != nil {
@@ -247,10 +247,10 @@ func (db *DB) compareHead(ctx context.Context, m *machine) error {
 	return nil
 }
 
-// whileHeld calls fn, which may call application functions, on a machine that the caller has
-// locked. If fn succeeds, the machine stays locked. Otherwise whileHeld releases the machine, even
+// runOrRelease calls fn, which may call application functions, on a machine that the caller has
+// locked. If fn succeeds, the machine stays locked. Otherwise runOrRelease releases the machine, even
 // if an application function calls runtime.Goexit.
-func (db *DB) whileHeld(m *machine, fn func() error) (err error) {
+func (db *DB) runOrRelease(m *machine, fn func() error) (err error) {
 	succeeded := false
 	defer func() {
 		if !succeeded {
@@ -281,14 +281,14 @@ func (db *DB) refreshShared(ctx context.Context, m *machine) error {
 	if m.live != nil && !m.failed.Load() {
 		return nil
 	}
-	return db.whileHeld(m, func() error { return db.load(ctx, m) })
+	return db.runOrRelease(m, func() error { return db.load(ctx, m) })
 }
 
 // load loads the live state of a locked machine, from its encoded state or from
 // the engine.
 func (db *DB) load(ctx context.Context, m *machine) error {
 	if m.failed.Load() {
-		if err := db.reload(ctx, m); err != nil {
+		if err := db.forgetFailed(ctx, m); err != nil {
 			return err
 		}
 	}
@@ -305,7 +305,7 @@ func (db *DB) load(ctx context.Context, m *machine) error {
 		if m.pending.Load() > 0 {
 			return fmt.Errorf("%w: %s %q cannot be rebuilt while writes are queued: retry once those writes are stored", ErrBusy, m.kind.name, m.id)
 		}
-		if err := db.reload(ctx, m); err != nil {
+		if err := db.forgetFailed(ctx, m); err != nil {
 			return err
 		}
 	}
@@ -354,9 +354,9 @@ func (db *DB) load(ctx context.Context, m *machine) error {
 	return nil
 }
 
-// reload discards the cached state of a locked machine after one of its writes failed. It first
+// forgetFailed discards the cached state of a locked machine after one of its writes failed. It first
 // waits for all queued writes to resolve. The next load reads from the engine.
-func (db *DB) reload(ctx context.Context, m *machine) error {
+func (db *DB) forgetFailed(ctx context.Context, m *machine) error {
 	if m.doubt.Load() && db.committer.stopped.Load() != nil { // The engine may not reflect what the next Open finds.
 		return fmt.Errorf("%w: a write to %s %q may or may not have been stored: reopen the database", ErrInDoubt, m.kind.name, m.id)
 	}
@@ -461,7 +461,7 @@ func (db *DB) releaseWhenDurable(ctx context.Context, m *machine) error {
 // waitRaced waits for a write. It returns a racedError if another process wrote first.
 func waitRaced(ctx context.Context, ack *Ack) error {
 	_, err := ack.wait(ctx)
-	if err != nil && ack.resolved() && ack.retry() {
+	if err != nil && ack.resolved() && ack.lostToOtherProcess() {
 		return racedError{err}
 	}
 	return err
@@ -508,7 +508,7 @@ func (db *DB) awaitDurable(ctx context.Context, k *kind, id string) (*machine, e
 		switch {
 		case err != nil:
 		case m.failed.Load():
-			err = db.reload(ctx, m)
+			err = db.forgetFailed(ctx, m)
 		default:
 			err = db.compareHead(ctx, m)
 		}

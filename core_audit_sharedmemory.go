@@ -155,7 +155,7 @@ func (p *probe) begin(k *kind, t *eventType, value any, last *walkMarks, unwalke
 		last.state = 0
 	} else if state := reflect.ValueOf(value).Pointer(); last.state != state {
 		last.state = state
-		_, _ = k.unsettled(value, &last.marks) // The walk after Apply reports any problem.
+		_, _ = k.checkNormalized(value, &last.marks) // The walk after Apply reports any problem.
 	}
 }
 
@@ -170,7 +170,7 @@ func (p *probe) end(k *kind, id string, t *eventType, value any, last *walkMarks
 	var replaced codec.MarkSet
 	replaced, p.outerDue = s.outer.due(p.outer[:s.surface.Len()])
 	if p.deep && unwalked {
-		_, _ = k.unsettled(value, &p.nested) // If it fails, isNormalized does too.
+		_, _ = k.checkNormalized(value, &p.nested) // If it fails, isNormalized does too.
 	}
 	if p.deep && p.nested != last.marks {
 		p.nestedReplaced, p.nestedDue = s.nested.advance(&last.marks, &p.nested)

@@ -85,7 +85,7 @@ func (db *DB) writeAll(ctx context.Context, machines []*machine, optional bool, 
 	}
 	for _, w := range writes {
 		_, err := w.ack.wait(ctx)
-		if optional && w.ack.resolved() && w.ack.retry() {
+		if optional && w.ack.resolved() && w.ack.lostToOtherProcess() {
 			continue
 		}
 		if errors.Is(err, ErrStopped) { // No later save can store them either.

@@ -36,9 +36,9 @@ func newHooks(o *Options, log *slog.Logger, machineOf func(string) (string, stri
 	return &hooks{all: slices.Clone(o.Hooks), log: log, machineOf: machineOf, queue: queue}
 }
 
-// writeOf adds a report.Write for machine m to a.hookArgs. The hook Committed or Refused receives
+// addWriteReport adds a report.Write for machine m to a.hookArgs. The hook Committed or Refused receives
 // that value once the write has finished.
-func (x *hooks) writeOf(a *Ack, m *machine, events []engine.Event) {
+func (x *hooks) addWriteReport(a *Ack, m *machine, events []engine.Event) {
 	if x == nil {
 		return
 	}
@@ -72,7 +72,7 @@ func (x *hooks) resolved(a *Ack, err error, now time.Time) {
 	if x == nil || a.hookArgs == nil {
 		return
 	}
-	if err != nil && a.decidedAgain() { // The retry reports the write.
+	if err != nil && a.retriedByLibrary() { // The retry reports the write.
 		return
 	}
 	for _, w := range *a.hookArgs {

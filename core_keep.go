@@ -26,9 +26,9 @@ import (
 // untyped reports whether k is a kind of package keep that was registered without its game type.
 func (k *kind) untyped() bool { return k.patched != nil && k.patched.Untyped }
 
-// shown returns an encoded state in the form that callers see. It removes the unmigrated copy (the
+// withoutOrigin returns an encoded state in the form that callers see. It removes the unmigrated copy (the
 // origin) that a state of package keep may carry; see patch.WithOrigin.
-func (k *kind) shown(enc []byte) []byte {
+func (k *kind) withoutOrigin(enc []byte) []byte {
 	if k.patched != nil {
 		enc, _ = patch.SplitOrigin(enc)
 	}
@@ -42,7 +42,7 @@ func (k *kind) checkSaved(st any) error {
 		return nil
 	}
 	enc, err := k.encode(k.value(st))
-	if err == nil && bytes.Equal(k.shown(enc), patch.Empty) {
+	if err == nil && bytes.Equal(k.withoutOrigin(enc), patch.Empty) {
 		err = fmt.Errorf("%w: there is no game before the first save", ErrNoPoint)
 	}
 	return err
@@ -220,15 +220,15 @@ func (db *DB) registeredPatched(u, first *kind) {
 	}
 }
 
-// removing tells package keep that a locked machine is about to be deleted or purged.
-func (k *kind) removing(id string) {
+// tellKeepRemoving tells package keep that a locked machine is about to be deleted or purged.
+func (k *kind) tellKeepRemoving(id string) {
 	if k.patched != nil && k.patched.Removing != nil {
 		k.patched.Removing(id)
 	}
 }
 
-// purged tells package keep that a locked machine has been purged.
-func (k *kind) purged(id string) {
+// tellKeepPurged tells package keep that a locked machine has been purged.
+func (k *kind) tellKeepPurged(id string) {
 	if k.patched != nil && k.patched.Purged != nil {
 		k.patched.Purged(id)
 	}
@@ -272,7 +272,7 @@ func (k *kind) adopt(enc []byte) ([]byte, error) {
 			}
 		}
 	}
-	return k.shown(enc), nil
+	return k.withoutOrigin(enc), nil
 }
 
 // checkCurrent fails if the kind's version has not saved the encoded game.
@@ -314,9 +314,9 @@ func (d *draft) checkUntypedWrite() error {
 	return k.checkCurrent(enc)
 }
 
-// fitting calls change, and fails if that adds something to a game of package keep that could not
+// changeIfFits calls change, and fails if that adds something to a game of package keep that could not
 // be loaded. What was wrong before may stay, so that faults can be repaired one at a time.
-func (d *draft) fitting(change func() error) error {
+func (d *draft) changeIfFits(change func() error) error {
 	k := d.m.kind
 	if k.patched == nil {
 		return change()
@@ -370,7 +370,7 @@ func (k *kind) misfits(enc []byte) (misfits []graph.Misfit) {
 			return nil
 		}
 	}
-	doc := k.shown(enc)
+	doc := k.withoutOrigin(enc)
 	if schema := k.schemaFor(doc); schema != nil {
 		misfits = schema.Misfits(doc)
 	}

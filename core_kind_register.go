@@ -71,10 +71,10 @@ func (r *kindRegister) storeOf(name string) any {
 	return nil
 }
 
-// any returns the kind with the given name or stored name. For an unregistered kind, it returns a
+// findOrStub returns the kind with the given name or stored name. For an unregistered kind, it returns a
 // stub without cached machines or functions, whose records can be read but whose states cannot be
 // rebuilt.
-func (r *kindRegister) any(name string) *kind {
+func (r *kindRegister) findOrStub(name string) *kind {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if known := r.byName[name]; known != nil {
@@ -144,7 +144,7 @@ func (db *DB) kindNames(ctx context.Context) ([]string, error) {
 	}
 	var names []string
 	if db.opt.ReadOnly || slices.ContainsFunc(counts, unknown) { // A scan is costly under heavy writes, but a read-only database may have guessed its numbers.
-		if names, err = db.kinds.stored(ctx); err != nil {
+		if names, err = db.kinds.storedNames(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -156,11 +156,11 @@ func (db *DB) kindNames(ctx context.Context) ([]string, error) {
 	return slices.Compact(names), nil
 }
 
-// stored returns the names of the kinds that have machines in the file. It scans for one machine of
+// storedNames returns the names of the kinds that have machines in the file. It scans for one machine of
 // each kind, and stops once it has as many kinds as the engine's counts list. That avoids a final
 // scan past the last kind, which can be slow: to be sure that there is no further key, the engine
 // may check all machines.
-func (r *kindRegister) stored(ctx context.Context) (names []string, err error) {
+func (r *kindRegister) storedNames(ctx context.Context) (names []string, err error) {
 	counts, err := r.eng.Counts(ctx)
 	if err != nil {
 		return nil, err

@@ -33,14 +33,14 @@ type logPages struct {
 	// it returns an error, reading stops.
 	check func(error) error
 
-	begun    bool        // the fields below are set
-	version  logVersion  // the log's version when the latest page was read
-	head     record.Head // its base is raised when a compaction is seen
-	damage   error       // the head is corrupt, so the latest seq is unknown
-	low, top uint64      // every seq in (low, top] must exist
-	next     uint64      // the seq expected next, in the direction of reading
-	returned int         // the number of records returned, not counting gaps
-	previous *logEntry   // the record returned last; nil after a gap
+	boundsSet bool        // the fields below are set
+	version   logVersion  // the log's version when the latest page was read
+	head      record.Head // its base is raised when a compaction is seen
+	damage    error       // the head is corrupt, so the latest seq is unknown
+	low, top  uint64      // every seq in (low, top] must exist
+	next      uint64      // the seq expected next, in the direction of reading
+	returned  int         // the number of records returned, not counting gaps
+	previous  *logEntry   // the record returned last; nil after a gap
 }
 
 // logEntry is one item that logPages returns: a record or, if gap is not nil, a range of records
@@ -94,7 +94,7 @@ func (p *logPages) page(ctx context.Context) (out []logEntry, more bool, err err
 	if p.db.closed.Load() {
 		return nil, false, ErrClosed
 	}
-	if !p.begun {
+	if !p.boundsSet {
 		if err := p.begin(ctx); err != nil {
 			return nil, false, err
 		}
@@ -166,7 +166,7 @@ func (p *logPages) begin(ctx context.Context) error {
 	if err == nil && !p.kind.strategy.keepsEvents() && p.head.Base == head.Seq { // Otherwise there are records from an earlier strategy.
 		return fmt.Errorf("%w: a kind with strategy %s keeps no records", ErrUnsupported, p.kind.strategy)
 	}
-	p.begun = true
+	p.boundsSet = true
 	p.version = versionOf(&head, &p.head)
 	p.top = p.want.To
 	if p.top == 0 {

@@ -52,7 +52,7 @@ func (db *DB) acquireIdle(ctx context.Context, k *kind, id string, withSlot bool
 // acquireIfSaved is like acquireIdle, but returns nil, nil if the machine has unsaved writes that
 // must be stored first.
 func (db *DB) acquireIfSaved(ctx context.Context, k *kind, id string) (*machine, error) {
-	m, err := db.locked(ctx, k.at(id), callback.Call)
+	m, err := db.lockMachine(ctx, k.at(id), callback.Call)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (db *DB) acquireIfSaved(ctx context.Context, k *kind, id string) (*machine,
 	}
 	err = m.awaitQueued(ctx)
 	if err == nil && m.failed.Load() {
-		err = db.reload(ctx, m)
+		err = db.forgetFailed(ctx, m)
 	}
 	if err == nil {
 		err = db.compareHead(ctx, m)
@@ -127,7 +127,7 @@ func (db *DB) pushDraft(ctx context.Context, d *draft, ack *Ack) (*Ack, error) {
 	}
 	migrated := d.first
 	d.publish(ack)
-	db.hooks.writeOf(ack, d.m, withFirst(migrated, d.made.events))
+	db.hooks.addWriteReport(ack, d.m, withFirst(migrated, d.made.events))
 	d.m.setQueued(&w, ack)
 	ack.head = d.m.head()
 	ack.kind = d.m.kind
@@ -174,7 +174,7 @@ func (db *DB) pushPurge(m *machine, head *engine.Head, start time.Time) *Ack {
 	ack.kind = m.kind
 	ack.digest = purgeDigest(head.Number)
 	m.latest.Store(ack)
-	db.hooks.writeOf(ack, m, nil)
+	db.hooks.addWriteReport(ack, m, nil)
 	db.pushWrite(ack, m, engine.Write{Machine: m.key, Expect: head.Seq, Was: head.Token, Purge: true}, 0)
 	return ack
 }
@@ -185,7 +185,7 @@ func (db *DB) pushPurge(m *machine, head *engine.Head, start time.Time) *Ack {
 // the caller must wait for it and then call dropUnused.
 func (db *DB) amendHead(ctx context.Context, at address, amend func(h *record.Head, seq uint64) bool) (*machine, *Ack, error) {
 	for {
-		m, err := db.locked(ctx, at, callback.Library)
+		m, err := db.lockMachine(ctx, at, callback.Library)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -74,7 +74,7 @@ func (db *DB) takeDurable(ctx context.Context, at address, start time.Time, take
 		return nil, head, err
 	}
 	ack := m.latest.Load() // Before m.head: the committer drops it once the machine has the position.
-	if err := db.whileHeld(m, func() error {
+	if err := db.runOrRelease(m, func() error {
 		head = m.head()
 		return take(m)
 	}); err != nil {
@@ -95,7 +95,7 @@ func (db *DB) takeDurable(ctx context.Context, at address, start time.Time, take
 // headOf returns the head of a machine, or the zero Head if the machine does not exist. base is the
 // seq after which the machine's log starts; it is 0 if the log is complete.
 func (db *DB) headOf(ctx context.Context, kind, id string) (out Head, base uint64, err error) {
-	k := db.kinds.any(kind)
+	k := db.kinds.findOrStub(kind)
 	if _, err := db.awaitDurable(ctx, k, id); err != nil {
 		return out, 0, err
 	}
@@ -156,7 +156,7 @@ func (r Ref[S]) view(ctx context.Context, fn func(*State[S]) error, start time.T
 	if err != nil {
 		return err
 	}
-	err = db.whileHeld(m, func() (err error) {
+	err = db.runOrRelease(m, func() (err error) {
 		st := m.live.(*State[S])
 		headOutdated := st.Seq != m.seq || st.Pos == 0 || st.Kind == ""
 		if headOutdated {

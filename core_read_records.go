@@ -68,7 +68,7 @@ func (u *upcaster) record(seq, pos uint64, env *record.Envelope) (rec AnyRecord,
 		if err != nil {
 			return rec, corrupt(k, id, "event", seq, err)
 		}
-		st, err := k.decode(k.shown(b))
+		st, err := k.decode(k.withoutOrigin(b))
 		if err != nil {
 			return rec, corrupt(k, id, "event", seq, err)
 		}

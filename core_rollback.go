@@ -25,7 +25,7 @@ import (
 // machine, and a rollback can simply end, as it does with the process.
 type rollback struct {
 	to         Version
-	begun      *kindnote.Rollback // nil if all writes are rejected
+	storedNote *kindnote.Rollback // nil if all writes are rejected
 	noDown     bool               // Down is missing or is not used, so no write can be converted
 	acceptLoss bool
 	restore    bool
@@ -61,7 +61,7 @@ func (d *draft) checkReinstated() error {
 		return nil
 	}
 	n := d.m.newer
-	awaitsReinstatement := n != nil && n.TakenBack == d.back.begun.ID()
+	awaitsReinstatement := n != nil && n.TakenBack == d.back.storedNote.ID()
 	if awaitsReinstatement {
 		return fmt.Errorf("%w: a rollback is being canceled: retry the write, and if this lasts, call Migrate without To", ErrUnavailable)
 	}

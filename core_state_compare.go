@@ -244,7 +244,7 @@ func (k *kind) hasValues(st any, enc []byte) bool {
 	case bytes.Equal(own, enc):
 		return true
 	case k.patched != nil && k.patched.Same != nil:
-		return k.patched.Same(k.shown(own), k.shown(enc))
+		return k.patched.Same(k.withoutOrigin(own), k.withoutOrigin(enc))
 	}
 	return len(k.stateDifferences(own, enc)) == 0
 }

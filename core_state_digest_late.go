@@ -44,9 +44,9 @@ type lateSum struct {
 	sum    record.StateSum
 }
 
-// leavesSum reports whether a machine that is being evicted needs an entry in lateSums: this
+// needsLateSum reports whether a machine that is being evicted needs an entry in lateSums: this
 // process has written to it, and its head lacks a digest of the latest state.
-func leavesSum(m *machine) bool {
+func needsLateSum(m *machine) bool {
 	writtenSinceLoad := m.known && m.seq > m.loaded
 	if !writtenSinceLoad || !m.exists() || m.failed.Load() {
 		return false
@@ -154,7 +154,7 @@ func (db *DB) storeSums(ctx context.Context) error {
 		}
 		for _, w := range writes {
 			_, err := w.ack.Wait(ctx)
-			lostRace := err != nil && w.ack.resolved() && w.ack.retry()
+			lostRace := err != nil && w.ack.resolved() && w.ack.lostToOtherProcess()
 			if lostRace { // Another process wrote to the machine and is responsible for its digest.
 				err = nil
 			}

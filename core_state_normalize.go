@@ -59,7 +59,7 @@ func (k *kind) normalize(id string, t *eventType, value any, marks *codec.Marks)
 		return 0, nil
 	}
 	if k.normal.trusted() {
-		if elements, err = k.unsettled(value, marks); err == nil {
+		if elements, err = k.checkNormalized(value, marks); err == nil {
 			return elements, nil
 		}
 		k.checkDeclaration(id, t, value)
@@ -71,8 +71,8 @@ func (k *kind) normalize(id string, t *eventType, value any, marks *codec.Marks)
 	return elements, nil
 }
 
-// unsettled returns an error if value, a *S, is not normalized. The rest is as in normalize.
-func (k *kind) unsettled(value any, marks *codec.Marks) (elements int64, err error) {
+// checkNormalized returns an error if value, a *S, is not normalized. The rest is as in normalize.
+func (k *kind) checkNormalized(value any, marks *codec.Marks) (elements int64, err error) {
 	if k.settler == nil {
 		return 0, nil
 	}
@@ -81,7 +81,7 @@ func (k *kind) unsettled(value any, marks *codec.Marks) (elements int64, err err
 }
 
 func (k *kind) isNormalized(value any) bool {
-	_, err := k.unsettled(value, nil)
+	_, err := k.checkNormalized(value, nil)
 	return err == nil
 }
 
@@ -89,7 +89,7 @@ func (k *kind) isNormalized(value any) bool {
 // If it is not, the kind stops trusting that promise. t is the type of the event to blame, or nil
 // if that is unknown.
 func (k *kind) checkDeclaration(id string, t *eventType, value any) bool {
-	_, problem := k.unsettled(value, nil)
+	_, problem := k.checkNormalized(value, nil)
 	if problem == nil {
 		return true
 	}

@@ -28,7 +28,7 @@ func (db *DB) updateAcross(ctx context.Context, fn func(*Tx) error, opts []Write
 		if tx.wanted == nil {
 			return ack, err
 		}
-		m, err := db.locked(ctx, tx.wanted.kind.at(tx.wanted.id), callback.Call) // This may wait indefinitely, since no other lock is held.
+		m, err := db.lockMachine(ctx, tx.wanted.kind.at(tx.wanted.id), callback.Call) // This may wait indefinitely, since no other lock is held.
 		if err != nil {
 			return nil, err
 		}
@@ -176,7 +176,7 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 		migrated := d.first
 		d.publish(s.ack)
 		if !onlyRead {
-			tx.db.hooks.writeOf(s.ack, d.m, withFirst(migrated, d.made.events))
+			tx.db.hooks.addWriteReport(s.ack, d.m, withFirst(migrated, d.made.events))
 		}
 		d.m.setQueued(&s.writes[i], s.ack)
 		d.addMigrationTo(s)

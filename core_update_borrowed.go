@@ -23,7 +23,7 @@ func (d *draft) borrow(ctx context.Context, id string, callback any) borrowed {
 }
 
 func (b *borrowed) head() Head {
-	if b.over() {
+	if b.callbackReturned() {
 		return Head{}
 	}
 	return b.draft.head()
@@ -80,7 +80,7 @@ func (b *borrowed) delete() error {
 // usable returns the reason why nothing more can be appended, or nil.
 func (b *borrowed) usable() error {
 	switch {
-	case b.over():
+	case b.callbackReturned():
 		return errMachineEnded
 	case b.tx != nil:
 		return b.tx.failed
@@ -90,8 +90,8 @@ func (b *borrowed) usable() error {
 
 var errMachineEnded = errors.New("the Machine was used after its callback returned")
 
-// over reports whether the callback that was given the Machine has returned.
-func (b *borrowed) over() bool {
+// callbackReturned reports whether the callback that was given the Machine has returned.
+func (b *borrowed) callbackReturned() bool {
 	if b.draft == nil {
 		return true
 	}

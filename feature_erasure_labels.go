@@ -34,7 +34,7 @@ func (r *redactedReplay) followLabels(e *redactedRecord) (err error) {
 	}
 	game := e.now.Payload
 	original, previous := r.states()
-	original, previous = k.shown(original), k.shown(previous)
+	original, previous = k.withoutOrigin(original), k.withoutOrigin(previous)
 	if isPatch { // It may change a part of the labels that the original state had.
 		if game, err = withLabelsOf(previous, original); err == nil {
 			game, err = patch.Apply(game, e.now.Payload)

@@ -67,12 +67,12 @@ func (db *DB) purge(ctx context.Context, k *kind, id string, game repair.Game, s
 func (db *DB) forgetPurged(m *machine) {
 	db.quarantine.remove(m.kind, m.id)
 	m.kind.timers.Purged(m.id)
-	m.kind.purged(m.id)
+	m.kind.tellKeepPurged(m.id)
 }
 
 // purgeHeld queues the removal of a locked machine.
 func (db *DB) purgeHeld(ctx context.Context, m *machine, start time.Time) (*Ack, error) {
-	m.kind.removing(m.id)
+	m.kind.tellKeepRemoving(m.id)
 	head, err := db.logAt(m.key).Head(ctx)
 	if errors.Is(err, keystore.ErrNoKey) { // An unreadable machine can still be removed.
 		err = nil

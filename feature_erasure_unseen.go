@@ -160,7 +160,7 @@ func (r *redactor) affects(ctx context.Context, base *record.Snapshot, records [
 		}
 		edited := meta
 		edited.Tags = slices.Clone(meta.Tags)
-		before, after, err := r.passToCallback(r.kind.shown(up), &edited)
+		before, after, err := r.passToCallback(r.kind.withoutOrigin(up), &edited)
 		affected = err == nil && (!bytes.Equal(before, after) || !reflect.DeepEqual(meta, edited))
 		return err
 	}

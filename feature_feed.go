@@ -107,7 +107,7 @@ func (db *DB) feed(ctx context.Context, at uint64, yield func(AnyRecord, error) 
 		return nil
 	}
 	for err == nil {
-		err = db.outlast(ctx, func() error { return r.next(ctx, at, recordPageLen, yieldPage) })
+		err = db.hideEngineTimeout(ctx, func() error { return r.next(ctx, at, recordPageLen, yieldPage) })
 	}
 	return err
 }
@@ -363,7 +363,7 @@ func (db *DB) watch(ctx context.Context, k *kind, id string, after uint64, yield
 	}
 	w := watcher{db: db, kind: k, machine: newMachine(k, id), after: after}
 	for {
-		if err := db.outlast(ctx, func() error { return w.next(ctx, yield) }); err != nil {
+		if err := db.hideEngineTimeout(ctx, func() error { return w.next(ctx, yield) }); err != nil {
 			return err
 		}
 	}

@@ -31,7 +31,7 @@ func (db *DB) list(ctx context.Context, k *kind, o ListOptions, yield func(Head,
 func (db *DB) currentHeads(ctx context.Context, k *kind, f catalog.Filter) iter.Seq2[Head, error] {
 	return func(yield func(Head, error) bool) {
 		if !db.closed.Load() { // Otherwise heads returns ErrClosed.
-			if err := db.awaitHeld(ctx, db.timeout.now()); err != nil {
+			if err := db.awaitOwnership(ctx, db.timeout.now()); err != nil {
 				yield(Head{}, outwardf("list %s: %w", k.name, err))
 				return
 			}
@@ -153,7 +153,7 @@ func (c cataloged) StoreDerived(ctx context.Context, ids []string, values func(s
 		switch _, failed := w.ack.Wait(ctx); {
 		case failed == nil:
 			stored[w.machine.id] = w.values
-		case err == nil && !(w.ack.resolved() && w.ack.retry()): // not a conflict with another process
+		case err == nil && !(w.ack.resolved() && w.ack.lostToOtherProcess()): // not a conflict with another process
 			err = failed
 		}
 		_ = db.dropUnused(ctx, w.machine) // It only fails when ctx is done.
@@ -191,7 +191,7 @@ func (db *DB) listedAs(k *kind, id string, seq uint64, h *record.Head, st *any) 
 func (k *kind) redescribed(st any) (*any, error) {
 	enc, err := k.encode(k.value(st))
 	if err == nil {
-		enc, err = k.patched.Normalize(k.shown(enc))
+		enc, err = k.patched.Normalize(k.withoutOrigin(enc))
 	}
 	if err == nil {
 		st, err = k.decode(enc)

@@ -96,7 +96,7 @@ func (s *projectionSource) Next(ctx context.Context, after uint64, limit int, fn
 
 // purgeItem returns the item that tells a projection about a purge.
 func (s *projectionSource) purgeItem(p projection.Purge) projection.Item[AnyRecord] {
-	kind, what := s.db.kinds.any(p.Kind).name, "a machine"
+	kind, what := s.db.kinds.findOrStub(p.Kind).name, "a machine"
 	if p.Earlier > 0 {
 		what = fmt.Sprintf("up to %d machines", p.Earlier+1)
 	}

@@ -15,7 +15,7 @@ import (
 // findWithArchived implements bridge.Inspection.QueryWithArchived. It starts again if the log is
 // rewritten, because records that move between the file and the archive could be missed in both.
 func (db *DB) findWithArchived(ctx context.Context, q Query) (page Page[AnyRecord], err error) {
-	log := db.logOf(db.kinds.any(q.Kind), q.ID)
+	log := db.logOf(db.kinds.findOrStub(q.Kind), q.ID)
 	q.Kind = log.kind.name // The caller may have listed the machine under a former name of its kind.
 	q.Limit = math.MaxInt32
 	q.Newest = false

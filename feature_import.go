@@ -36,7 +36,7 @@ func (db *DB) putOnce(ctx context.Context, k *kind, id string, r *bridge.Record)
 		if r.History { // Only the latest state of an export must fit, and the caller knows which that is.
 			return fill()
 		}
-		return d.fitting(fill)
+		return d.changeIfFits(fill)
 	})
 	if err != nil && (r.Snapshot != nil || r.First != nil) {
 		err = errors.Join(err, db.forgetLive(ctx, k, id)) // A rollback of the draft does not restore the machine's initial state.

@@ -375,7 +375,7 @@ func (m *migrator) tryUp(ctx context.Context, u *upcaster, r *rebuiltState) (*Ma
 		c.Differences, err = u.fieldDifferences(r.head.Version, now)
 		return c, err
 	}
-	c.Differences = differences(old, k.shown(now))
+	c.Differences = differences(old, k.withoutOrigin(now))
 	if !r.head.Deleted {
 		err = m.validate(u, seq, version, up)
 	}

@@ -65,7 +65,7 @@ func (m *migrator) restoreNewer(d *draft, n *record.Newer) error {
 	d.setOptions(m.writeOptions(cause))
 	env := d.envelope(replacedName)
 	then := d.h
-	resumed := resumption{enc: k.shown(enc)}
+	resumed := resumption{enc: k.withoutOrigin(enc)}
 	env.Reason = reasonMigrated
 	then.Deleted = false
 	then.Updated = n.Active + n.Timing.Idle
@@ -87,7 +87,7 @@ func (m *migrator) restoreNewer(d *draft, n *record.Newer) error {
 func (m *migrator) cancelRollback(ctx context.Context, r *kindnote.Rollback) error {
 	db, k := m.db, m.kind
 	if r != nil && r.From <= k.packed { // The older release has nothing to cancel.
-		db.setRollback(k, &rollback{to: k.version, begun: r, canceling: true})
+		db.setRollback(k, &rollback{to: k.version, storedNote: r, canceling: true})
 		_ = db.flush(ctx) // See rollBack.
 		err := m.reinstateAll(ctx, r)
 		if err == nil {

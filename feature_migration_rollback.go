@@ -36,7 +36,7 @@ func (r *rollback) blocks() bool {
 	if r == nil {
 		return false
 	}
-	return r.noDown || (r.canceling && r.begun.Restore)
+	return r.noDown || (r.canceling && r.storedNote.Restore)
 }
 
 // tryAll is the dry run that precedes a rollback. It returns an error if any machine fails.
@@ -69,7 +69,7 @@ func (m *migrator) rollBack(ctx context.Context) (err error) {
 		}
 	}
 	path, _ := k.path(m.opt.To) // checkTarget has reported an error.
-	r := &rollback{to: m.opt.To, begun: begun, acceptLoss: m.opt.AcceptLoss, restore: m.opt.Restore, previous: m.previous != nil,
+	r := &rollback{to: m.opt.To, storedNote: begun, acceptLoss: m.opt.AcceptLoss, restore: m.opt.Restore, previous: m.previous != nil,
 		noDown: m.opt.Restore || !hasDown(path)}
 	m.back, m.before = r, db.setRollback(k, r)
 	defer func() {
@@ -102,7 +102,7 @@ func (m *migrator) abandon(ctx context.Context) error {
 	case m.before != nil && !m.before.canceling, m.opt.To == k.version:
 		m.db.setRollback(k, m.before)
 	default:
-		return m.cancelRollback(context.WithoutCancel(ctx), m.back.begun)
+		return m.cancelRollback(context.WithoutCancel(ctx), m.back.storedNote)
 	}
 	return nil
 }
@@ -135,7 +135,7 @@ func (d *draft) goBack(ctx context.Context) error {
 		}
 		return nil
 	}
-	if r.noDown || (d.m.newer != nil && d.m.newer.TakenBack == r.begun.ID()) {
+	if r.noDown || (d.m.newer != nil && d.m.newer.TakenBack == r.storedNote.ID()) {
 		return fmt.Errorf("%w: the kind was rolled back to version %s without Down: retry the write in the older release", ErrUnavailable, r.to)
 	}
 	if err := d.encodeState(); err != nil {
@@ -275,10 +275,10 @@ func (m *migrator) removeCreated(ctx context.Context, d *draft, now []byte) erro
 // game of package keep, Up cannot reproduce the IDs of the objects.
 func (d *draft) newerState(r *rollback, now []byte, up any, takesBack bool) *record.Newer {
 	k := d.m.kind
-	if d.takenBackBy(r.begun) { // This is a further rollback.
+	if d.takenBackBy(r.storedNote) { // This is a further rollback.
 		return d.newer
 	}
-	n := &record.Newer{Version: k.packed, State: k.shown(now), Differs: takesBack || !k.hasValues(up, now)}
+	n := &record.Newer{Version: k.packed, State: k.withoutOrigin(now), Differs: takesBack || !k.hasValues(up, now)}
 	if d.h.Deleted {
 		return nil
 	}
@@ -287,7 +287,7 @@ func (d *draft) newerState(r *rollback, now []byte, up any, takesBack bool) *rec
 		return nil
 	}
 	if r.restore && n.Differs {
-		n.TakenBack = r.begun.ID()
+		n.TakenBack = r.storedNote.ID()
 		n.Seq = d.seq
 		n.Active = d.h.Active()
 		n.Timing = d.h.Timing
@@ -373,7 +373,7 @@ func (m *migrator) tryBack(ctx context.Context, u *upcaster, r *rebuiltState) (*
 	lossy := !r.head.Deleted && !k.hasValues(st, now)
 	differs := lossy || c.TakenBack > 0
 	if differs || (k.patched != nil && k.upcasts(old.version)) {
-		newer = len(k.shown(now))
+		newer = len(k.withoutOrigin(now))
 		if lossy {
 			m.lossy.Add(1)
 		}
@@ -384,7 +384,7 @@ func (m *migrator) tryBack(ctx context.Context, u *upcaster, r *rebuiltState) (*
 	if m.opt.Restore { // Show what the players lose, in the current version's form.
 		old.state = up
 	}
-	c.Differences = differences(k.shown(now), old.state)
+	c.Differences = differences(k.withoutOrigin(now), old.state)
 	if !r.head.Deleted {
 		err = m.validate(u, r.seq, old.version, up)
 	}

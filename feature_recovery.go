@@ -174,7 +174,7 @@ func (r *recoverer) noteViolations(s *rebuiltState) error {
 		r.db.renamePhase(r.kind, &state.Head, &s.st)
 		enc, err := r.kind.encode(r.kind.value(s.st))
 		if err == nil {
-			state.Value, err = document(r.kind.shown(enc), kindnote.ShapeOf(r.kind.state))
+			state.Value, err = document(r.kind.withoutOrigin(enc), kindnote.ShapeOf(r.kind.state))
 		}
 		if err != nil {
 			return err
@@ -248,7 +248,7 @@ func (r *recoverer) rebuildAt(ctx context.Context, p Point) (state, best *rebuil
 		return nil, nil, err
 	}
 	status := report.Restored
-	fromOwnSnapshot := state.source != record.SourceReplaced && state.outside() == ""
+	fromOwnSnapshot := state.source != record.SourceReplaced && state.externalSource() == ""
 	if p.what == pointLatest && (len(tried) == 0 || fromOwnSnapshot) {
 		status = report.Healthy // An older snapshot gives the same state, so it also counts.
 	}

@@ -36,7 +36,7 @@ func (db *DB) previewSet(ctx context.Context, k *kind, q *repair.Request) (r rep
 	if err != nil {
 		return r, err
 	}
-	if _, err = k.assign(ctx, k.shown(before), q, &r); err != nil {
+	if _, err = k.assign(ctx, k.withoutOrigin(before), q, &r); err != nil {
 		err = outwardf("%s %.60q: %w", k.name, q.ID, err)
 	}
 	return r, err
@@ -62,7 +62,7 @@ func (d *draft) setFields(ctx context.Context, q *repair.Request, r *repair.Resu
 	if err != nil {
 		return err
 	}
-	before = k.shown(before)
+	before = k.withoutOrigin(before)
 	after, err := k.assign(ctx, before, q, r)
 	if err != nil {
 		return err

@@ -26,7 +26,7 @@ func (db *DB) previewExpiry(ctx context.Context, purgeAfter time.Duration, rep *
 	}
 	limited := purgeAfter > 0 || db.opt.Retention.PurgeAfter > 0
 	for i := range kinds {
-		k := db.kinds.any(kinds[i].Name)
+		k := db.kinds.findOrStub(kinds[i].Name)
 		final, err := k.catalog.StoredFinal(ctx)
 		if err != nil {
 			return err
@@ -177,7 +177,7 @@ func (p *expiredPurge) currentPhase(st *any) (_ string, err error) {
 	return k.patched.Phase(game), nil
 }
 
-// finish implements retention.Purge.Finish. It does not call kind.removing: a new struct of package
+// finish implements retention.Purge.Finish. It does not call kind.tellKeepRemoving: a new struct of package
 // keep that is about to take over the ID must still be saved.
 func (p *expiredPurge) finish(ctx context.Context) error {
 	db := p.db

@@ -77,7 +77,7 @@ type servedStore interface {
 
 // migrateForAdmin runs Migrate for a client of the admin socket.
 func (db *DB) migrateForAdmin(ctx context.Context, m admin.Migration) (admin.Migrated, error) {
-	store, err := db.kinds.served(db.kinds.any(m.Kind).stored)
+	store, err := db.kinds.served(db.kinds.findOrStub(m.Kind).stored)
 	if err != nil {
 		return admin.Migrated{}, err
 	}
@@ -109,7 +109,7 @@ func (db *DB) statesForAdmin(ctx context.Context, kind, id string, m admin.Momen
 		}
 		return failed == nil
 	}
-	deleted, err := db.states(ctx, db.kinds.any(kind), id, p, &stored, pass)
+	deleted, err := db.states(ctx, db.kinds.findOrStub(kind), id, p, &stored, pass)
 	if deleted.Deleted {
 		pass(State[Doc]{Head: deleted}, nil)
 		return err

@@ -118,9 +118,9 @@ func (db *DB) findArchive() (a beside.Archive, used bool) {
 	return a, db.opt.Archive == archive.Dir(a.Dir())
 }
 
-// settleBeside sets the default archive, and reports what could be lost next to the file. The file
+// prepareSideFiles sets the default archive, and reports what could be lost next to the file. The file
 // must be locked, because its previous owner may create an archive until then.
-func (db *DB) settleBeside() {
+func (db *DB) prepareSideFiles() {
 	if !db.hasFile() || db.opt.ReadOnly {
 		return
 	}
@@ -138,7 +138,7 @@ func (db *DB) settleBeside() {
 			db.warnOfMount("archived events in " + a.Dir())
 		}
 	}
-	if db.backup.KeepsSeat() && db.file.Mounted() {
+	if db.backup.UsesLeaseFile() && db.file.Mounted() {
 		db.warnOfMount("the .lease file, which lets the server start while the backup is unreachable,")
 	}
 }
@@ -247,7 +247,7 @@ func (db *DB) warnOfCopy() {
 // claimKeys tells the erasure layer, if there is one, which keys belong to this database.
 func (db *DB) claimKeys() {
 	if db.erasure != nil {
-		db.erasure.Belong(erasure.Owner{Tag: db.claim.Tag, Refuses: db.claim.MayBelongToOthers})
+		db.erasure.SetKeyOwner(erasure.Owner{Tag: db.claim.Tag, CheckForeignDelete: db.claim.MayBelongToOthers})
 	}
 }
 

@@ -32,7 +32,7 @@ func (b bridged) Repair(ctx context.Context, q repair.Request) (r repair.Result,
 	case repair.NextNotes:
 		return repair.Result{Notes: b.db.kinds.nextNotes(), Pending: b.db.pendingRollbacks(ctx)}, nil
 	}
-	k := b.db.kinds.find(b.db.kinds.any(q.Kind).name)
+	k := b.db.kinds.find(b.db.kinds.findOrStub(q.Kind).name)
 	if k == nil {
 		return r, fmt.Errorf("%w: the server has not registered kind %.60q: try again if it is starting, and otherwise stop it first", ErrUnsupported, q.Kind)
 	}
@@ -125,7 +125,7 @@ func (db *DB) repairAll(ctx context.Context, q *repair.Request) (r repair.Result
 			return r, err
 		}
 		for _, m := range found.Failed {
-			if err := db.kinds.any(m.Kind).checkRepair(m.ID); err != nil {
+			if err := db.kinds.findOrStub(m.Kind).checkRepair(m.ID); err != nil {
 				return r, err
 			}
 		}

@@ -15,7 +15,7 @@ func (db *DB) lookUpSegment(ctx context.Context, q *repair.Request) (*archive.Se
 	if db.opt.Archive == nil {
 		return nil, fmt.Errorf("%w: the server has no archive", ErrNotFound)
 	}
-	u := unarchiver{db: db, kind: db.kinds.any(q.Kind), id: q.ID}
+	u := unarchiver{db: db, kind: db.kinds.findOrStub(q.Kind), id: q.ID}
 	return u.get(ctx, &record.Snapshot{Seq: q.Point.Seq, Digest: q.Digest})
 }
 

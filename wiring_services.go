@@ -55,8 +55,7 @@ func (db *DB) startServices() {
 	if l, ok := contract.As[engine.Listener](db.eng); ok {
 		db.tasks.Go("listen", func(ctx context.Context) {
 			if lost := db.notifier.Listen(ctx, l, db.log.With("path", db.path)); lost != nil {
-				db.committer.stop(lost)
-				db.notifier.Committed(nil, true)
+				db.stopAndWakeReaders(lost)
 			}
 		})
 	} else if db.opt.Shared {

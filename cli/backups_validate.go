@@ -98,7 +98,7 @@ func (v *validation) run(ctx context.Context) error {
 // records. Even an intact backup can fail these checks.
 func (v *validation) compareWithFile(ctx context.Context, generations []backup.Generation) error {
 	d, err := v.c.open(ctx, v.c.args[0])
-	_, _, unused := offsite.LastSeat(atomicfile.Abs(v.c.args[0]))
+	_, _, unused := offsite.LastLease(atomicfile.Abs(v.c.args[0]))
 	running := errors.Is(err, savepoint.ErrLocked)
 	if running && v.mayTrail(ctx) {
 		dir, tempErr := atomicfile.NewTempDir(os.TempDir())

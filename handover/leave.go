@@ -27,7 +27,7 @@ var errCloseHandler = errors.New("the handler must be closed first")
 func (p *process) handOver(ctx context.Context, next successor) error {
 	defer next.stopBeating()
 	p.step("asked")
-	restoreSeat := offsite.KeepSeat(atomicfile.Abs(p.Path))
+	restoreLeaseFile := offsite.KeepLeaseFile(atomicfile.Abs(p.Path))
 	closed, err := p.release(next)
 	if err != nil {
 		p.Logger.Warn("handover: a new process did not take over; this process continues as before", "pid", next.pid, "reason", err)
@@ -40,7 +40,7 @@ func (p *process) handOver(ctx context.Context, next successor) error {
 	if err != nil {
 		p.Logger.Error("handover: the new process failed; reopening the database file to resume serving in this process", "pid", next.pid, "reason", err)
 		next.close()
-		if err := restoreSeat(); err != nil {
+		if err := restoreLeaseFile(); err != nil {
 			p.Logger.Warn("handover: cannot restore the .lease file, so this process has to wait for its own lease to expire", "error", err)
 		}
 		return p.takeBack(ctx, closed, next.timeout)

@@ -71,9 +71,9 @@ type Options struct {
 	Timeout time.Duration
 	// Accept decides whether to take over although the rehearsal has found problems. It is called
 	// with the error from [savepoint.DB.Rehearse], and returns true to take over anyway. You need
-	// this for a release that fixes a bug in an Apply method, because the fix makes stored games
-	// replay differently. Returning true overrules all problems, so set Accept for that release
-	// only. If Accept is nil, a failed rehearsal stops the handover.
+	// it only for a difference that a new minor version cannot declare. Returning true overrules
+	// all problems, so set Accept for that release only. If Accept is nil, a failed rehearsal stops
+	// the handover.
 	Accept func(problems error) bool
 	// Logger receives the outcome of each handover, and its steps at level Debug. Default
 	// slog.Default().

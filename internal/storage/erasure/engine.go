@@ -44,13 +44,13 @@ func New(e engine.Engine, s keystore.Store, readsTerms bool) *Engine {
 	return &Engine{Engine: e, keys: newKeyring(s), readsTerms: readsTerms}
 }
 
-// Erase makes the machines of a kind erasable by enabling encryption for them. It deletes nothing.
+// MakeErasable enables encryption for the machines of a kind, so that deleting a key erases one.
 // Each machine needs a key before its first Commit; see MakeKey.
-func (e *Engine) Erase(kind string) { e.kinds.Store(kind, true) }
+func (e *Engine) MakeErasable(kind string) { e.kinds.Store(kind, true) }
 
-// Belong sets the database that owns the engine's keys. It must be called before any key is created
+// SetKeyOwner sets the database that owns the engine's keys. It must be called before any key is created
 // or deleted.
-func (e *Engine) Belong(o Owner) { e.keys.owner = o }
+func (e *Engine) SetKeyOwner(o Owner) { e.keys.owner = o }
 
 // MakeKey creates a key for a machine, unless the machine already has one. begins reports whether
 // the upcoming write creates the machine. In that case a cached key may be left over from a purged

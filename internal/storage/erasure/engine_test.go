@@ -46,7 +46,7 @@ func TestCommit_MissingKeys(t *testing.T) {
 					return nil
 				}})
 				e := New(in, store, false)
-				e.Erase("secret")
+				e.MakeErasable("secret")
 				write := func(kind, id string) engine.Step {
 					return engine.Step{Writes: []engine.Write{{Machine: record.MachineKey(kind, id), Seq: 1, Events: []engine.Event{{Bytes: []byte("x")}}}}}
 				}

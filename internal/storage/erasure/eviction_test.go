@@ -26,8 +26,8 @@ func newCrowded(t *testing.T) *crowded {
 	t.Cleanup(func() { mostKeys = normal })
 	mostKeys = 1
 	c := &crowded{Engine: New(faulty.New(faulty.Fault{}), keystore.Dir(t.TempDir()), false), t: t}
-	c.Erase("game")
-	c.Erase("other")
+	c.MakeErasable("game")
+	c.MakeErasable("other")
 	return c
 }
 
@@ -111,7 +111,7 @@ func TestEviction_EncryptedDuringARead(t *testing.T) {
 	var heal func()
 	heal = c.Inner().(*faulty.Engine).Inject(faulty.AfterLoad(func(string, engine.LoadRange) {
 		heal()
-		c.Erase("plain")
+		c.MakeErasable("plain")
 		require.NoError(t, c.MakeKey(t.Context(), machine, false))
 		c.append(machine, 2)
 		c.evict()

@@ -31,10 +31,10 @@ var errSlow = fmt.Errorf("the key store did not respond within %v", storeTime)
 // Owner describes the database that creates and deletes the keys.
 type Owner struct {
 	Tag [4]byte // the start of the ID of each key that the database creates
-	// Refuses is called before deleting a key that another database may have created, that is, a
+	// CheckForeignDelete is called before deleting a key that another database may have created, that is, a
 	// key whose ID does not start with Tag. It returns an error if the key must be kept, because
 	// another database may need it.
-	Refuses func() error
+	CheckForeignDelete func() error
 }
 
 // Keyring provides the keys of machines and caches the most recently used ones. It is safe for
@@ -408,7 +408,7 @@ func (k *Keyring) delete(ctx context.Context, machine string, id record.SecretID
 			k.forget(machine)
 			return nil
 		case err == nil, errors.Is(err, errUnreadable): // an unreadable key can still be deleted
-			err = k.owner.Refuses()
+			err = k.owner.CheckForeignDelete()
 		}
 		if err != nil {
 			return noKey(machine, err)

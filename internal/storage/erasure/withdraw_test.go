@@ -47,7 +47,7 @@ type expired struct {
 func newExpired(t *testing.T) *expired {
 	x := &expired{store: &hookedStore{Store: keystore.Dir(t.TempDir())}, machine: record.MachineKey("game", "g")}
 	x.Engine = New(faulty.New(), x.store, false)
-	x.Erase("game")
+	x.MakeErasable("game")
 	require.NoError(t, x.MakeKey(t.Context(), x.machine, true))
 	c := crowded{Engine: x.Engine, t: t}
 	c.append(x.machine, 1)
