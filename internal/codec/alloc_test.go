@@ -1,5 +1,3 @@
-//go:build !purego
-
 package codec_test
 
 import (

@@ -51,7 +51,8 @@ func (p *settlePlan) flatten() {
 		if inner != nil && inner.op == settleArray && inner.elem != nil {
 			inner, n, depth, height = inner.elem, inner.typ.Len(), 2, 1+inner.below
 		}
-		if !flattens || f.omit != nil || inner == nil || len(inner.leaves) == 0 || n*len(inner.leaves) > maxLeaves {
+		hasLeaves := inner != nil && len(inner.leaves) > 0
+		if f.omit != nil || !hasLeaves || n*len(inner.leaves) > maxLeaves {
 			l := settleLeaf{at: f.at, depth: 1, field: i + 1, part: f, slice: f.slice}
 			l.plain = f.slice && f.omit == nil && f.plan.op == settleSlice && f.plan.elem == nil && isFlat(f.typ.Elem())
 			if l.plain {

@@ -1,5 +1,3 @@
-//go:build !purego
-
 package codec
 
 import (
@@ -7,8 +5,7 @@ import (
 	"unsafe"
 )
 
-// This is the only file in the package that imports unsafe. For builds with the tag purego,
-// slot_purego.go does the same with reflection alone, and is several times slower.
+// This is the only file in the package that imports unsafe.
 
 // A slot is the location in memory of a value whose type is known.
 type slot struct{ p unsafe.Pointer }
@@ -96,9 +93,6 @@ func (x slot) cloneNumbers(y slot, size uintptr) {
 	b := append([]byte(nil), unsafe.Slice((*byte)(y.elements().p), uintptr(n)*size)...)
 	*(*[]byte)(x.p) = b[: n : uintptr(cap(b))/size]
 }
-
-// flattens reports whether offsets can be added.
-const flattens = true
 
 // plus returns the offset of a field of a struct that is skip bytes after at.
 func (at offset) plus(field offset, skip uintptr) offset { return at + field + offset(skip) }
