@@ -80,16 +80,12 @@ func (s *Settler) Check(v any) error {
 	return err
 }
 
-// Unsettled is like Check, but also returns an error, with its path, for the first part of *v that
-// Settle would change.
-func (s *Settler) Unsettled(v any) error {
-	_, err := s.run(v, true, true, nil)
-	return err
-}
-
-// Count is like Settle, or like Unsettled if strict is set. It also returns an upper bound for the
-// number of encoded elements in the parts of *v that are not on its [Surface]. It stores the
-// memory marks of those parts in m, unless that is nil.
+// Count is like Settle, but also returns an upper bound for the number of encoded elements in the
+// parts of *v that are not on its [Surface]. It stores the memory marks of those parts in m, unless
+// that is nil.
+//
+// If strict is set, Count changes nothing. It then also returns an error, with its path, for the
+// first part of *v that Settle would change.
 func (s *Settler) Count(v any, strict bool, m *Marks) (elements int64, err error) {
 	return s.run(v, strict, strict, m)
 }
@@ -184,8 +180,8 @@ func (w *settling) reset() {
 }
 
 // wouldChange is called for a value that Settle would change. It returns an error if w.strict is
-// set, as it is for Settler.Unsettled, and otherwise nil. During the second walk it always returns
-// nil, because that walk must continue to collect all memory regions.
+// set (see Settler.Count), and otherwise nil. During the second walk it always returns nil, because
+// that walk must continue to collect all memory regions.
 func (w *settling) wouldChange(format string, args ...any) error {
 	if !w.strict || (w.collection != nil && w.repair == nil) {
 		return nil

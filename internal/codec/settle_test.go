@@ -64,7 +64,7 @@ func settled(t *testing.T, seed uint64, typ reflect.Type, wild bool) error {
 	}
 	v := make()
 	if s := codec.SettlerOf(typ); s != nil {
-		checked, unsettled := s.Check(v.Interface()), s.Unsettled(v.Interface())
+		checked, unsettled := s.Check(v.Interface()), checkStrictly(s, v.Interface())
 		if !wild { // a wild value may have a cycle in a field that is not stored
 			require.Empty(t, unequal(v.Elem(), make().Elem(), ""), "seed %d: Check changed a %v", seed, typ)
 		}
@@ -78,8 +78,8 @@ func settled(t *testing.T, seed uint64, typ reflect.Type, wild bool) error {
 			require.Error(t, checked, "seed %d: %v: Settle returns %v", seed, typ, err)
 			return err
 		}
-		require.NoError(t, s.Unsettled(v.Interface()), "seed %d: a settled %v", seed, typ)
-		require.NoError(t, s.Unsettled(reloaded(t, v).Interface()), "seed %d: a decoded %v", seed, typ)
+		require.NoError(t, checkStrictly(s, v.Interface()), "seed %d: a settled %v", seed, typ)
+		require.NoError(t, checkStrictly(s, reloaded(t, v).Interface()), "seed %d: a decoded %v", seed, typ)
 	}
 	back := reloaded(t, v)
 	require.Empty(t, unequal(v.Elem(), back.Elem(), ""), "seed %d: %v", seed, typ)
@@ -89,6 +89,12 @@ func settled(t *testing.T, seed uint64, typ reflect.Type, wild bool) error {
 		require.Empty(t, unequal(v.Elem(), back.Elem(), ""), "seed %d, after change %d: %v", seed, round, typ)
 	}
 	return nil
+}
+
+// checkStrictly returns an error if Settle would change *v or fail.
+func checkStrictly(s *codec.Settler, v any) error {
+	_, err := s.Count(v, true, nil)
+	return err
 }
 
 // reloaded encodes and decodes *v, and returns a pointer to the result.
@@ -267,7 +273,7 @@ func TestSettle_NamesBothPaths(t *testing.T) {
 	}
 }
 
-func TestUnsettled_NamesThePath(t *testing.T) {
+func TestCount_StrictNamesThePath(t *testing.T) {
 	type game struct {
 		Deck, Hand []int
 		Turns      []time.Time
@@ -290,6 +296,6 @@ func TestUnsettled_NamesThePath(t *testing.T) {
 		"Spare is a pointer to nil":             {Spare: new([]string)},
 		"Up is the same pointer as Dealer":      {Dealer: seat, Up: seat},
 	} {
-		assert.ErrorContains(t, codec.SettlerOf(reflect.TypeFor[game]()).Unsettled(&g), want)
+		assert.ErrorContains(t, checkStrictly(codec.SettlerOf(reflect.TypeFor[game]()), &g), want)
 	}
 }
