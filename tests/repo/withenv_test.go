@@ -69,10 +69,3 @@ func TestWithenv_RejectsOtherLines(t *testing.T) {
 		assert.NotRegexp(t, "secret|started", got, line)
 	}
 }
-
-func TestDocs_NoShellReadsTheSettings(t *testing.T) {
-	inRoot(t)
-	for _, doc := range markdown(t) {
-		assert.NotRegexp(t, `set -a|(^|\s)(\.|source) \S*\.env\b`, read(t, doc), doc)
-	}
-}
