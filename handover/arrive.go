@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/service/rehearsal"
 	"github.com/liap-tui/savepoint/internal/succession"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
@@ -64,8 +65,8 @@ func (p *process) begin(ctx context.Context) error {
 			}
 			locked = err
 		}
-		if !sleep(ctx, 10*time.Millisecond) {
-			return errors.Join(context.Cause(ctx), locked)
+		if cause := pace.Rest(ctx, 10*time.Millisecond); cause != nil {
+			return errors.Join(cause, locked)
 		}
 	}
 }
@@ -79,7 +80,7 @@ func (p *process) openUnlessServed(ctx context.Context) (*savepoint.DB, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watching.Go(func() {
-		for sleep(ctx, 50*time.Millisecond) {
+		for pace.Rest(ctx, 50*time.Millisecond) == nil {
 			if p.served() {
 				cancel(savepoint.ErrLocked)
 			}
@@ -130,7 +131,11 @@ func (p *process) beginAlone(ctx context.Context, db *savepoint.DB) error {
 // owner of the file may close its listeners a moment after the file.
 func awaitAddress(ctx context.Context, limit time.Duration, listen func() error) error {
 	err := listen()
-	for deadline := time.Now().Add(limit); addressInUse(err) && time.Now().Before(deadline) && sleep(ctx, 10*time.Millisecond); {
+	deadline := time.Now().Add(limit)
+	for addressInUse(err) && time.Now().Before(deadline) {
+		if pace.Rest(ctx, 10*time.Millisecond) != nil {
+			break
+		}
 		err = listen()
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // Both processes make the checks in this file, because either may be a release that lacks them.
@@ -40,8 +41,8 @@ func (p *process) awaitStop(ctx context.Context, deadline time.Time) error {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("take over %s: %w: %w; stop the old process first, or raise LockTimeout", p.Path, savepoint.ErrLocked, errOtherNetwork)
 		}
-		if !sleep(ctx, 50*time.Millisecond) {
-			return context.Cause(ctx)
+		if err := pace.Rest(ctx, 50*time.Millisecond); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/sys/unixsocket"
 )
 
@@ -55,7 +56,7 @@ func (p *process) acceptControl(s unixsocket.Socket) {
 		c, err := s.AcceptUnix()
 		if err == nil {
 			p.peers.Go(func() { p.answer(c, filepath.Dir(s.Path)) })
-		} else if errors.Is(err, net.ErrClosed) || !sleep(p.retired, acceptRetry) {
+		} else if errors.Is(err, net.ErrClosed) || pace.Rest(p.retired, acceptRetry) != nil {
 			return
 		}
 	}

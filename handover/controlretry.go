@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // retryControl keeps trying to create the handover socket if resume could not, as on a full disk.
@@ -15,7 +16,7 @@ func (p *process) retryControl(ctx context.Context) (stop func()) {
 	db := bridge.Of(p.term.db)
 	var retrying sync.WaitGroup
 	retrying.Go(func() {
-		for p.noControl != nil && sleep(ctx, time.Second) {
+		for p.noControl != nil && pace.Rest(ctx, time.Second) == nil {
 			p.noControl = p.openControl()
 			db.SetHandoverError(p.noControl)
 			if p.noControl == nil {

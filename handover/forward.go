@@ -15,6 +15,8 @@ import (
 	"net/url"
 	"time"
 	"unicode/utf8"
+
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // A forwarder is the handler of a process that has been replaced. It moves each request to the new
@@ -151,7 +153,7 @@ func (p *process) dialSuccessor(ctx context.Context, origin message) (c net.Conn
 			next.close()
 			err = errors.Join(err, next.failure(reply))
 		}
-		if time.Now().After(deadline) || !sleep(ctx, 10*time.Millisecond) {
+		if time.Now().After(deadline) || pace.Rest(ctx, 10*time.Millisecond) != nil {
 			return nil, false, errors.Join(fmt.Errorf("no process accepts requests at %s", p.sockets[0]), err)
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // A front is the HTTP side of a process: its listener, servers and connections. It outlives the
@@ -295,7 +297,11 @@ func (f *front) shutdown(drain, timeout time.Duration) {
 func (f *front) finish(lingering context.Context, timeout time.Duration) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	defer context.AfterFunc(lingering, func() { sleep(ctx, timeout); cancel() })()
+	stop := context.AfterFunc(lingering, func() {
+		_ = pace.Rest(ctx, timeout)
+		cancel()
+	})
+	defer stop()
 	_ = f.server.Shutdown(ctx) // After the timeout, close ends the rest.
 	_ = f.relay.Shutdown(ctx)
 	f.private.shutdown(ctx)

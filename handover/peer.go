@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/remote/protection"
 )
 
@@ -254,7 +255,10 @@ func (p *peer) startReceiving() {
 func (p *peer) startBeating() (stop func()) {
 	ctx, stop := context.WithCancel(p.closed)
 	go func() {
-		for sleep(ctx, p.timeout/beats) && p.send(message{Type: msgAlive}) == nil {
+		for pace.Rest(ctx, p.timeout/beats) == nil {
+			if p.send(message{Type: msgAlive}) != nil {
+				return
+			}
 		}
 	}()
 	return stop

@@ -11,6 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/remote/protection"
 	"github.com/liap-tui/savepoint/internal/service/rehearsal"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
@@ -155,7 +156,7 @@ func (p *process) removeExtract(parent, dir string) {
 	defer cancel()
 	for {
 		atomicfile.RemoveTemp(parent)
-		if _, err := os.Lstat(filepath.Join(parent, dir)); err != nil || !sleep(ctx, 50*time.Millisecond) {
+		if _, err := os.Lstat(filepath.Join(parent, dir)); err != nil || pace.Rest(ctx, 50*time.Millisecond) != nil {
 			return
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/internal/sys/beside"
 	"github.com/liap-tui/savepoint/internal/sys/unixsocket"
@@ -218,17 +219,8 @@ func (p *process) stop() error {
 // step logs that a step of the protocol is complete.
 func (p *process) step(name string) { p.Logger.Debug("handover: step", "step", name) }
 
-// sleep waits for d, and reports whether ctx is still active.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}
-
 // poll waits until done returns true or ctx is done.
 func poll(ctx context.Context, done func() bool) {
-	for !done() && sleep(ctx, 5*time.Millisecond) {
+	for !done() && pace.Rest(ctx, 5*time.Millisecond) == nil {
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/service/health"
 )
 
@@ -52,7 +53,7 @@ func (p *process) feedWatchdog(ctx context.Context, socket string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(p.retired, func() { // A process that hangs must not feed it forever.
-		sleep(ctx, p.Timeout+closeTimeout)
+		_ = pace.Rest(ctx, p.Timeout+closeTimeout)
 		cancel()
 	})()
 	aborted := make(chan os.Signal, 1)

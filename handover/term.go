@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/succession"
 )
 
@@ -46,7 +47,7 @@ func (p *process) openReleased(ctx context.Context, finished <-chan struct{}) (*
 	o.MustExist, o.AdoptCopy = true, false
 	for deadline := time.Now().Add(lockTimeout); ; {
 		db, err := savepoint.OpenContext(succession.WithArriving(ctx, finished), p.Path, &o)
-		if !errors.Is(err, savepoint.ErrLocked) || time.Now().After(deadline) || !sleep(ctx, time.Millisecond) {
+		if !errors.Is(err, savepoint.ErrLocked) || time.Now().After(deadline) || pace.Rest(ctx, time.Millisecond) != nil {
 			return db, err
 		}
 	}
