@@ -334,8 +334,8 @@ func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) 
 			err = i.add(ctx, l)
 		}
 		if err == nil {
-			err = i.settle(pending)
-		} else if earlier := i.settle(0); earlier != nil {
+			err = i.awaitPending(pending)
+		} else if earlier := i.awaitPending(0); earlier != nil {
 			err = earlier
 		} else {
 			err = l.WrapError(err)
@@ -344,7 +344,7 @@ func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) 
 			return err
 		}
 	}
-	if err := i.settle(0); err != nil {
+	if err := i.awaitPending(0); err != nil {
 		return err
 	}
 	if err := cmp.Or(i.unreadable(), i.unsure()); err != nil {
@@ -375,9 +375,9 @@ func (i *importer) unreadable() error {
 	return fmt.Errorf("line %d: this binary cannot compute the latest state of %s/%s: %w", first.last, first.named(), first.id, first.unknown)
 }
 
-// settle waits for the oldest pending records to become durable, until the number of pending
-// records is no greater than the argument most.
-func (i *importer) settle(most int) error {
+// awaitPending waits for the oldest pending records to become durable, until the number of
+// pending records is no greater than the argument most.
+func (i *importer) awaitPending(most int) error {
 	for len(i.waiting) > most {
 		if err := i.waiting[0].ack.Err(); err != nil {
 			err = i.waiting[0].line.WrapError(err)

@@ -55,7 +55,7 @@ func (p *process) acceptControl(s unixsocket.Socket) {
 	for {
 		c, err := s.AcceptUnix()
 		if err == nil {
-			p.peers.Go(func() { p.answer(c, filepath.Dir(s.Path)) })
+			p.peers.Go(func() { p.serveControl(c, filepath.Dir(s.Path)) })
 		} else if errors.Is(err, net.ErrClosed) || pace.Rest(p.retired, acceptRetry) != nil {
 			return
 		}
@@ -116,8 +116,8 @@ func (p *process) awaitSuccessor(ctx context.Context) (successor, error) {
 	}
 }
 
-// answer serves one connection to the handover socket in dir.
-func (p *process) answer(c *net.UnixConn, dir string) {
+// serveControl serves one connection to the handover socket in dir.
+func (p *process) serveControl(c *net.UnixConn, dir string) {
 	from, err := newPeer(c, p.Timeout)
 	from.dir = dir
 	var first message

@@ -106,7 +106,7 @@ func (g *gate) filter(keep func(*request) bool) (found []*request) {
 func (g *gate) awaitSlow(ctx context.Context, age time.Duration) {
 	for _, q := range g.filter(func(q *request) bool { return q.blocks() && time.Since(q.began) > age }) {
 		select {
-		case <-q.settled:
+		case <-q.doneOrStream:
 		case <-ctx.Done():
 		}
 	}

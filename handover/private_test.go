@@ -61,7 +61,7 @@ func (p prober) ask() prober {
 	return p
 }
 
-func (p prober) answer() string {
+func (p prober) readResponse() string {
 	resp, err := http.ReadResponse(bufio.NewReader(p), nil)
 	if err != nil {
 		return "closed"
@@ -87,9 +87,9 @@ func TestPrivate_Handover(t *testing.T) {
 				old := h.run(withPrivate(release{Name: "old"}, anyPort, relay))
 				addr := old.privateAddr()
 				idle, held, public := newProber(t, addr), newProber(t, addr), newProber(t, h.addr)
-				require.Equal(t, "200 old true", idle.ask().answer())
-				require.Equal(t, "200 old true", held.ask().answer())
-				require.Equal(t, "200 old false", public.ask().answer())
+				require.Equal(t, "200 old true", idle.ask().readResponse())
+				require.Equal(t, "200 old true", held.ask().readResponse())
+				require.Equal(t, "200 old false", public.ask().readResponse())
 
 				next := h.run(withPrivate(release{Name: "new", Fault: c.fault, PauseAt: "opened"}, c.addr, relay))
 				next.awaitStep("opened")
@@ -97,17 +97,17 @@ func TestPrivate_Handover(t *testing.T) {
 				public.ask()
 				next.resume()
 				for _, p := range waiting {
-					assert.Equal(t, c.private, p.answer())
+					assert.Equal(t, c.private, p.readResponse())
 				}
-				assert.Equal(t, c.public, public.answer())
+				assert.Equal(t, c.public, public.readResponse())
 				if c.fault == "" {
 					require.NoError(t, old.wait())
 				} else {
 					require.Error(t, next.wait())
 				}
-				assert.Equal(t, c.private, idle.ask().answer())
+				assert.Equal(t, c.private, idle.ask().readResponse())
 				if c.addr != "" {
-					assert.Equal(t, c.private, newProber(t, addr).ask().answer())
+					assert.Equal(t, c.private, newProber(t, addr).ask().readResponse())
 				}
 			})
 		}
@@ -117,7 +117,7 @@ func TestPrivate_Handover(t *testing.T) {
 func TestPrivate_Addresses(t *testing.T) {
 	h := newHost(t)
 	first := h.run(withPrivate(release{Name: "first"}, "", false))
-	require.Equal(t, "200 first false", newProber(t, h.addr).ask().answer())
+	require.Equal(t, "200 first false", newProber(t, h.addr).ask().readResponse())
 
 	taken := h.run(withPrivate(release{Name: "taken"}, h.addr, false))
 	require.ErrorContains(t, taken.wait(), "choose a different Options.PrivateAddr")
@@ -127,7 +127,7 @@ func TestPrivate_Addresses(t *testing.T) {
 	require.NoError(t, first.wait())
 	h.run(withPrivate(release{Name: "fixed"}, added.privateAddr(), false))
 	require.NoError(t, added.wait())
-	require.Equal(t, "200 fixed true", newProber(t, added.privateAddr()).ask().answer())
+	require.Equal(t, "200 fixed true", newProber(t, added.privateAddr()).ask().readResponse())
 }
 
 func TestPrivate_AnotherSpelling(t *testing.T) {
@@ -137,7 +137,7 @@ func TestPrivate_AnotherSpelling(t *testing.T) {
 	next := h.run(withPrivate(release{Name: "new"}, strings.Replace(addr, "127.0.0.1", "localhost", 1), false))
 	require.Equal(t, addr, next.privateAddr())
 	require.NoError(t, old.wait())
-	require.Equal(t, "200 new true", newProber(t, addr).ask().answer())
+	require.Equal(t, "200 new true", newProber(t, addr).ask().readResponse())
 }
 
 // The private port stays unencrypted, and can change its address.
@@ -154,12 +154,12 @@ func TestPrivate_TLS(t *testing.T) {
 	}
 	old := run("old", "127.0.0.1:0")
 	idle := newProber(t, old.privateAddr())
-	require.Equal(t, "200 old true", idle.ask().answer())
+	require.Equal(t, "200 old true", idle.ask().readResponse())
 	next := run("new", "localhost:0")
 	require.NoError(t, old.wait())
 	assert.NotEqual(t, old.privateAddr(), next.privateAddr())
-	assert.Equal(t, "200 new true", idle.ask().answer())
-	assert.Equal(t, "200 new true", newProber(t, next.privateAddr()).ask().answer())
+	assert.Equal(t, "200 new true", idle.ask().readResponse())
+	assert.Equal(t, "200 new true", newProber(t, next.privateAddr()).ask().readResponse())
 	resp, err := h.client.Get("https://" + h.addr + "/probe")
 	require.NoError(t, err)
 	defer resp.Body.Close()
@@ -172,8 +172,8 @@ func TestPrivate_OlderSuccessor(t *testing.T) {
 	t.Chdir(filepath.Dir(h.path))
 	old := h.run(withPrivate(release{Name: "old"}, "127.0.0.1:0", false))
 	idle, held := newProber(t, old.privateAddr()), newProber(t, old.privateAddr())
-	require.Equal(t, "200 old true", idle.ask().answer())
-	require.Equal(t, "200 old true", held.ask().answer())
+	require.Equal(t, "200 old true", idle.ask().readResponse())
+	require.Equal(t, "200 old true", held.ask().readResponse())
 
 	c, err := net.Dial("unix", "games.db.handover")
 	require.NoError(t, err)
@@ -187,6 +187,6 @@ func TestPrivate_OlderSuccessor(t *testing.T) {
 		}
 	}
 	require.NoError(t, old.wait())
-	assert.Equal(t, "closed", held.answer())
-	assert.Equal(t, "closed", idle.answer())
+	assert.Equal(t, "closed", held.readResponse())
+	assert.Equal(t, "closed", idle.readResponse())
 }

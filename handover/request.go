@@ -20,15 +20,15 @@ var errAbandoned = errors.New("handover: the request was canceled in this proces
 // has every method of the writers of net/http, because frameworks assert them without checking.
 type request struct {
 	http.ResponseWriter
-	gate      *gate
-	ctx       context.Context
-	cancel    context.CancelFunc
-	began     time.Time
-	safe      bool          // a GET or HEAD without a body
-	grpc      bool          // a gRPC call
-	forwarded bool          // the handler is the forwarder
-	hasBody   atomic.Bool   // the handler has called Write
-	settled   chan struct{} // closed when the handler returns or the request becomes a stream
+	gate         *gate
+	ctx          context.Context
+	cancel       context.CancelFunc
+	began        time.Time
+	safe         bool          // a GET or HEAD without a body
+	grpc         bool          // a gRPC call
+	forwarded    bool          // the handler is the forwarder
+	hasBody      atomic.Bool   // the handler has called Write
+	doneOrStream chan struct{} // closed when the handler returns or the request becomes a stream
 
 	notify sync.Once
 	gone   chan bool // the result of CloseNotify
@@ -46,7 +46,7 @@ type request struct {
 }
 
 func newRequest(g *gate, w http.ResponseWriter, r *http.Request) *request {
-	q := &request{ResponseWriter: w, gate: g, began: time.Now(), settled: make(chan struct{})}
+	q := &request{ResponseWriter: w, gate: g, began: time.Now(), doneOrStream: make(chan struct{})}
 	q.ctx, q.cancel = context.WithCancel(r.Context())
 	q.safe = (r.Method == http.MethodGet || r.Method == http.MethodHead) && r.ContentLength == 0
 	q.repeatable, q.grpc = q.safe, isGRPC(r.Header)
@@ -97,7 +97,7 @@ func (q *request) finish() bool {
 	return q.locked(func() bool {
 		q.returned, q.repeatable = true, false
 		if !q.stream {
-			close(q.settled)
+			close(q.doneOrStream)
 		}
 		if q.hijacked == nil {
 			delete(q.gate.running, q)
@@ -120,7 +120,7 @@ func (q *request) blocks() bool { return !q.stream && !q.repeatable && !q.retire
 // deadline passes first.
 func (q *request) await(deadline time.Time) bool {
 	select {
-	case <-q.settled:
+	case <-q.doneOrStream:
 		return true
 	case <-time.After(time.Until(deadline)):
 		return false
@@ -170,7 +170,7 @@ func (q *request) respond(stream bool) bool {
 		q.repeatable, q.responded = false, true
 		if stream && !q.stream && !q.returned {
 			q.stream = true
-			close(q.settled)
+			close(q.doneOrStream)
 			if q.gate.exiting {
 				q.gate.afterGrace(q.end)
 			}

@@ -99,7 +99,7 @@ func (s *shardEngine) commitSome(ctx context.Context, steps []engine.Step, out [
 		if err := s.look(ctx, machines); err != nil {
 			return len(steps), nothingStored(err)
 		}
-		t := s.begun()
+		t := s.newTxn()
 		for n = 0; n < len(steps); n++ {
 			out[n] = engine.Result{}
 			fits, err := t.add(ctx, &steps[n], &out[n])

@@ -33,7 +33,7 @@ func (s *shardEngine) Inherit(ctx context.Context, h engine.History) error {
 				return err
 			}
 			own[len(own)-1].After = s.known.state.pos
-			t := s.begun()
+			t := s.newTxn()
 			t.ops = append(t.ops, clientv3.OpPut(s.at(erasKey), encodeEras(append(slices.Clone(h.Eras), own[len(own)-1]))))
 			if stored, err := s.transact(ctx, t); stored || err != nil {
 				return err
@@ -61,7 +61,7 @@ func (s *shardEngine) Rewind(ctx context.Context) error {
 			if r.Responses[0].GetResponseRange().Count > 0 {
 				return errors.New("savepoint: cannot rewind a shard that has machines")
 			}
-			t := s.begun()
+			t := s.newTxn()
 			t.next.pos, t.next.spans = 0, garbage{}
 			t.ops = append(t.ops,
 				s.remove(of(spanKey, 0), of(spanKey, engine.All)),

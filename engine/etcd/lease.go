@@ -178,7 +178,7 @@ func (s *shardEngine) regain(ctx context.Context) error {
 // taking returns a transaction that makes this engine the shard's owner, by writing the owner key
 // and attaching it to the etcd lease g.
 func (s *shardEngine) taking(g grant) *txn {
-	t := s.begun()
+	t := s.newTxn()
 	t.requires = append(t.requires, s.nonePresent())
 	t.ops = append(t.ops, clientv3.OpPut(s.at(ownerKey), s.lease.value, clientv3.WithLease(g.id)))
 	return t

@@ -88,7 +88,7 @@ func (s *shardEngine) swap(ctx context.Context, name string, value []byte, may f
 			if have, err := noteOf(key, r.Responses[3]); !may(have) {
 				return err
 			}
-			t := s.begun()
+			t := s.newTxn()
 			t.ops = []clientv3.Op{clientv3.OpDelete(s.at(key))}
 			if value != nil {
 				t.ops[0] = clientv3.OpPut(s.at(key), seal(key, bytes.Clone(value)))

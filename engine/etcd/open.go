@@ -194,7 +194,7 @@ func (s *shardEngine) take(ctx context.Context) (done bool, err error) {
 	var g grant
 	var t *txn
 	if s.lease == nil {
-		t = s.begun()
+		t = s.newTxn()
 		t.next.clean = created || s.known.state.clean
 	} else if g, err = s.grant(ctx); err != nil {
 		return false, fmt.Errorf("%w: %w", engine.ErrUnavailable, err)
@@ -279,7 +279,7 @@ func (s *shardEngine) Close() error {
 	defer s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), min(closeTime, s.opt.Timeout))
 	defer cancel()
-	t := s.begun()
+	t := s.newTxn()
 	t.next.clean = true
 	t.ops = append(t.ops, clientv3.OpDelete(s.at(ownerKey)))
 	_, err := s.send(ctx, t)

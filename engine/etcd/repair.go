@@ -79,7 +79,7 @@ func (s *shardEngine) recount(ctx context.Context) error {
 			}
 			more = len(kvs) == headBatch
 		}
-		t := s.begun()
+		t := s.newTxn()
 		t.next.recount = false
 		for i, some := range all {
 			t.ops = append(t.ops, clientv3.OpPut(s.at(countKey+string(rune(i))), some.encode(i)))

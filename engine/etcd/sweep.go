@@ -56,7 +56,7 @@ func (s *shardEngine) sweep(ctx context.Context, before garbage) {
 	s.mu.Lock()
 	defer s.unlock()
 	for ctx.Err() == nil {
-		t := s.begun()
+		t := s.newTxn()
 		t.next.spans = garbage{runs: runs + t.next.spans.runs - min(before.runs, t.next.spans.runs), swept: runs, removals: t.next.spans.removals - min(before.removals, t.next.spans.removals)}
 		if stored, err := s.transact(ctx, t); stored || err != nil {
 			return
@@ -98,7 +98,7 @@ func (s *shardEngine) sweepSome(ctx context.Context, w *window, lost map[uint64]
 	if err := s.look(ctx, machines); err != nil || s.known.raw != raw {
 		return 0, false, err
 	}
-	t := s.begun()
+	t := s.newTxn()
 	found := map[uint64]bool{}
 	for _, sp := range slices.Backward(spans) {
 		if sp.damage != nil {

@@ -117,7 +117,7 @@ func (s *shardEngine) send(ctx context.Context, t *txn) (stored bool, err error)
 		}
 		if err == nil {
 			if err := s.setKnown(machines, r.Responses); err != nil {
-				return false, unsettled(doubt, err)
+				return false, commitError(doubt, err)
 			}
 			if !doubt {
 				return false, nil
@@ -133,11 +133,11 @@ func (s *shardEngine) send(ctx context.Context, t *txn) (stored bool, err error)
 		doubt = doubt || why == nil
 		switch {
 		case ctx.Err() != nil:
-			return false, unsettled(doubt, over(ctx))
+			return false, commitError(doubt, over(ctx))
 		case !doubt, why == errClient, why == witness.ErrDiverged:
-			return false, unsettled(doubt, why)
+			return false, commitError(doubt, why)
 		case p.wait(ctx) != nil:
-			return false, unsettled(doubt, over(ctx))
+			return false, commitError(doubt, over(ctx))
 		}
 	}
 }
@@ -170,7 +170,7 @@ func (s *shardEngine) committed(ctx context.Context, sent sending) (bool, error)
 			low, compacted = middle, middle > sent.seen
 			continue
 		case err != nil:
-			return false, unsettled(true, err)
+			return false, commitError(true, err)
 		}
 		kvs := r.Responses[0].GetResponseRange().Kvs
 		if len(kvs) == 0 || string(kvs[0].Value) == sent.from {
@@ -179,7 +179,7 @@ func (s *shardEngine) committed(ctx context.Context, sent sending) (bool, error)
 		}
 		then, err := decodeState(string(kvs[0].Value))
 		if err != nil {
-			return false, unsettled(true, err)
+			return false, commitError(true, err)
 		}
 		if !then.mayHaveForgotten(s.id) {
 			return then.has(s.id, sent.n), nil
@@ -187,7 +187,7 @@ func (s *shardEngine) committed(ctx context.Context, sent sending) (bool, error)
 		high = middle
 	}
 	if compacted {
-		return false, unsettled(true, fmt.Errorf("the response was lost, %d other processes have written since, and the cluster has compacted its revision history", maxWriters))
+		return false, commitError(true, fmt.Errorf("the response was lost, %d other processes have written since, and the cluster has compacted its revision history", maxWriters))
 	}
 	return false, nil
 }
@@ -201,16 +201,16 @@ func (s *shardEngine) has(ctx context.Context, sent sending) (bool, error) {
 		case err == nil:
 			return s.committed(ctx, sent)
 		case !errors.Is(err, engine.ErrUnavailable):
-			return false, unsettled(true, err)
+			return false, commitError(true, err)
 		case p.wait(ctx) != nil:
-			return false, unsettled(true, over(ctx))
+			return false, commitError(true, over(ctx))
 		}
 	}
 }
 
-// unsettled wraps why in ErrInDoubt if the transaction may have committed, and otherwise in
+// commitError wraps why in ErrInDoubt if the transaction may have committed, and otherwise in
 // ErrNothingStored.
-func unsettled(doubt bool, why error) error {
+func commitError(doubt bool, why error) error {
 	if doubt {
 		return fmt.Errorf("%w: %w", engine.ErrInDoubt, why)
 	}

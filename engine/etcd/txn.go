@@ -46,7 +46,8 @@ const (
 	headBytes = 160
 )
 
-func (s *shardEngine) begun() *txn {
+// newTxn returns a transaction without writes that starts from the known state of the shard.
+func (s *shardEngine) newTxn() *txn {
 	t := &txn{s: s, next: s.known.state, changes: map[string]*change{}, tallies: s.known.tallies, spans: map[uint64]*span{}}
 	t.next.clean = s.lease == nil && t.next.clean
 	t.span.first = t.next.pos + 1

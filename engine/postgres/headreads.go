@@ -64,7 +64,7 @@ func (r *reader) sharedHead(ctx context.Context, machine string) (headRow, error
 			return nil
 		}
 		reads := r.headReads.take(mine)
-		if r.writer.unsettled.Load() { // The others must first wait for a write that is in doubt.
+		if r.writer.inDoubt.Load() { // The others must first wait for a write that is in doubt.
 			reads = reads[:1]
 		}
 		return r.answerHeads(ctx, c, reads)

@@ -186,7 +186,7 @@ func TestProjection_Killed(t *testing.T) {
 
 func TestProjection_RestoredBackup(t *testing.T) {
 	url, dir := newLedgerURL(t), t.TempDir()
-	settle := func(s *savepoint.Store[Match], ids ...string) (due, rows []string) {
+	playAndProject := func(s *savepoint.Store[Match], ids ...string) (due, rows []string) {
 		l := ledger{s.DB(), connect(t, url, nil)}
 		due, last := playMatches(t, s, ids...)
 		defer inBackground(t, l.run)()
@@ -194,15 +194,15 @@ func TestProjection_RestoredBackup(t *testing.T) {
 		return due, l.rows(t)
 	}
 	s := openMatches(t, url, filepath.Join(dir, "games.db"))
-	early, _ := settle(s, "early")
+	early, _ := playAndProject(s, "early")
 	_, err := s.DB().BackupFile(t.Context(), filepath.Join(dir, "backup.db"))
 	require.NoError(t, err)
-	settle(s, "lost")
+	playAndProject(s, "lost")
 
-	late, rows := settle(openMatches(t, url, filepath.Join(dir, "backup.db")), "late1", "late2")
+	late, rows := playAndProject(openMatches(t, url, filepath.Join(dir, "backup.db")), "late1", "late2")
 	assert.Equal(t, append(early, late...), rows)
 
-	due, rows := settle(openMatches(t, url, filepath.Join(dir, "unrelated.db")), "other")
+	due, rows := playAndProject(openMatches(t, url, filepath.Join(dir, "unrelated.db")), "other")
 	assert.Equal(t, due, rows, "as after an import, no position is valid")
 }
 

@@ -89,7 +89,7 @@ func (r *reader) once(ctx context.Context, dog *watchdog, do func(ctx context.Co
 		return false, err
 	}
 	if r.writer != nil {
-		if err := r.writer.settle(ctx); err != nil {
+		if err := r.writer.resolveDoubt(ctx); err != nil {
 			return true, err
 		}
 	}

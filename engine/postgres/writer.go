@@ -42,8 +42,8 @@ type writer struct {
 	warning atomic.Pointer[string]    // the server's warning about the last transaction
 	working atomic.Pointer[time.Time] // when the server was last seen working on a slow transaction
 
-	// unsettled is set while a transaction whose callers received ErrInDoubt may still commit.
-	unsettled atomic.Bool
+	// inDoubt is set while a transaction whose callers received ErrInDoubt may still commit.
+	inDoubt atomic.Bool
 
 	lock   semaphore // guards the fields below
 	conn   *pgx.Conn
@@ -139,7 +139,7 @@ func (w *writer) transact(ctx context.Context, size int, try attempt) (receipt, 
 		}
 		if why := w.over(ctx, until); why != nil {
 			if sent {
-				w.unsettled.Store(true)
+				w.inDoubt.Store(true)
 				why = fmt.Errorf("%w: %w", engine.ErrInDoubt, why)
 			}
 			return receipt{}, fmt.Errorf("%w: %w", why, err)
@@ -282,7 +282,7 @@ func (w *writer) use(ctx context.Context, c *pgx.Conn, sent bool) (stored bool, 
 	w.conn = c
 	w.epoch = epoch
 	w.writes = writes
-	w.unsettled.Store(false)
+	w.inDoubt.Store(false)
 	return stored, receipt{pos: uint64(pos), heard: true}, nil
 }
 
@@ -313,18 +313,18 @@ func endSessions(ctx context.Context, c *pgx.Conn, node [16]byte) error {
 	return err
 }
 
-// settle makes sure that a transaction that was reported as in doubt can no longer commit, so that
-// later reads show its final outcome. If there is such a transaction, settle replaces the
-// connection.
-func (w *writer) settle(ctx context.Context) error {
-	if !w.unsettled.Load() {
+// resolveDoubt makes sure that a transaction that was reported as in doubt can no longer commit, so
+// that later reads show its final outcome. If there is such a transaction, resolveDoubt replaces
+// the connection.
+func (w *writer) resolveDoubt(ctx context.Context) error {
+	if !w.inDoubt.Load() {
 		return nil
 	}
 	if err := w.acquire(ctx); err != nil {
 		return err
 	}
 	defer w.release()
-	if !w.unsettled.Load() {
+	if !w.inDoubt.Load() {
 		return nil
 	}
 	_, _, err := w.connect(ctx, false)

@@ -60,7 +60,7 @@ func (t Type) Repeat(paths []string, repaired, state []byte) (result []byte, dou
 		switch {
 		case !codec.Equal(decode(got.value), decode(want.value)):
 			note(path, errGone)
-		case got.owners != want.owners || !sameSeats(result, repaired, steps, renamed):
+		case got.owners != want.owners || !sameOrder(result, repaired, steps, renamed):
 			note(path, errors.New("it may now belong to another player"))
 		case old.value != nil && (renamed || (isText && decode(want.value) != any(text))) && isLastElement(repaired, steps):
 			note(path, errors.New("the repair may have added it, and the state now has another element there"))
@@ -121,10 +121,10 @@ func isLastElement(state []byte, steps fieldpath.Path) bool {
 	return ok && steps[n].Name == strconv.Itoa(len(list)-1)
 }
 
-// sameSeats reports whether the lists on a path seem to have the same order in two states, judging
+// sameOrder reports whether the lists on a path seem to have the same order in two states, judging
 // by their strings and by the lists next to them, as Names is next to Scores. If all is set, every
 // element must also have the same identity.
-func sameSeats(a, b []byte, steps fieldpath.Path, all bool) bool {
+func sameOrder(a, b []byte, steps fieldpath.Path, all bool) bool {
 	for n, s := range steps {
 		x, isList := decode(lookup(a, steps[:n], true).value).([]any)
 		y, _ := decode(lookup(b, steps[:n], true).value).([]any)

@@ -91,7 +91,7 @@ func (l *List) Game(id string) *Game {
 func (g *Game) Saving(w Write) {
 	g.list.mu.Lock()
 	defer g.list.mu.Unlock()
-	g.settle()
+	g.collectResults()
 	if g.oldest == nil {
 		g.oldest = w
 	} else {
@@ -106,7 +106,7 @@ func (g *Game) Saving(w Write) {
 func (g *Game) Failed(w Write, err error, urgent bool) {
 	g.list.mu.Lock()
 	defer g.list.mu.Unlock()
-	g.settle()
+	g.collectResults()
 	g.oldest, g.latest = nil, nil
 	begins := g.problem == nil
 	g.record(w, err)
@@ -132,15 +132,15 @@ func (g *Game) Dropped() {
 	if g != nil {
 		g.list.mu.Lock()
 		defer g.list.mu.Unlock()
-		g.settle()
+		g.collectResults()
 		g.list.report(g.entry)
 		g.record(nil, nil)
 	}
 }
 
-// settle takes the results of the writes that have finished, and ends a problem that the
+// collectResults takes the results of the writes that have finished, and ends a problem that the
 // application has been told of.
-func (e *entry) settle() {
+func (e *entry) collectResults() {
 	for {
 		if e.call != nil && e.call.Told() {
 			e.record(nil, nil)
@@ -206,7 +206,7 @@ func (l *List) tick() {
 // reports whether another look is needed.
 func (l *List) look(grace time.Duration) (again bool) {
 	for e := range l.entries {
-		e.settle()
+		e.collectResults()
 		if e.problem != nil && time.Since(e.since) >= grace {
 			l.report(e)
 		}
