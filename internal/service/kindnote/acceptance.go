@@ -36,7 +36,9 @@ func AcceptsLoss() (bool, error) {
 	return on, nil
 }
 
-// An Acceptance holds the losses of stored fields that the operator has accepted.
+// An Acceptance holds the losses of stored fields that the operator has accepted in the options or
+// the environment of this process. Unlike a [Consent], it is not stored, so it ends when the
+// setting is removed, and it never permits a release to lack an event.
 type Acceptance struct {
 	All   bool     // any field of a kind that Named does not mention
 	Named []string // each as "kind:field"

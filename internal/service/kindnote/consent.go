@@ -6,8 +6,9 @@ import (
 )
 
 // A Consent lists what a release may lack of a kind, because the operator has run the command
-// rollback. It is part of the kind's note. Each release that writes to the kind stores only the part
-// that it needs, so the consent ends with the first release that lacks nothing.
+// rollback. Unlike an [Acceptance], it is stored in the kind's note, and covers events, phases and
+// versions as well as fields. Each release that writes to the kind stores only the part that it
+// needs, so the consent ends with the first release that lacks nothing.
 //
 // The type also crosses the admin socket in gob encoding.
 type Consent struct {
@@ -45,8 +46,9 @@ func (n *Note) SetConsent(c *Consent) {
 	n.storeWriter(w, c != nil || w.Shapes != nil)
 }
 
-// A Waiver applies a Consent to a release that is being registered, and collects the part that this
-// release needs. A nil Waiver permits nothing.
+// A Waiver applies a [Consent] to a release that is being registered, and collects the part that
+// this release needs. It is no further source of permission, and exists only in memory. A nil
+// Waiver permits nothing.
 type Waiver struct {
 	Given  *Consent // nil permits everything, to find out which consent the release needs
 	Needed Consent
@@ -63,27 +65,50 @@ func (n *Note) WaiverFor(version uint64) *Waiver {
 // Probes reports whether w permits everything.
 func (w *Waiver) Probes() bool { return w != nil && w.Given == nil }
 
-// Field reports whether the release may lack a field or a registered type.
+// Field reports whether the release may lack a field or a registered type. If so, it adds the name
+// to w.Needed.
 func (w *Waiver) Field(name string) bool {
-	return w != nil && (w.Probes() || slices.Contains(w.Given.Fields, name)) && need(&w.Needed.Fields, name)
-}
-
-// Event reports whether the release may lack an event.
-func (w *Waiver) Event(name string) bool {
-	return w != nil && (w.Probes() || slices.Contains(w.Given.Events, name)) && need(&w.Needed.Events, name)
-}
-
-// Phase reports whether the release may lack a phase.
-func (w *Waiver) Phase(name string) bool {
-	return w != nil && (w.Probes() || w.Given.AnyPhase || slices.Contains(w.Given.Phases, name)) && need(&w.Needed.Phases, name)
-}
-
-// need adds a name to a sorted list, and returns true.
-func need(names *[]string, name string) bool {
-	if i, found := slices.BinarySearch(*names, name); !found {
-		*names = slices.Insert(*names, i, name)
+	if w == nil {
+		return false
 	}
-	return true
+	permitted := w.Probes() || slices.Contains(w.Given.Fields, name)
+	if permitted {
+		w.Needed.Fields = insertSorted(w.Needed.Fields, name)
+	}
+	return permitted
+}
+
+// Event reports whether the release may lack an event. If so, it adds the name to w.Needed.
+func (w *Waiver) Event(name string) bool {
+	if w == nil {
+		return false
+	}
+	permitted := w.Probes() || slices.Contains(w.Given.Events, name)
+	if permitted {
+		w.Needed.Events = insertSorted(w.Needed.Events, name)
+	}
+	return permitted
+}
+
+// Phase reports whether the release may lack a phase. If so, it adds the name to w.Needed.
+func (w *Waiver) Phase(name string) bool {
+	if w == nil {
+		return false
+	}
+	permitted := w.Probes() || w.Given.AnyPhase || slices.Contains(w.Given.Phases, name)
+	if permitted {
+		w.Needed.Phases = insertSorted(w.Needed.Phases, name)
+	}
+	return permitted
+}
+
+// insertSorted adds a name to a sorted list that lacks it, and returns the list.
+func insertSorted(names []string, name string) []string {
+	i, found := slices.BinarySearch(names, name)
+	if found {
+		return names
+	}
+	return slices.Insert(names, i, name)
 }
 
 // LacksEvent reports whether Event has permitted the release to lack an event.

@@ -65,7 +65,7 @@ func (n *Note) RenamedFields(reads Reads) (names []string) {
 					return d.What == codec.Gone && !slices.ContainsFunc(up, func(u codec.Change) bool { return u.Path == d.Path })
 				})
 				if c.What == codec.Added && read && unread {
-					need(&names, fieldName(event, c.Path))
+					names = insertSorted(names, fieldName(event, c.Path))
 				}
 			}
 		}
@@ -156,7 +156,7 @@ type Fields struct {
 	Stored  []Shape                // shapes of the states and events in the file
 	Old     bool                   // see Note.Old
 	Accept  bool                   // data of a newer minor version may be read
-	Lossy   bool                   // stored fields are being dropped because of an Acceptance
+	Lossy   bool                   // stored fields are being dropped because of an Acceptance or a Waiver
 	Drop    func(path string) bool // for fields of the state; nil if none may be dropped
 	Log     *slog.Logger
 
