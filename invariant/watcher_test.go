@@ -18,9 +18,9 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// These tests use the fake clock of package synctest, so a watcher's pauses do not depend on the
-// load of the host.
-func settle() {
+// awaitWatcher lets a watcher catch up. These tests use the fake clock of package synctest, so a
+// watcher's pauses do not depend on the load of the host.
+func awaitWatcher() {
 	time.Sleep(time.Second)
 	synctest.Wait()
 }
@@ -32,12 +32,12 @@ func TestWatcher(t *testing.T) {
 		db, tables := openAt(t, savepoint.Memory, tableKind(), w.Hooks())
 		go w.Run(t.Context(), db)
 		play(t, tables, "a", Bet{5})
-		settle()
+		awaitWatcher()
 		assert.Equal(t, report.Good, db.Health().Status)
 		assert.ErrorContains(t, w.Run(t.Context(), db), "already running")
 
 		play(t, tables, "a", Bet{-1}, Bet{500}, Bet{1})
-		settle()
+		awaitWatcher()
 		assert.Equal(t, []invariant.Violation{
 			{Kind: "table", ID: "a", Seq: 2, Rule: "`Pot` never falls", Found: "'bet' takes `Pot` from 5 to 4"},
 			{Kind: "table", ID: "a", Seq: 3, Rule: chipsRule, Found: "the sum is 700"},
@@ -47,17 +47,17 @@ func TestWatcher(t *testing.T) {
 		assert.Equal(t, 2, strings.Count(log.String(), "invariant violated"))
 
 		must(tables.Recover(t.Context(), "a", savepoint.RecoverOptions{To: savepoint.AtSeq(3)}))
-		settle()
+		awaitWatcher()
 		assert.Len(t, w.List(), 1, "the point is a bad one")
 		must(tables.Recover(t.Context(), "a", savepoint.RecoverOptions{To: savepoint.AtSeq(1)}))
-		settle()
+		awaitWatcher()
 		assert.Equal(t, report.Good, db.Health().Status)
 
 		play(t, tables, "b", Bet{500})
 		play(t, tables, "c", Bet{500})
-		settle()
+		awaitWatcher()
 		require.NoError(t, tables.Purge(t.Context(), "b"))
-		settle()
+		awaitWatcher()
 		assert.Len(t, w.List(), 1)
 		require.NoError(t, db.Close())
 		time.Sleep(24 * time.Hour)
@@ -74,7 +74,7 @@ func TestWatcher_Strategies(t *testing.T) {
 			db, tables := openAt(t, savepoint.Memory, kind, w.Hooks())
 			go w.Run(t.Context(), db)
 			must(tables.Save(t.Context(), "a", Table{Pot: 1}))
-			settle()
+			awaitWatcher()
 			assert.Equal(t, invariant.Stats{Checked: 1, Violations: 1}, w.Stats(), strategy)
 			assert.ErrorIs(t, must(invariant.NewWatcher(written("tabel"), nil)).Run(t.Context(), db), savepoint.ErrNotFound)
 		})
@@ -102,7 +102,7 @@ func TestWatcher_Behind(t *testing.T) {
 		w := must(invariant.NewWatcher(written("table", "`Pot` is at most 1004"), nil))
 		db, tables := openAt(t, savepoint.Memory, kind, w.Hooks())
 		play(t, tables, "a", slices.Repeat([]savepoint.Event[Table]{slow{}}, 1005)...)
-		settle()
+		awaitWatcher()
 		slowed.Store(true)
 		go w.Run(t.Context(), db)
 		time.Sleep(10 * time.Second)
@@ -110,7 +110,7 @@ func TestWatcher_Behind(t *testing.T) {
 		slowed.Store(false)
 		assert.Positive(t, checked)
 		assert.LessOrEqual(t, checked, int64(10_000/50))
-		settle()
+		awaitWatcher()
 		assert.Equal(t, invariant.Stats{Checked: 1000, Skipped: 5, Violations: 1}, w.Stats())
 	})
 	w := must(invariant.NewWatcher(written("table"), nil))

@@ -48,8 +48,9 @@ func (c casino) play(t *testing.T, prefix string, n int) (due []Awarded, last ui
 	return due, last
 }
 
-// settle runs the example until it has reached a position, and returns all awards in the database.
-func (c casino) settle(t *testing.T, pos uint64) (awards []Awarded) {
+// runUntil runs the example until it has reached a position, and returns all awards in the
+// database.
+func (c casino) runUntil(t *testing.T, pos uint64) (awards []Awarded) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	ended := make(chan error, 1)
@@ -117,7 +118,7 @@ func TestExactlyOnce_Killed(t *testing.T) {
 	}
 	c = openCasino(t, path, prizesKind)
 	assert.False(t, c.OpenReport().Clean)
-	assert.Equal(t, due, c.settle(t, last))
+	assert.Equal(t, due, c.runUntil(t, last))
 	assert.Equal(t, map[string]int{"ann": 0, "bob": 600}, must(c.prizes.Load(t.Context(), "all")).Value.Coins)
 }
 
@@ -126,14 +127,14 @@ func TestExactlyOnce_RestoreAndImport(t *testing.T) {
 	backup, imported := filepath.Join(dir, "backup.db"), filepath.Join(dir, "imported.db")
 	c := openCasino(t, filepath.Join(dir, "casino.db"), prizesKind)
 	due, last := c.play(t, "early", 2)
-	c.settle(t, last)
+	c.runUntil(t, last)
 	must(c.BackupFile(ctx, backup))
 	_, last = c.play(t, "lost", 2)
-	c.settle(t, last)
+	c.runUntil(t, last)
 
 	c = openCasino(t, backup, prizesKind)
 	more, last := c.play(t, "late", 3)
-	assert.Equal(t, append(due, more...), c.settle(t, last))
+	assert.Equal(t, append(due, more...), c.runUntil(t, last))
 	require.NoError(t, c.Close())
 
 	var export, output bytes.Buffer
@@ -144,7 +145,7 @@ func TestExactlyOnce_RestoreAndImport(t *testing.T) {
 	require.Zero(t, cli.Run(ctx, []string{"import", imported, file}, nil, &output, &output, kinds...), &output)
 	c = openCasino(t, imported, prizesKind)
 	_, last = c.play(t, "new", 1)
-	c.settle(t, last)
+	c.runUntil(t, last)
 	assert.Equal(t, map[string]int{"ann": 0, "bob": 60}, must(c.prizes.Load(ctx, "all")).Value.Coins)
 }
 
@@ -153,7 +154,7 @@ func TestExactlyOnce_DeletedGameKeepsItsPrize(t *testing.T) {
 	due, _ := c.play(t, "deleted", 1)
 	must(c.games.Delete(t.Context(), "deleted0"))
 	more, last := c.play(t, "next", 1)
-	assert.Equal(t, append(due, more...), c.settle(t, last))
+	assert.Equal(t, append(due, more...), c.runUntil(t, last))
 }
 
 func TestRun_Resume(t *testing.T) {

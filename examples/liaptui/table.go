@@ -87,15 +87,15 @@ func (t *table) playGame(ctx context.Context, number int, by string, y *tally) (
 	next := 0
 	for ; result == "" && err == nil && ctx.Err() == nil; next = (next + 1) % window {
 		t.think(ctx)
-		if err = t.settle(acks[next], y); err == nil {
+		if err = t.awaitMove(acks[next], y); err == nil {
 			acks[next] = room.GoUpdate(writes, move, savepoint.By(by))
 		}
 		if t.c.pace > 0 && err == nil { // There may be spectators.
-			err, acks[next] = t.settle(acks[next], y), nil
+			err, acks[next] = t.awaitMove(acks[next], y), nil
 		}
 	}
 	for i := range window {
-		if e := t.settle(acks[(next+i)%window], y); err == nil {
+		if e := t.awaitMove(acks[(next+i)%window], y); err == nil {
 			err = e
 		}
 	}
@@ -113,8 +113,8 @@ func (t *table) think(ctx context.Context) {
 	}
 }
 
-// settle waits until a move is on disk.
-func (t *table) settle(ack *savepoint.Ack, y *tally) error {
+// awaitMove waits until a move is on disk.
+func (t *table) awaitMove(ack *savepoint.Ack, y *tally) error {
 	if ack == nil {
 		return nil
 	}

@@ -66,11 +66,11 @@ func (s *sockets[S, V]) serve(w http.ResponseWriter, r *http.Request, id, player
 	conn.SetReadLimit(maxRequest)
 
 	// A handover cancels the request's context, and so does the first goroutine to fail.
-	// After Accept, a disconnection need not cancel it, so answer detects that by reading.
+	// After Accept, a disconnection need not cancel it, so serveMoves detects that by reading.
 	ctx, stop := context.WithCancelCause(r.Context())
 	views := make(chan savepoint.State[V])
 	go runPart(stop, func() error { return s.watch(ctx, id, player, views) })
-	go runPart(stop, func() error { return s.answer(ctx, conn, id, player) })
+	go runPart(stop, func() error { return s.serveMoves(ctx, conn, id, player) })
 	runPart(stop, func() error { return s.push(ctx, conn, views) })
 
 	if isAny(context.Cause(ctx), savepoint.ErrNotFound, savepoint.ErrBadID) {
@@ -139,9 +139,9 @@ func (s *sockets[S, V]) push(ctx context.Context, conn *websocket.Conn, views <-
 	}
 }
 
-// answer replies to requests in order. To have one sent again, it ends the connection, so the
+// serveMoves replies to requests in order. To have one sent again, it ends the connection, so the
 // client needs only one way to recover.
-func (s *sockets[S, V]) answer(ctx context.Context, conn *websocket.Conn, id, player string) error {
+func (s *sockets[S, V]) serveMoves(ctx context.Context, conn *websocket.Conn, id, player string) error {
 	for {
 		// Close ends this read. Canceling it would drop the connection without a status.
 		var req request

@@ -77,7 +77,7 @@ type rallyLull struct{}
 
 func (rallyLull) Apply(s *rally, _ savepoint.Meta) error { s.Note = ""; return nil }
 
-// Rebuild appends no record if only earlier states change, but it must still settle a rehearsal.
+// Rebuild appends no record if only earlier states change, but it must still satisfy a rehearsal.
 func TestDB_Rehearse_OutcomeRebuilt(t *testing.T) {
 	path, o := filepath.Join(t.TempDir(), "games.db"), savepoint.Options{}
 	db, s := openRallies(t, path, o)

@@ -62,16 +62,16 @@ func measure(b *testing.B, how mode, s size, path string, logs *os.File) {
 	ctx, stop := context.WithCancel(b.Context())
 	defer stop()
 	l := startLoad(ctx, s, addr)
-	settle := func() {
-		time.Sleep(s.settle)
+	observe := func() {
+		time.Sleep(s.observed)
 		require.Eventually(b, func() bool { return l.live.Load() == int64(s.streams) }, time.Minute, 10*time.Millisecond, "all streams are live")
 	}
-	settle()
+	observe()
 	var quiet, worst figures
 	for b.Loop() {
 		l.touchAll(ctx)
 		l.nextPeriod()
-		time.Sleep(s.settle / 4)
+		time.Sleep(s.observed / 4)
 		quiet.add(l.nextPeriod())
 
 		if s.migrate {
@@ -85,7 +85,7 @@ func measure(b *testing.B, how mode, s size, path string, logs *os.File) {
 		if how == byHandover {
 			old.awaitExit(b)
 		}
-		settle()
+		observe()
 		f := l.nextPeriod()
 		b.Logf("failed %d, pause %v, slowest move %v, slowest list %v", f.failed, f.pause.Round(time.Millisecond), f.move.Round(time.Millisecond), f.list.Round(time.Millisecond))
 		worst.add(f)

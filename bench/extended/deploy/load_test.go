@@ -26,15 +26,15 @@ type size struct {
 	playShare      int           // one in this many games is in play
 	migrate        bool          // each release adds a migration, and lists the lobby before it serves
 	moves, lists   float64       // per second
-	settle         time.Duration // how long a deploy is observed after the old process has exited
+	observed       time.Duration // how long a deploy is observed after the old process has exited
 }
 
 var (
-	fullSize  = size{games: 100_000, playShare: 10, streams: 2000, moves: 770, lists: 10, settle: 4 * time.Second}
-	shortSize = size{games: 1000, playShare: 10, streams: 20, moves: 100, lists: 10, settle: 500 * time.Millisecond}
+	fullSize  = size{games: 100_000, playShare: 10, streams: 2000, moves: 770, lists: 10, observed: 4 * time.Second}
+	shortSize = size{games: 1000, playShare: 10, streams: 20, moves: 100, lists: 10, observed: 500 * time.Millisecond}
 
-	// 200,000 finished games and 100 in play. The background checks begin while a deploy settles.
-	migrationSize = size{games: 200_100, playShare: 2001, migrate: true, streams: 100, moves: 100, lists: 10, settle: 8 * time.Second}
+	// 200,000 finished games and 100 in play. The background checks begin during the observation.
+	migrationSize = size{games: 200_100, playShare: 2001, migrate: true, streams: 100, moves: 100, lists: 10, observed: 8 * time.Second}
 )
 
 // retryPause is how long a player waits after a failed request.

@@ -65,7 +65,7 @@ func appendTo(p peer.Peer, dir string, load *workload.Load, o Appending) (r Appe
 	if err := Fill(s, load, 0, o.Machines, 1, 1); err != nil {
 		return r, fmt.Errorf("%s: fill: %w", p.Name, err)
 	}
-	if err := peer.Settle(s); err != nil {
+	if err := peer.Checkpoint(s); err != nil {
 		return r, fmt.Errorf("%s: %w", p.Name, err)
 	}
 	written, counted := int64(0), false
@@ -237,7 +237,7 @@ func (r *appending) async() error {
 	ring := make([]slot, r.o.Window)
 	random := rand.New(rand.NewPCG(1, 7))
 	start := time.Now()
-	settle := func(s *slot) error {
+	await := func(s *slot) error {
 		if s.wait == nil {
 			return nil
 		}
@@ -250,7 +250,7 @@ func (r *appending) async() error {
 	var at int
 	for ; time.Since(start) < r.o.Duration; at++ {
 		s := &ring[at%len(ring)]
-		if err := settle(s); err != nil {
+		if err := await(s); err != nil {
 			return err
 		}
 		s.begin = time.Now()
@@ -261,7 +261,7 @@ func (r *appending) async() error {
 		}
 	}
 	for i := range ring {
-		if err := settle(&ring[(at+i)%len(ring)]); err != nil {
+		if err := await(&ring[(at+i)%len(ring)]); err != nil {
 			return err
 		}
 	}
@@ -271,7 +271,7 @@ func (r *appending) async() error {
 // finish makes the database do its deferred work, and sets the result.
 func (r *appending) finish(start time.Time) error {
 	n, ran := r.events.Load(), time.Since(start)
-	err := peer.Settle(r.s)
+	err := peer.Checkpoint(r.s)
 	r.result = Appended{
 		Rate: float64(n) / time.Since(start).Seconds(), Acked: float64(n) / ran.Seconds(), Events: n,
 		P50: r.latency.Quantile(0.5), P99: r.latency.Quantile(0.99), Processor: (host.ProcessorTime() - r.used) / time.Duration(max(n, 1)),

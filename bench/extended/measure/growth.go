@@ -72,8 +72,8 @@ func Grow(p peer.Peer, dir string, load *workload.Load, machines, events int, d 
 	return g, err
 }
 
-// settles is how long a newly opened database is given to finish its background work.
-const settles = 5 * time.Second
+// startupTime is how long a newly opened database is given to finish its background work.
+const startupTime = 5 * time.Second
 
 // idle returns how much memory a database uses while it is open and idle.
 func idle(p peer.Peer, dir string, load *workload.Load) (bytes int64, err error) {
@@ -83,7 +83,7 @@ func idle(p peer.Peer, dir string, load *workload.Load) (bytes int64, err error)
 	if err != nil {
 		return 0, err
 	}
-	time.Sleep(settles)
+	time.Sleep(startupTime)
 	debug.FreeOSMemory()
 	return max(status("RssAnon:")-before, 0), s.Close()
 }

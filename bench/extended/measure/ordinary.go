@@ -89,7 +89,7 @@ func playUntilKilled(p peer.Peer, dir string, o Ordinary, report func(Served) er
 	if err := startProjection(server); err != nil {
 		return err
 	}
-	if err := server.Settle(); err != nil {
+	if err := server.Checkpoint(); err != nil {
 		return err
 	}
 	r, err := measureMoves(players, dir)
@@ -118,7 +118,7 @@ func startProjection(server peer.Server) error {
 	return nil
 }
 
-// measureMoves plays for the duration of the load, and then settles the database.
+// measureMoves plays for the duration of the load, and then checkpoints the database.
 func measureMoves(p *players, dir string) (r Served, err error) {
 	moves := p.o.moves()
 	perMove := func(n int64) float64 { return float64(n) / float64(moves) }
@@ -130,7 +130,7 @@ func measureMoves(p *players, dir string) (r Served, err error) {
 	usedBefore := host.ProcessorTime()
 
 	took, err := p.play(moves)
-	err = errors.Join(err, p.server.Settle())
+	err = errors.Join(err, p.server.Checkpoint())
 
 	r.Processor = (host.ProcessorTime() - usedBefore) / time.Duration(moves)
 	r.Memory = memory.end().Own
@@ -192,7 +192,7 @@ func finishedGameSize(p peer.Peer, dir string, o Ordinary) (float64, error) {
 		return 0, err
 	}
 	err = newPlayers(o, server).fill(0)
-	if err := errors.Join(err, server.Settle(), server.Close()); err != nil {
+	if err := errors.Join(err, server.Checkpoint(), server.Close()); err != nil {
 		return 0, err
 	}
 	// pebble keeps its logs for reuse after it has flushed them. They do not grow with the games.

@@ -32,7 +32,7 @@ type gameLog interface {
 	// replay calls fn for each event of the games that are listed as in play, game by game.
 	replay(fn func(id string, event []byte) error) error
 	Counter
-	settler
+	checkpointer
 	Close() error
 }
 

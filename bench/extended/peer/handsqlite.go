@@ -131,9 +131,9 @@ func (l *sqliteLog) replay(fn func(string, []byte) error) error {
 	return rows.Err()
 }
 
-// settle waits for the connection, because a checkpoint fails inside a transaction.
-func (l *sqliteLog) settle() error {
+// checkpoint waits for the connection, because a checkpoint fails inside a transaction.
+func (l *sqliteLog) checkpoint() error {
 	l.connMu.Lock()
 	defer l.connMu.Unlock()
-	return l.sqliteDB.settle()
+	return l.sqliteDB.checkpoint()
 }

@@ -19,9 +19,9 @@ type Server interface {
 	// Lobby returns the IDs of up to lobbySize games that a player is playing, or of open games if
 	// player is empty.
 	Lobby(player string) ([]string, error)
-	// Settle does the work that the database has deferred, like the function Settle. It also
-	// returns the first error of the server's background work, such as its timers.
-	Settle() error
+	// Checkpoint does the work that the database has deferred, like the function Checkpoint. It
+	// also returns the first error of the server's background work, such as its timers.
+	Checkpoint() error
 	// Close stops the background work, and closes the database cleanly.
 	Close() error
 }

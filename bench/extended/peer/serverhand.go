@@ -211,7 +211,7 @@ func (s *roomServer) Lobby(player string) ([]string, error) {
 	return slices.Clone(ids[:min(lobbySize, len(ids))]), nil
 }
 
-func (s *roomServer) Settle() error { return errors.Join(s.log.settle(), s.failed.Err()) }
+func (s *roomServer) Checkpoint() error { return errors.Join(s.log.checkpoint(), s.failed.Err()) }
 
 func (s *roomServer) Close() error {
 	s.eachRoom(func(r *room) {

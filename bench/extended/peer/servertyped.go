@@ -110,7 +110,7 @@ func (s *typedServer) Lobby(player string) (ids []string, err error) {
 	return ids, nil
 }
 
-func (s *typedServer) Settle() error {
+func (s *typedServer) Checkpoint() error {
 	err := s.db.Pause(context.Background(), func() error { return nil })
 	return errors.Join(err, s.failed.Err())
 }

@@ -106,8 +106,8 @@ func newBot(g *Game, seat int, r *rand.Rand) *bot {
 	return b
 }
 
-// need is the number of piles still missing; negative if there are too many.
-func (b *bot) need() int { return b.g.Players[b.seat].Declared - b.g.Players[b.seat].Piles }
+// missingPiles returns the number of piles still missing, which is negative if there are too many.
+func (b *bot) missingPiles() int { return b.g.Players[b.seat].Declared - b.g.Players[b.seat].Piles }
 
 // wantsRedeal asks for a redeal two times out of three, but keeps a hand with strong sets.
 func (b *bot) wantsRedeal() bool { return b.estimate() < 3000 && b.r.IntN(3) > 0 }
@@ -192,7 +192,7 @@ func (b *bot) chance(set []Piece) int {
 // lead plays the set that is expected to win the most of the piles still needed, or else the
 // weakest piece.
 func (b *bot) lead() []Piece {
-	need := b.need()
+	need := b.missingPiles()
 	weakest := b.hand[len(b.hand)-1:]
 	if b.blunder() {
 		sets := Sets(b.hand)
@@ -226,13 +226,13 @@ func (b *bot) follow() []Piece {
 	if b.blunder() {
 		return b.pick(n)
 	}
-	if b.need() >= n {
+	if b.missingPiles() >= n {
 		if set := b.beat(n, wins); set != nil {
 			return set
 		}
 		return b.hand[len(b.hand)-n:]
 	}
-	if b.need() > 0 {
+	if b.missingPiles() > 0 {
 		return b.lose(b.reversed(), n, wins)
 	}
 	return b.lose(b.hand, n, wins)

@@ -22,7 +22,7 @@
 // Dealt, RoundStarted, TurnScored, RoundScored and Started are the server's moves, which [Server]
 // returns. The others are players' moves, which [Bot] returns for a bot.
 //
-// # What the rules leave open, and how it is settled here
+// # What the rules leave open, and how it is decided here
 //
 //   - Play goes round by seat number, 0 1 2 3 0, from the starter.
 //   - A hand is weak if none of its pieces is above 9 points. Players with weak hands are offered a

@@ -161,7 +161,7 @@ func (b *burst) check(calls []*call) {
 			w.retention.spared[n] = w.retention.spared[n] || w.Model[n].Base < compacted
 		}
 	}
-	w.settle()
+	w.awaitBackground()
 	for _, n := range b.games {
 		w.checkGame(n)
 	}

@@ -1,7 +1,8 @@
 package swarm
 
 // moveClock changes the clock by about delta microseconds. The clock never shows the same time
-// twice, so that a time identifies a record. Timers that become due start to fire; see settle.
+// twice, so that a time identifies a record. Timers that become due start to fire; see
+// awaitBackground.
 func (w *world) moveClock(delta int64) {
 	w.Clock += delta
 	for w.Times[w.Clock] {

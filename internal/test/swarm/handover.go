@@ -35,7 +35,7 @@ func (w *world) handOver(n name, next release) bool {
 		w.snapshotTails()
 	}
 	w.flush()
-	w.settle()
+	w.awaitBackground()
 	w.checkDeploys()
 	warm, stop := w.warmUp(n, next)
 	defer stop()
@@ -56,7 +56,7 @@ func (w *world) handOver(n name, next release) bool {
 	w.forgetReplacedLogs()
 	w.findBases()
 	w.opAppend(n)
-	w.settle()
+	w.awaitBackground()
 
 	if w.chance(3) {
 		w.log("the handover is called off")
@@ -144,7 +144,7 @@ func (w *world) warmUp(n name, next release) (warm any, stop func()) {
 	w.must("remove the extract", os.Remove(path))
 	w.opAppend(n)
 	w.flush()
-	w.settle()
+	w.awaitBackground()
 	return warm, func() { cancel(); from.Close() }
 }
 

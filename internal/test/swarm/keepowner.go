@@ -170,7 +170,7 @@ func (w *world) opDiscard(n name) {
 func (w *world) opLate(n name) {
 	n.Kind = w.KeepKind
 	w.failIfNoticed()
-	w.settle() // The latest change may have made a timer due.
+	w.awaitBackground() // The latest change may have made a timer due.
 	w.log("late messages of %v", n)
 	w.stores[n.Kind].(owner).sendLate(n.ID)
 	w.checkLatest(n)

@@ -85,7 +85,7 @@ func (s keepStore[M]) playSet(n name) {
 	restore()
 	s.checkRoom(n)
 	w.same("set keeps the memory of a room", n, before, memory())
-	w.settle()
+	w.awaitBackground()
 }
 
 // changeFromOutside changes a map of a room without a save. The function that it returns waits for
@@ -163,7 +163,7 @@ func (s keepStore[M]) useCopy(n name) {
 		return
 	}
 	w.moveClock(1)
-	w.settle()
+	w.awaitBackground()
 	m, ended := w.Model[n], c.endings != r.endings
 	switch {
 	case ended && m.missing() != nil:
@@ -210,7 +210,7 @@ func (s keepStore[M]) saveCopy(n name, t *table[M]) {
 			return s.tables.Save(ctx, n.ID, t)
 		},
 	})
-	s.w.settle()
+	s.w.awaitBackground()
 }
 
 // expectRefusal makes a random write with a table that has missed a change.

@@ -103,9 +103,9 @@ func (w *world) do(o op) {
 	w.rng = rand.New(rand.NewPCG(o.Seed, 1))
 	o.Game.Kind %= len(w.Strategies)
 	w.moveClock(1)
-	w.settle()
+	w.awaitBackground()
 	operation.run(w, o.Game)
-	w.settle()
+	w.awaitBackground()
 	w.learnScores()
 	if w.chance(2) {
 		w.awaitWatchers()

@@ -242,8 +242,8 @@ func (w *world) endLag() {
 	w.HeldAt = 0
 	w.tell(note{LagEnds: true})
 	w.projections.held.Store(false)
-	clear(w.retention.settled)
-	w.settle()
+	clear(w.retention.finished)
+	w.awaitBackground()
 	w.use("lag")
 }
 

@@ -92,8 +92,8 @@ func apply(b []byte, e Event, mask func(sector int64) bool) []byte {
 	return b
 }
 
-// settle merges the leading durable operations into the durable content.
-func (i *Inode) settle() {
+// mergeDurable merges the leading durable operations into the durable content.
+func (i *Inode) mergeDurable() {
 	n := 0
 	for n < len(i.ops) && i.ops[n].durable {
 		i.base = apply(i.base, i.ops[n].ev, nil)
@@ -131,7 +131,7 @@ func (m *Model) Step(e Event) {
 					o.failed = true // a failed write may be partly on disk
 				} else if e.Sync {
 					o.durable = true
-					i.settle()
+					i.mergeDurable()
 				}
 			}
 		}
@@ -155,7 +155,7 @@ func (m *Model) Step(e Event) {
 				o.durable = true
 			}
 		}
-		i.settle()
+		i.mergeDurable()
 	case Create, Rename, Unlink:
 		m.NameOps = append(m.NameOps, e)
 		if e.Kind == Create {

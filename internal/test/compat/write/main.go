@@ -75,7 +75,7 @@ func write(ctx context.Context, path string, condition func(context.Context, str
 	if err := compat.Copy(found, os.DirFS(left)); err != nil {
 		return err
 	}
-	if err := answer(ctx, found, left); err != nil {
+	if err := writeResults(ctx, found, left); err != nil {
 		return err
 	}
 	return pack(path, left)
@@ -110,9 +110,9 @@ func pack(path, dir string) error {
 	return errors.Join(z.AddFS(os.DirFS(dir)), z.Close(), f.Close())
 }
 
-// answer reads the database in dir, and writes the results that later releases must reproduce to
-// the directory to.
-func answer(ctx context.Context, dir, to string) error {
+// writeResults reads the database in dir, and writes the results that later releases must reproduce
+// to the directory to.
+func writeResults(ctx context.Context, dir, to string) error {
 	o := compat.Options(dir)
 	if o.Backup.URL != "" {
 		o.Backup.Lease, o.RetainEvery = -1, -1 // A killed process may have left its lease.
