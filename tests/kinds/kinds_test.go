@@ -194,6 +194,7 @@ func TestKind_FormerNames(t *testing.T) {
 			require.NoError(t, err)
 			require.Len(t, infos, 1)
 			assert.Equal(t, []any{"round", "table", int64(2), true}, []any{infos[0].Name, infos[0].StoredAs, infos[0].Machines, infos[0].Registered})
+			events := []any{table.Deal(), table.Plays[0], table.Plays[1], table.Plays[2], &table.Noted{Text: "renamed"}}
 			for _, q := range []savepoint.Query{{}, {Kind: "round"}, {Kind: "round", ID: "g"}} {
 				page, err := s.DB().Query(ctx, q)
 				if errors.Is(err, savepoint.ErrUnsupported) { // the in-memory engine, wrapped to survive Close
@@ -203,7 +204,7 @@ func TestKind_FormerNames(t *testing.T) {
 				assert.Len(t, page.Records, map[string]int{"": 7, "g": 5}[q.ID])
 				for _, r := range page.Records {
 					assert.Equal(t, "round", r.Kind)
-					assert.IsType(t, savepoint.AnyRecord{}, r)
+					assert.Equal(t, events[r.Seq-1], r.Event, "the event has its Go type, and is not a Doc")
 				}
 			}
 			for r, err := range s.DB().Feed(ctx, pos) {
