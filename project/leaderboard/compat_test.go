@@ -29,12 +29,12 @@ func TestKinds_AlternateWithTheExampleOfRelease060(t *testing.T) {
 	path := tempFile(t)
 	for i, turn := range turns {
 		l := setup{}.openGames(t, path)
-		settle, top := openRelease(&l, i%2 == 0)
+		count, top := openRelease(&l, i%2 == 0)
 		for id, steps := range turn.plays {
 			l.play(id, steps)
 		}
 		for _, id := range []string{"a", "b", "c", "d", "e", "f"} {
-			require.NoError(t, settle(id))
+			require.NoError(t, count(id))
 		}
 		assert.Equal(t, turn.want, top(), "turn %d", i)
 		assert.NotRegexp(t, "level=(WARN|ERROR)", l.logged.String(), "turn %d", i)
@@ -63,9 +63,9 @@ func TestKinds_AlternateWithinAGame(t *testing.T) {
 			var got string
 			for i, step := range strings.Fields(steps) {
 				l := setup{options: savepoint.Options{Engine: engine}}.openGames(t, "")
-				settle, top := openRelease(&l, i%2 == first)
+				count, top := openRelease(&l, i%2 == first)
 				l.play("g", step)
-				require.NoError(t, settle("g"))
+				require.NoError(t, count("g"))
 				got = top()
 				l.close()
 			}
@@ -76,18 +76,18 @@ func TestKinds_AlternateWithinAGame(t *testing.T) {
 
 // openRelease opens the leaderboard of the old example, or else sets l.Board. top returns what bob
 // sees.
-func openRelease(l *league, old bool) (settle func(id string) error, top func() string) {
+func openRelease(l *league, old bool) (count func(id string) error, top func() string) {
 	show := func(best any, err error) string {
 		require.NoError(l.t, err)
 		return fmt.Sprint(best)
 	}
 	if old {
-		settle, top, err := release060.Open(l.duels, func(d *duel) release060.Player { return release060.Player(duelWinner(d)) })
+		count, top, err := release060.Open(l.duels, func(d *duel) release060.Player { return release060.Player(duelWinner(d)) })
 		require.NoError(l.t, err)
-		return func(id string) error { return settle(l.ctx, id) }, func() string { return show(top(l.ctx, 10, "bob")) }
+		return func(id string) error { return count(l.ctx, id) }, func() string { return show(top(l.ctx, 10, "bob")) }
 	}
 	var err error
 	l.Board, err = New(l.duels, duelWinner, nil)
 	require.NoError(l.t, err)
-	return func(id string) error { return l.score(l.ctx, id) }, func() string { return show(l.Top(l.ctx, 10, "bob")) }
+	return func(id string) error { return l.updateScores(l.ctx, id) }, func() string { return show(l.Top(l.ctx, 10, "bob")) }
 }

@@ -21,7 +21,7 @@ func (b *Board) Count(ctx context.Context, game string) error {
 	}
 	head, err := b.headOf(ctx, game)
 	if err == nil && head.Seq > 0 && b.mayBeFinal(head.Phase, head.Upcast) {
-		err = b.score(ctx, game)
+		err = b.updateScores(ctx, game)
 	}
 	if err != nil {
 		return b.wrap(fmt.Errorf("count %s %.60q: %w", b.games.Kind(), game, err))
@@ -38,17 +38,17 @@ func (b *Board) headOf(ctx context.Context, id string) (savepoint.Head, error) {
 // errChanged means that a game was compacted, unarchived or purged while it was being counted.
 var errChanged = errors.New("the log of the game has changed")
 
-// score brings the scores up to date with all the games that have been played under an ID. It can
+// updateScores brings the scores up to date with all the games that have been played under an ID. It can
 // be called at any time, repeatedly and concurrently.
-func (b *Board) score(ctx context.Context, id string) error {
+func (b *Board) updateScores(ctx context.Context, id string) error {
 	for {
-		if err := b.scoreOnce(ctx, id); !errors.Is(err, errChanged) {
+		if err := b.updateScoresOnce(ctx, id); !errors.Is(err, errChanged) {
 			return err
 		}
 	}
 }
 
-func (b *Board) scoreOnce(ctx context.Context, id string) error {
+func (b *Board) updateScoresOnce(ctx context.Context, id string) error {
 	head, err := b.headOf(ctx, id)
 	if err != nil || head.Seq == 0 {
 		return err

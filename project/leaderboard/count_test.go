@@ -20,7 +20,7 @@ import (
 // The result is the same whether the projection sees each step at once, or all of them at the end.
 func TestRun_Histories(t *testing.T) {
 	for steps, want := range map[string]string{
-		"ann settle settle":             "ANN:1",
+		"ann count count":             "ANN:1",
 		"ann undo":                      "",
 		"ann undo redo":                 "ANN:1",
 		"ann undo bob":                  "BOB:1",
@@ -28,7 +28,7 @@ func TestRun_Histories(t *testing.T) {
 		"ann fork":                      "ANN:2",
 		"ann mark delete":               "ANN:1",
 		"ann delete":                    "ANN:1",
-		"ann settle undo delete":        "",
+		"ann count undo delete":        "",
 		"ann delete sweep recover":      "ANN:1",
 		"ann delete recover bob":        "BOB:1",
 		"ann delete ann":                "ANN:2",
@@ -36,22 +36,22 @@ func TestRun_Histories(t *testing.T) {
 		"ann delete bob undo":           "ANN:1",
 		"ann delete bob recover":        "ANN:2",
 		"ann delete save":               "ANN:1 EVE:1",
-		"ann delete bob settle compact": "ANN:1 BOB:1",
-		"ann settle delete compact bob": "ANN:1 BOB:1",
-		"ann settle delete bob compact": "ANN:1 BOB:1",
+		"ann delete bob count compact": "ANN:1 BOB:1",
+		"ann count delete compact bob": "ANN:1 BOB:1",
+		"ann count delete bob compact": "ANN:1 BOB:1",
 		"ann delete compact":            "ANN:1",
 		"ann delete compact save":       "ANN:1 EVE:1",
 		"ann compact":                   "ANN:1",
 		"ann compact delete":            "ANN:1",
-		"ann settle undo compact":       "",
-		"ann settle purge sweep settle": "ANN:1",
-		"ann settle purge ann":          "ANN:2",
-		"ann settle purge bob sweep":    "ANN:1 BOB:1",
-		"ann erase settle":              "",
+		"ann count undo compact":       "",
+		"ann count purge sweep count": "ANN:1",
+		"ann count purge ann":          "ANN:2",
+		"ann count purge bob sweep":    "ANN:1 BOB:1",
+		"ann erase count":              "",
 		"ann erase undo redo":           "",
 		"ann erase undo bob":            "BOB:1",
 
-		"ann delete bob settle mark compact": "ANN:1 BOB:1",
+		"ann delete bob count mark compact": "ANN:1 BOB:1",
 	} {
 		t.Run(steps, func(t *testing.T) { checkHistory(t, setup{}, steps, want) })
 	}
@@ -60,10 +60,10 @@ func TestRun_Histories(t *testing.T) {
 func TestRun_ArchivedHistories(t *testing.T) {
 	for steps, want := range map[string]string{
 		"ann delete ann compact":                   "ANN:2",
-		"ann settle delete ann compact":            "ANN:2",
+		"ann count delete ann compact":            "ANN:2",
 		"ann delete bob delete compact cy compact": "ANN:1 BOB:1 CY:1",
-		"ann delete bob compact settle":            "ANN:1 BOB:1",
-		"ann delete bob settle undo cy compact":    "ANN:1 CY:1",
+		"ann delete bob compact count":            "ANN:1 BOB:1",
+		"ann delete bob count undo cy compact":    "ANN:1 CY:1",
 	} {
 		t.Run(steps, func(t *testing.T) { checkHistory(t, setup{}.archived(t), steps, want) })
 	}
@@ -91,7 +91,7 @@ func checkHistory(t *testing.T, s setup, steps, want string) {
 func TestRun_LeavesReadRecordsInTheArchive(t *testing.T) {
 	l := setup{}.archived(t).open(t, savepoint.Memory)
 	l.play("g", "ann delete pass pass pass")
-	l.play("g", "settle pass pass pass")
+	l.play("g", "count pass pass pass")
 	l.catchUp()
 	l.ok(l.duels.Compact(l.ctx, "g", savepoint.AtSeq(8)))
 	l.play("g", "bob")
@@ -120,7 +120,7 @@ func TestRun_SeveralFinalPhases(t *testing.T) {
 		return duelWinner(d)
 	}
 	l := setup{kind: &k, winner: winner}.open(t, savepoint.Memory)
-	for _, end := range []string{"ann", "bob", "cy", "ann settle draw"} {
+	for _, end := range []string{"ann", "bob", "cy", "ann count draw"} {
 		l.play(end, end)
 	}
 	assert.Equal(t, "ANN:1 BOB:1", l.catchUp())
@@ -137,7 +137,7 @@ func TestRun_AnyID(t *testing.T) {
 	l.catchUp()
 	l.play("", "sweep")
 	assert.Len(t, l.markedGames(), 4)
-	l.play("binary", "undo settle")
+	l.play("binary", "undo count")
 	best, err := l.Top(l.ctx, 5, control)
 	require.NoError(t, err)
 	assert.Equal(t, []Standing{{Name: "a", Wins: 2}, {Name: "b", Wins: 1, You: true}}, best)
@@ -158,8 +158,8 @@ func TestCount_IncludesAFinishedGame(t *testing.T) {
 func TestCount_VisitorsCauseNoWritesOrFailures(t *testing.T) {
 	l := openLeague(t, savepoint.Memory)
 	l.play("playing", "pass")
-	l.play("counted", "ann settle")
-	l.play("deleted", "ann delete settle")
+	l.play("counted", "ann count")
+	l.play("deleted", "ann delete count")
 	for range 100 {
 		for _, id := range []string{"", "playing", "counted", "deleted", "unknown", "\x00", strings.Repeat("x", 2000)} {
 			require.NoError(t, l.Count(l.ctx, id))
@@ -177,7 +177,7 @@ func TestCount_Concurrently(t *testing.T) {
 	l := openLeague(t, savepoint.Memory)
 	var calls sync.WaitGroup
 	for i := range 20 { // Wins move in both directions, so the scores are locked in both orders.
-		l.play(fmt.Sprint(i), []string{"ann settle undo bob", "bob settle undo ann"}[i%2])
+		l.play(fmt.Sprint(i), []string{"ann count undo bob", "bob count undo ann"}[i%2])
 	}
 	for i := range 80 {
 		calls.Go(func() { assert.NoError(t, l.Count(l.ctx, fmt.Sprint(i%20))) })
@@ -189,7 +189,7 @@ func TestCount_Concurrently(t *testing.T) {
 func TestCount_OvertakenByAnUndo(t *testing.T) {
 	var l league
 	l = setup{winner: func(d *duel) Player {
-		l.play("g", "undo settle")
+		l.play("g", "undo count")
 		return duelWinner(d)
 	}}.open(t, savepoint.Memory)
 	l.play("g", "eve")
@@ -232,7 +232,7 @@ func TestRun_PassesABrokenGame(t *testing.T) {
 				l := openLeague(t, path)
 				l.play("broken", "eve")
 				l.play("sound", "ann")
-				l.play("reused", "bob settle delete pass settle")
+				l.play("reused", "bob count delete pass count")
 				l.close()
 
 				l = broken.open(t, path)
@@ -321,7 +321,7 @@ func TestRun_RestoreAndImport(t *testing.T) {
 	require.NoError(t, os.WriteFile("all.jsonl", l.command("export", "backup.db"), 0o600))
 	l.command("import", "imported.db", "all.jsonl")
 	l = openLeague(t, "imported.db")
-	l.play("compacted", "sweep settle")
+	l.play("compacted", "sweep count")
 	assert.Equal(t, "ANN:4 BOB:2", l.catchUp())
 }
 

@@ -122,8 +122,8 @@ func (l league) play(id, steps string) {
 			l.ok(l.duels.Compact(l.ctx, id, savepoint.Latest()))
 		case "purge":
 			l.ok(nil, l.duels.Purge(l.ctx, id))
-		case "settle":
-			l.ok(nil, l.score(l.ctx, id))
+		case "count":
+			l.ok(nil, l.updateScores(l.ctx, id))
 		case "sweep":
 			l.ok(nil, l.sweep(l.ctx))
 		case "erase":

@@ -99,7 +99,7 @@ func TestErase_LeavesNoHistory(t *testing.T) {
 	path := tempFile(t)
 	l := openLeague(t, path)
 	for i := range 12 {
-		l.play(fmt.Sprint(i), []string{"ann", "bob", "eve"}[i%3]+" settle")
+		l.play(fmt.Sprint(i), []string{"ann", "bob", "eve"}[i%3]+" count")
 	}
 	require.NoError(t, l.Erase(l.ctx, "ann"))
 	assert.ErrorIs(t, l.Erase(l.ctx, ""), savepoint.ErrBadID)
@@ -122,9 +122,9 @@ func TestErase_LeavesNoHistory(t *testing.T) {
 
 func TestRun_UndoDoesNotBringBackAPurgedScore(t *testing.T) {
 	l := openLeague(t, savepoint.Memory)
-	l.play("g", "ann settle")
+	l.play("g", "ann count")
 	require.NoError(t, l.scores.Purge(l.ctx, "ann"))
-	l.play("g", "undo settle")
+	l.play("g", "undo count")
 	_, err := l.scores.Load(l.ctx, "ann")
 	assert.ErrorIs(t, err, savepoint.ErrNotFound)
 }

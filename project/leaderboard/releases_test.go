@@ -42,7 +42,7 @@ func TestRun_RenamedKind(t *testing.T) {
 		l.play("kept", "ann")
 		l.play(strings.Repeat("g", 250), "ann")
 		l.play("deleted", "bob delete")
-		l.play("purged", "cy settle purge")
+		l.play("purged", "cy count purge")
 		require.Equal(t, "ANN:2 BOB:1 CY:1", l.run())
 		l.close()
 
@@ -66,13 +66,13 @@ func TestRun_RenamedKind(t *testing.T) {
 // The record of a rollback has the newer release's name for the phase. The rollback is at the bar.
 func TestRun_RollbackOfARenamedPhase(t *testing.T) {
 	for steps, want := range map[string]string{
-		"ann settle |":                    "ANN:1",
+		"ann count |":                    "ANN:1",
 		"ann |":                           "ANN:1",
-		"ann settle | compact":            "ANN:1",
-		"ann settle | delete":             "ANN:1",
-		"ann settle | delete compact":     "ANN:1",
-		"ann settle | delete bob":         "ANN:1 BOB:1",
-		"ann settle delete compact | bob": "ANN:1 BOB:1",
+		"ann count | compact":            "ANN:1",
+		"ann count | delete":             "ANN:1",
+		"ann count | delete compact":     "ANN:1",
+		"ann count | delete bob":         "ANN:1 BOB:1",
+		"ann count delete compact | bob": "ANN:1 BOB:1",
 		"ann delete | bob":                "ANN:1 BOB:1",
 		"ann delete bob |":                "BOB:1 (reported)", // Down converts only the latest game.
 		"pass |":                          "",

@@ -50,15 +50,15 @@ func TestRun_ChangedRule(t *testing.T) {
 		"ann bob delete |":                "BOB:1",
 		"ann bob delete cy delete bob |":  "BOB:2 CY:1",
 		"ann delete bob | compact":        "ANN:1 BOB:1",
-		"ann settle delete bob compact |": "ANN:1 BOB:1",
+		"ann count delete bob compact |": "ANN:1 BOB:1",
 		"ann delete compact bob |":        "ANN:1 BOB:1",
 		"pass |":                          "",
 		"pass delete ann |":               "ANN:1",
 		"ann delete pass delete |":        "ANN:1",
-		"ann settle undo pass delete |":   "",
-		"ann settle pass delete |":        "",
+		"ann count undo pass delete |":   "",
+		"ann count pass delete |":        "",
 		"ann unsnap delete |":             "ANN:1",
-		"ann settle delete unsnap |":      "ANN:1",
+		"ann count delete unsnap |":      "ANN:1",
 		"ann delete unsnap compact |":     "ANN:1",
 
 		// No state of the first game is stored, and a replay contradicts its digest.
@@ -97,17 +97,17 @@ func TestRun_Rollback(t *testing.T) {
 		t.Run(newer.Version.String(), func(t *testing.T) {
 			games := map[string]string{
 				"| bob":                   "eve",
-				"| bob settle":            "eve",
+				"| bob count":            "eve",
 				"| bob delete":            "eve",
 				"| bob compact":           "eve",
 				"| bob delete compact":    "eve",
-				"| bob settle delete bob": "eve eve",
+				"| bob count delete bob": "eve eve",
 				"| bob delete bob":        "eve eve",
 				"ann |":                   "ann",
-				"ann settle | mark":       "ann",
+				"ann count | mark":       "ann",
 				"ann | delete":            "ann",
 				"ann delete | bob delete": "ann eve",
-				"ann settle | undo":       "",
+				"ann count | undo":       "",
 			}
 			if newer == major { // Down has converted only the latest game under the ID.
 				games["| bob delete bob"] = "eve"

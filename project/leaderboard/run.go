@@ -31,22 +31,22 @@ func (b *Board) Run(ctx context.Context) error {
 			if r.ID == "" { // A purge, a restore or an import leaves the scores correct.
 				return nil
 			}
-			return b.scoreOrSkip(ctx, r.ID) // The result may be readable without the record.
+			return b.updateScoresOrSkip(ctx, r.ID) // The result may be readable without the record.
 		},
 	})
 }
 
-// handle scores each game whose result the records may have changed.
+// handle updates the scores for each game whose result the records may have changed.
 func (b *Board) handle(ctx context.Context, records []savepoint.AnyRecord) error {
-	scored := map[string]bool{}
+	updated := map[string]bool{}
 	for _, r := range records {
-		if scored[r.ID] || !b.mayChangeResult(&r.Meta) {
+		if updated[r.ID] || !b.mayChangeResult(&r.Meta) {
 			continue
 		}
-		if err := b.scoreOrSkip(ctx, r.ID); err != nil {
+		if err := b.updateScoresOrSkip(ctx, r.ID); err != nil {
 			return err
 		}
-		scored[r.ID] = true
+		updated[r.ID] = true
 	}
 	return nil
 }
@@ -57,9 +57,9 @@ func (b *Board) mayChangeResult(r *savepoint.Meta) bool {
 	return b.mayBeFinal(r.From, unsure) || b.mayBeFinal(r.To, unsure)
 }
 
-// scoreOrSkip is like score, but reports a game that cannot be counted instead of failing.
-func (b *Board) scoreOrSkip(ctx context.Context, id string) error {
-	err := b.score(ctx, id)
+// updateScoresOrSkip is like updateScores, but reports a game that cannot be counted instead of failing.
+func (b *Board) updateScoresOrSkip(ctx context.Context, id string) error {
+	err := b.updateScores(ctx, id)
 	if err != nil && isFaultOfGame(ctx, err) {
 		b.skip(id, err)
 		return nil

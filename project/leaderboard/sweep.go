@@ -58,7 +58,7 @@ func (b *Board) sweep(ctx context.Context) error {
 	// Oldest first, so that a score ends with the player's latest name.
 	slices.SortFunc(missed, func(x, y savepoint.Head) int { return x.Updated.Compare(y.Updated) })
 	for _, game := range missed {
-		if err := b.scoreOrSkip(ctx, game.ID); err != nil {
+		if err := b.updateScoresOrSkip(ctx, game.ID); err != nil {
 			return err
 		}
 	}

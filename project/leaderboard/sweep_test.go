@@ -63,9 +63,9 @@ func TestSweep_SeveralBatches(t *testing.T) {
 	purgeBatch = 2
 	l := openLeague(t, savepoint.Memory)
 	for i := range 5 {
-		l.play(fmt.Sprint(i), "ann settle purge")
+		l.play(fmt.Sprint(i), "ann count purge")
 	}
-	l.play("kept", "ann settle sweep")
+	l.play("kept", "ann count sweep")
 	assert.Equal(t, []string{"kept"}, l.markedGames())
 	assert.Equal(t, "ANN:6", l.best())
 }
@@ -91,8 +91,8 @@ func (c corruptHead) List(ctx context.Context, o savepoint.ListOptions) iter.Seq
 
 func TestSweep_KeepsTheMarkerOfACorruptGame(t *testing.T) {
 	l := openLeague(t, savepoint.Memory)
-	l.play("corrupt", "ann settle")
-	l.play("purged", "ann settle purge")
+	l.play("corrupt", "ann count")
+	l.play("purged", "ann count purge")
 	l.games = corruptHead{l.games, "corrupt"}
 	l.play("", "sweep")
 	assert.Equal(t, []string{"corrupt"}, l.markedGames())

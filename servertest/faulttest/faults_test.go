@@ -180,7 +180,7 @@ func (r *run) test(seed uint64) {
 	}
 	r.finishing.Store(true)
 	players.Wait()
-	r.settle()
+	r.awaitQuiet()
 	for _, s := range r.servers {
 		s.kill()
 	}
@@ -281,8 +281,8 @@ func (r *run) catchUp() map[string]prefix {
 	return games
 }
 
-// settle waits until everything has recovered, without restarting any server.
-func (r *run) settle() {
+// awaitQuiet waits until everything has recovered, without restarting any server.
+func (r *run) awaitQuiet() {
 	answered := func() bool { return len(r.serversThat(func(s *server) bool { return s.pending > 0 })) == 0 }
 	r.await("all calls to return", answered)
 	r.progress() // after these moves, no write that is in doubt can still be stored
