@@ -110,8 +110,8 @@ func (a *Ack) result() (Head, error) {
 	return a.head, a.err
 }
 
-// outcomeHolder returns the Ack that holds the outcome: a.of if a shares the outcome of another write, and
-// otherwise a itself.
+// outcomeHolder returns the Ack that holds the outcome: a.of if a shares the outcome of another
+// write, and otherwise a itself.
 func (a *Ack) outcomeHolder() *Ack {
 	if a.of != nil {
 		return a.of
@@ -131,12 +131,12 @@ func (a *Ack) follow(h Head) *Ack {
 // idempotency key. The new Ack reports the result of a, with Head.Repeated set.
 func (a *Ack) repeat() *Ack { return &Ack{of: a, repeated: true} }
 
-// lostToOtherProcess reports whether the write failed because another process changed the machine first, and so
-// may be retried. The Ack must be resolved.
+// lostToOtherProcess reports whether the write failed because another process changed the machine
+// first, and so may be retried. The Ack must be resolved.
 func (a *Ack) lostToOtherProcess() bool { return a.again || (a.of != nil && a.of.again) }
 
-// retriedByLibrary reports whether the library itself retries the failed write because another process
-// wrote first. Retrying Go and GoUpdate is left to the caller.
+// retriedByLibrary reports whether the library itself retries the failed write because another
+// process wrote first. Retrying Go and GoUpdate is left to the caller.
 func (a *Ack) retriedByLibrary() bool { return a.again && a.op != opGo && a.op != opGoUpdate }
 
 // token returns the InDoubtError.Token by which DB.Outcome identifies a write. The token encodes

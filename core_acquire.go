@@ -248,8 +248,8 @@ func (db *DB) compareHead(ctx context.Context, m *machine) error {
 }
 
 // runOrRelease calls fn, which may call application functions, on a machine that the caller has
-// locked. If fn succeeds, the machine stays locked. Otherwise runOrRelease releases the machine, even
-// if an application function calls runtime.Goexit.
+// locked. If fn succeeds, the machine stays locked. Otherwise runOrRelease releases the machine,
+// even if an application function calls runtime.Goexit.
 func (db *DB) runOrRelease(m *machine, fn func() error) (err error) {
 	succeeded := false
 	defer func() {
@@ -354,8 +354,8 @@ func (db *DB) load(ctx context.Context, m *machine) error {
 	return nil
 }
 
-// forgetFailed discards the cached state of a locked machine after one of its writes failed. It first
-// waits for all queued writes to resolve. The next load reads from the engine.
+// forgetFailed discards the cached state of a locked machine after one of its writes failed. It
+// first waits for all queued writes to resolve. The next load reads from the engine.
 func (db *DB) forgetFailed(ctx context.Context, m *machine) error {
 	if m.doubt.Load() && db.committer.stopped.Load() != nil { // The engine may not reflect what the next Open finds.
 		return fmt.Errorf("%w: a write to %s %q may or may not have been stored: reopen the database", ErrInDoubt, m.kind.name, m.id)

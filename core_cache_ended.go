@@ -118,8 +118,8 @@ func (c *cache) displaceEnded(m *machine) bool {
 	return c.removeEnded(m)
 }
 
-// expireEnded removes a machine that has outlived endedTTL from c.ended, and evicts it unless it has
-// a reason to stay. If m is busy, it does nothing. c.mu is held.
+// expireEnded removes a machine that has outlived endedTTL from c.ended, and evicts it unless it
+// has a reason to stay. If m is busy, it does nothing. c.mu is held.
 func (c *cache) expireEnded(m *machine) {
 	if !m.tryAcquire() {
 		return

@@ -36,8 +36,8 @@ func newHooks(o *Options, log *slog.Logger, machineOf func(string) (string, stri
 	return &hooks{all: slices.Clone(o.Hooks), log: log, machineOf: machineOf, queue: queue}
 }
 
-// addWriteReport adds a report.Write for machine m to a.hookArgs. The hook Committed or Refused receives
-// that value once the write has finished.
+// addWriteReport adds a report.Write for machine m to a.hookArgs. The hook Committed or Refused
+// receives that value once the write has finished.
 func (x *hooks) addWriteReport(a *Ack, m *machine, events []engine.Event) {
 	if x == nil {
 		return

@@ -26,8 +26,8 @@ import (
 // untyped reports whether k is a kind of package keep that was registered without its game type.
 func (k *kind) untyped() bool { return k.patched != nil && k.patched.Untyped }
 
-// withoutOrigin returns an encoded state in the form that callers see. It removes the unmigrated copy (the
-// origin) that a state of package keep may carry; see patch.WithOrigin.
+// withoutOrigin returns an encoded state in the form that callers see. It removes the unmigrated
+// copy (the origin) that a state of package keep may carry; see patch.WithOrigin.
 func (k *kind) withoutOrigin(enc []byte) []byte {
 	if k.patched != nil {
 		enc, _ = patch.SplitOrigin(enc)
@@ -314,8 +314,8 @@ func (d *draft) checkUntypedWrite() error {
 	return k.checkCurrent(enc)
 }
 
-// changeIfFits calls change, and fails if that adds something to a game of package keep that could not
-// be loaded. What was wrong before may stay, so that faults can be repaired one at a time.
+// changeIfFits calls change, and fails if that adds something to a game of package keep that could
+// not be loaded. What was wrong before may stay, so that faults can be repaired one at a time.
 func (d *draft) changeIfFits(change func() error) error {
 	k := d.m.kind
 	if k.patched == nil {

@@ -71,9 +71,9 @@ func (r *kindRegister) storeOf(name string) any {
 	return nil
 }
 
-// findOrStub returns the kind with the given name or stored name. For an unregistered kind, it returns a
-// stub without cached machines or functions, whose records can be read but whose states cannot be
-// rebuilt.
+// findOrStub returns the kind with the given name or stored name. For an unregistered kind, it
+// returns a stub without cached machines or functions, whose records can be read but whose states
+// cannot be rebuilt.
 func (r *kindRegister) findOrStub(name string) *kind {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -156,10 +156,10 @@ func (db *DB) kindNames(ctx context.Context) ([]string, error) {
 	return slices.Compact(names), nil
 }
 
-// storedNames returns the names of the kinds that have machines in the file. It scans for one machine of
-// each kind, and stops once it has as many kinds as the engine's counts list. That avoids a final
-// scan past the last kind, which can be slow: to be sure that there is no further key, the engine
-// may check all machines.
+// storedNames returns the names of the kinds that have machines in the file. It scans for one
+// machine of each kind, and stops once it has as many kinds as the engine's counts list. That
+// avoids a final scan past the last kind, which can be slow: to be sure that there is no further
+// key, the engine may check all machines.
 func (r *kindRegister) storedNames(ctx context.Context) (names []string, err error) {
 	counts, err := r.eng.Counts(ctx)
 	if err != nil {

@@ -75,8 +75,8 @@ func (t *engineTimeout) timedOut(start time.Time, err error) bool {
 	return errors.Is(err, ErrUnavailable) && time.Since(start) >= t.length/2
 }
 
-// hideEngineTimeout calls next, one step of a stream. It hides a timeout of the engine, so that the stream
-// repeats the step until the outage is over.
+// hideEngineTimeout calls next, one step of a stream. It hides a timeout of the engine, so that the
+// stream repeats the step until the outage is over.
 func (db *DB) hideEngineTimeout(ctx context.Context, next func() error) error {
 	start := db.timeout.now()
 	err := next()

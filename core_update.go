@@ -201,7 +201,8 @@ func (tx *Tx) omitsFromStep(d *draft) bool {
 	if missing := d.seq == 0; missing {
 		return true
 	}
-	// With Shared, another process may change a machine that a transaction over several has only read.
+	// With Shared, another process may change a machine that a transaction over several has only
+	// read.
 	needsEngineCheck := tx.db.opt.Shared && len(tx.drafts) > 1
 	return d.m.idle() && !needsEngineCheck
 }

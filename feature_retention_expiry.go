@@ -177,8 +177,8 @@ func (p *expiredPurge) currentPhase(st *any) (_ string, err error) {
 	return k.patched.Phase(game), nil
 }
 
-// finish implements retention.Purge.Finish. It does not call kind.tellKeepRemoving: a new struct of package
-// keep that is about to take over the ID must still be saved.
+// finish implements retention.Purge.Finish. It does not call kind.tellKeepRemoving: a new struct of
+// package keep that is about to take over the ID must still be saved.
 func (p *expiredPurge) finish(ctx context.Context) error {
 	db := p.db
 	k := p.kind

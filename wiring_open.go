@@ -118,8 +118,8 @@ func (db *DB) findArchive() (a beside.Archive, used bool) {
 	return a, db.opt.Archive == archive.Dir(a.Dir())
 }
 
-// prepareSideFiles sets the default archive, and reports what could be lost next to the file. The file
-// must be locked, because its previous owner may create an archive until then.
+// prepareSideFiles sets the default archive, and reports what could be lost next to the file. The
+// file must be locked, because its previous owner may create an archive until then.
 func (db *DB) prepareSideFiles() {
 	if !db.hasFile() || db.opt.ReadOnly {
 		return

@@ -294,9 +294,9 @@ func (b *backup) describe(tx *txn) (*pagecheck.Meta, error) {
 	return meta, err
 }
 
-// checkpointAndBlockTransactions checkpoints the journal, so that all committed data is in the buckets. It then blocks
-// bbolt write transactions until resume is called. If the file has a journal, commits can continue
-// in the meantime. Otherwise they wait.
+// checkpointAndBlockTransactions checkpoints the journal, so that all committed data is in the
+// buckets. It then blocks bbolt write transactions until resume is called. If the file has a
+// journal, commits can continue in the meantime. Otherwise they wait.
 func (b *backup) checkpointAndBlockTransactions(ctx context.Context) (resume func(), err error) {
 	e := b.e
 	if e.journal == nil {

@@ -145,8 +145,8 @@ func exclusively(e *Engine, fn func() error) error {
 }
 
 // confirmFindable checks that the next Open will see a write that has just become durable; see
-// [Engine.checkFindable]. It is called before the write is acknowledged. Its error matches ErrInDoubt,
-// because the write is lost unless the file is put back at its path.
+// [Engine.checkFindable]. It is called before the write is acknowledged. Its error matches
+// ErrInDoubt, because the write is lost unless the file is put back at its path.
 func (e *Engine) confirmFindable() error {
 	if err := e.checkFindable(); err != nil {
 		return fmt.Errorf("%w: %w", engine.ErrInDoubt, err)
@@ -154,8 +154,8 @@ func (e *Engine) confirmFindable() error {
 	return nil
 }
 
-// checkFindable checks that the file is still at its path, and that no other program has overwritten it.
-// Otherwise it stops all writing, and returns an error that matches ErrStopped.
+// checkFindable checks that the file is still at its path, and that no other program has
+// overwritten it. Otherwise it stops all writing, and returns an error that matches ErrStopped.
 func (e *Engine) checkFindable() error {
 	err := e.name.check()
 	if err == nil {
@@ -245,8 +245,8 @@ func (e *Engine) die(doing string, cause error) error {
 	return *e.dead.Load()
 }
 
-// translateBboltError translates an error from guarded. If bbolt panicked, it marks the engine as unusable (see
-// die). doing names the operation for the error message.
+// translateBboltError translates an error from guarded. If bbolt panicked, it marks the engine as
+// unusable (see die). doing names the operation for the error message.
 func (e *Engine) translateBboltError(doing string, err error) error {
 	if err == nil {
 		return nil

@@ -8,8 +8,8 @@ import (
 )
 
 // repairKeys repairs corrupt bucket keys of heads, blocks and snapshots. If an intact value shows
-// that it belongs under a different key (see keyFromValue), repairKeys moves it there, unless that key
-// is in use. It returns the number of values moved. The bucket checksums must be recomputed
+// that it belongs under a different key (see keyFromValue), repairKeys moves it there, unless that
+// key is in use. It returns the number of values moved. The bucket checksums must be recomputed
 // afterwards.
 func repairKeys(tx *txn) (repairedKeys int, err error) {
 	for _, t := range []*tree{&tx.machines, &tx.events, &tx.snapshots} {
@@ -41,9 +41,9 @@ func repairKeys(tx *txn) (repairedKeys int, err error) {
 	return repairedKeys, nil
 }
 
-// keyFromValue returns the key that an intact value belongs under according to its own content, or k if
-// the content indicates no other key. A head contains only the checksum of its key, which is enough
-// to correct a single flipped bit.
+// keyFromValue returns the key that an intact value belongs under according to its own content, or
+// k if the content indicates no other key. A head contains only the checksum of its key, which is
+// enough to correct a single flipped bit.
 func keyFromValue(bucket int, k, v []byte) []byte {
 	h := format.PeekHeader(v)
 	switch bucket {

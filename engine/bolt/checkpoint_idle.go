@@ -10,8 +10,8 @@ import (
 )
 
 // idleAfter is how long the checkpointer must be idle before it releases the memory and disk space
-// that recent groups have used (see releaseIdleResources). After a second idle period of this length, the file is
-// vacuumed if it is too large (see idleVacuum).
+// that recent groups have used (see releaseIdleResources). After a second idle period of this
+// length, the file is vacuumed if it is too large (see idleVacuum).
 const idleAfter = 15 * time.Second
 
 // idle is called each time the checkpointer has been idle for idleAfter. The first call after a
@@ -29,9 +29,10 @@ func (c *checkpointer) idle(j *journalWriter) {
 	}
 }
 
-// releaseIdleResources checkpoints the journal to free the memtable's memory, and releases the disk space that was
-// reserved for that checkpoint. The next group allocates both again. It returns false if a group
-// is being committed, or after an error. It leaves reporting the error to the next checkpoint.
+// releaseIdleResources checkpoints the journal to free the memtable's memory, and releases the disk
+// space that was reserved for that checkpoint. The next group allocates both again. It returns
+// false if a group is being committed, or after an error. It leaves reporting the error to the next
+// checkpoint.
 func releaseIdleResources(j *journalWriter) bool {
 	e := j.e
 	if e.writableErr() != nil {
@@ -50,9 +51,9 @@ func releaseIdleResources(j *journalWriter) bool {
 	return true
 }
 
-// idleVacuum runs the automatic vacuums of [Engine.VacuumAtRest]. It vacuums an idle file whose size
-// exceeds restSlack plus twice the size of its keys and values, as happens when the journal has
-// grown or deletes have freed pages. Such a vacuum never copies more than it reclaims.
+// idleVacuum runs the automatic vacuums of [Engine.VacuumAtRest]. It vacuums an idle file whose
+// size exceeds restSlack plus twice the size of its keys and values, as happens when the journal
+// has grown or deletes have freed pages. Such a vacuum never copies more than it reclaims.
 //
 // Because nobody asked for the vacuum, it is skipped if anything would be lost. For example, it
 // must not discard the file's extended attributes, nor free pages that may help to recover corrupt

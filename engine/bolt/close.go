@@ -70,8 +70,8 @@ func (e *Engine) markClosed() (err error) {
 	return nil
 }
 
-// releaseResources releases the resources that Open acquired. If bbolt is no longer usable (see Engine.dead),
-// it unlocks and closes the file without calling bbolt.
+// releaseResources releases the resources that Open acquired. If bbolt is no longer usable (see
+// Engine.dead), it unlocks and closes the file without calling bbolt.
 func (e *Engine) releaseResources() error {
 	e.copies.end()
 	if e.disk != nil {

@@ -89,8 +89,8 @@ func (c *config) checkKeys(keys []keyCheck) error {
 	return nil
 }
 
-// addCurrentKey adds the key that encrypts new values, if there is one, to the identity's list of keys.
-// added reports whether the list changed.
+// addCurrentKey adds the key that encrypts new values, if there is one, to the identity's list of
+// keys. added reports whether the list changed.
 func (f *fileIdentity) addCurrentKey(keys *format.Keyring) (added bool, err error) {
 	if keys.Used() == 0 {
 		return false, nil

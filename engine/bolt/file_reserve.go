@@ -62,7 +62,8 @@ func (r *reserve) follow(end, free, page int64) {
 	r.replenish(unstored{})
 }
 
-// setJournalBytes records how many bytes of the file the journal occupies, including any spare journal.
+// setJournalBytes records how many bytes of the file the journal occupies, including any spare
+// journal.
 func (r *reserve) setJournalBytes(journals int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

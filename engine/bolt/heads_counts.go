@@ -176,8 +176,8 @@ func readCounts(tx *txn) (headCounts, error) {
 	return c, nil
 }
 
-// loadOrRecountHeads reads the stored counts and returns them with change added. If the stored counts are
-// corrupt, or the result does not add up to machines, it counts all heads again instead.
+// loadOrRecountHeads reads the stored counts and returns them with change added. If the stored
+// counts are corrupt, or the result does not add up to machines, it counts all heads again instead.
 func loadOrRecountHeads(tx *txn, change headCounts, machines uint64) headCounts {
 	c, err := readCounts(tx)
 	if err == nil {

@@ -165,15 +165,15 @@ func (s *journalState) find(e *Engine) error {
 	return s.locate(e)
 }
 
-// planSinglePiece sets s to describe a new journal of the given size, in one piece, and allocates a buffer for
-// it. It does not write to the file. The caller must call free.
+// planSinglePiece sets s to describe a new journal of the given size, in one piece, and allocates a
+// buffer for it. It does not write to the file. The caller must call free.
 func (s *journalState) planSinglePiece(e *Engine, size int64) error {
 	segment, segments := e.opt.segmentSize(size)
 	return s.planPieces(e, segment, segments, 1)
 }
 
-// planPieces is like planSinglePiece for a journal of n pieces. segment is the size of a segment, and segments
-// is the number of segments in each piece. The caller must call free.
+// planPieces is like planSinglePiece for a journal of n pieces. segment is the size of a segment,
+// and segments is the number of segments in each piece. The caller must call free.
 func (s *journalState) planPieces(e *Engine, segment, segments, n int64) (err error) {
 	page := max(e.handle.pageSize(), journal.Align)
 	r := journal.Range{Offset: pagecheck.SingleAt(string(journalValue)), Page: page}
@@ -206,8 +206,8 @@ func (s *journalState) blank(last uint64) []byte {
 	return s.value
 }
 
-// put stores the journal that planSinglePiece prepared, replacing any existing one. The value is stored once,
-// in full, and bbolt never rewrites it.
+// put stores the journal that planSinglePiece prepared, replacing any existing one. The value is
+// stored once, in full, and bbolt never rewrites it.
 func (s *journalState) put(tx *txn, checkpointed uint64) error {
 	if s.there {
 		if err := tx.removeJournal(); err != nil {

@@ -211,9 +211,9 @@ func unmapZeros(b []byte) {
 	}
 }
 
-// prefaultZeros makes the kernel back all of b, which comes from mapZeros, with physical memory now. That
-// is ten times as fast as a page fault on the first use of each page. b must start at a page
-// boundary. Before Linux 5.14 the call has no effect.
+// prefaultZeros makes the kernel back all of b, which comes from mapZeros, with physical memory
+// now. That is ten times as fast as a page fault on the first use of each page. b must start at a
+// page boundary. Before Linux 5.14 the call has no effect.
 func prefaultZeros(b []byte) { _ = unix.Madvise(b, unix.MADV_POPULATE_WRITE) }
 
 // hasAttributes reports whether a file has extended attributes or an ACL. It ignores the labels of

@@ -38,8 +38,8 @@ func (b *Board) headOf(ctx context.Context, id string) (savepoint.Head, error) {
 // errChanged means that a game was compacted, unarchived or purged while it was being counted.
 var errChanged = errors.New("the log of the game has changed")
 
-// updateScores brings the scores up to date with all the games that have been played under an ID. It can
-// be called at any time, repeatedly and concurrently.
+// updateScores brings the scores up to date with all the games that have been played under an ID.
+// It can be called at any time, repeatedly and concurrently.
 func (b *Board) updateScores(ctx context.Context, id string) error {
 	for {
 		if err := b.updateScoresOnce(ctx, id); !errors.Is(err, errChanged) {

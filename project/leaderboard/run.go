@@ -57,7 +57,8 @@ func (b *Board) mayChangeResult(r *savepoint.Meta) bool {
 	return b.mayBeFinal(r.From, unsure) || b.mayBeFinal(r.To, unsure)
 }
 
-// updateScoresOrSkip is like updateScores, but reports a game that cannot be counted instead of failing.
+// updateScoresOrSkip is like updateScores, but reports a game that cannot be counted instead of
+// failing.
 func (b *Board) updateScoresOrSkip(ctx context.Context, id string) error {
 	err := b.updateScores(ctx, id)
 	if err != nil && isFaultOfGame(ctx, err) {

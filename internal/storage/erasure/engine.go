@@ -48,8 +48,8 @@ func New(e engine.Engine, s keystore.Store, readsTerms bool) *Engine {
 // Each machine needs a key before its first Commit; see MakeKey.
 func (e *Engine) MakeErasable(kind string) { e.kinds.Store(kind, true) }
 
-// SetKeyOwner sets the database that owns the engine's keys. It must be called before any key is created
-// or deleted.
+// SetKeyOwner sets the database that owns the engine's keys. It must be called before any key is
+// created or deleted.
 func (e *Engine) SetKeyOwner(o Owner) { e.keys.owner = o }
 
 // MakeKey creates a key for a machine, unless the machine already has one. begins reports whether

@@ -31,9 +31,9 @@ var errSlow = fmt.Errorf("the key store did not respond within %v", storeTime)
 // Owner describes the database that creates and deletes the keys.
 type Owner struct {
 	Tag [4]byte // the start of the ID of each key that the database creates
-	// CheckForeignDelete is called before deleting a key that another database may have created, that is, a
-	// key whose ID does not start with Tag. It returns an error if the key must be kept, because
-	// another database may need it.
+	// CheckForeignDelete is called before deleting a key that another database may have created,
+	// that is, a key whose ID does not start with Tag. It returns an error if the key must be kept,
+	// because another database may need it.
 	CheckForeignDelete func() error
 }
 
