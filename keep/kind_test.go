@@ -1,77 +1,74 @@
-package keep
+package keep_test
 
 import (
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"reflect"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/keep"
 )
 
-// TestKind_EveryFieldReachesAnyKind sets one field of a Kind at a time, and looks for it in the
-// anyKind. A field that erase omits would be ignored without any error.
+// A field that Kind.erase omits would be ignored without any error. The test reads the source,
+// because an internal test would make go test compile package cli a second time.
 func TestKind_EveryFieldReachesAnyKind(t *testing.T) {
-	type game struct{ Score int }
-	for field := range reflect.TypeFor[Kind[game]]().Fields() {
-		t.Run(field.Name, func(t *testing.T) {
-			var kind Kind[game]
-			erased := func() reflect.Value { return reflect.ValueOf(kind.erase()).Elem().FieldByName(field.Name) }
-			require.True(t, erased().IsValid(), "add the field to anyKind")
-			require.True(t, erased().IsZero(), "a field that is not set must stay zero")
+	sources := sourcesInErase(t)
+	for field := range reflect.TypeFor[keep.Kind[struct{}]]().Fields() {
+		assert.Equal(t, field.Name, sources[field.Name], "Kind.erase must set anyKind.%s from the field of the same name", field.Name)
+	}
+}
 
-			given := reflect.ValueOf(&kind).Elem().FieldByIndex(field.Index)
-			if field.Type.Kind() != reflect.Func {
-				setNonZero(t, given)
-				assert.Equal(t, given.Interface(), erased().Interface(), "copy the field in Kind.erase")
-				return
+// sourcesInErase maps each field that Kind.erase sets to the field from which it is set. It knows
+// two forms: "F: k.F" in a literal, and "if f := k.F; ... { u.F = ... f ... }".
+func sourcesInErase(t *testing.T) map[string]string {
+	file, err := parser.ParseFile(token.NewFileSet(), "kind.go", nil, parser.SkipObjectResolution)
+	require.NoError(t, err)
+
+	sources := map[string]string{}
+	ast.Inspect(file, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.GenDecl:
+			return false
+		case *ast.FuncDecl:
+			return n.Name.Name == "erase"
+		case *ast.KeyValueExpr:
+			if key, ok := n.Key.(*ast.Ident); ok {
+				sources[key.Name] = selectedField(n.Value)
 			}
-
-			called := false
-			given.Set(reflect.MakeFunc(field.Type, func([]reflect.Value) (results []reflect.Value) {
-				called = true
-				for out := range field.Type.Outs() {
-					results = append(results, reflect.Zero(out))
+		case *ast.IfStmt:
+			read, reads := n.Init.(*ast.AssignStmt)
+			if !reads {
+				break
+			}
+			for _, statement := range n.Body.List {
+				if set, ok := statement.(*ast.AssignStmt); ok && mentions(set.Rhs[0], read.Lhs[0].(*ast.Ident).Name) {
+					sources[selectedField(set.Lhs[0])] = selectedField(read.Rhs[0])
 				}
-				return results
-			}))
-			require.False(t, erased().IsNil(), "wrap the function in Kind.erase")
-			callWithGame(erased(), new(game))
-			assert.True(t, called, "the wrapper must call the function")
-		})
-	}
+			}
+		}
+		return true
+	})
+	return sources
 }
 
-// setNonZero sets v to some value other than the zero value of its type.
-func setNonZero(t *testing.T, v reflect.Value) {
-	switch {
-	case v.CanInt():
-		v.SetInt(1)
-	case v.CanUint():
-		v.SetUint(1)
-	case v.Kind() == reflect.Bool:
-		v.SetBool(true)
-	case v.Kind() == reflect.String:
-		v.SetString("set")
-	case v.Kind() == reflect.Slice:
-		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-	case v.Kind() == reflect.Map:
-		v.Set(reflect.MakeMap(v.Type()))
-	case v.Kind() == reflect.Struct:
-		setNonZero(t, v.Field(0))
-	default:
-		t.Fatalf("add a case for %v to setNonZero", v.Type())
+// selectedField returns F if e has the form x.F, and otherwise "".
+func selectedField(e ast.Expr) string {
+	if s, ok := e.(*ast.SelectorExpr); ok {
+		return s.Sel.Name
 	}
+	return ""
 }
 
-// callWithGame calls fn with game for each parameter of type any, and zero for the others.
-func callWithGame(fn reflect.Value, game any) {
-	var args []reflect.Value
-	for in := range fn.Type().Ins() {
-		if in == reflect.TypeFor[any]() {
-			args = append(args, reflect.ValueOf(game))
-		} else {
-			args = append(args, reflect.Zero(in))
+// mentions reports whether e contains an identifier with the given name.
+func mentions(e ast.Expr, name string) bool {
+	for n := range ast.Preorder(e) {
+		if id, ok := n.(*ast.Ident); ok && id.Name == name {
+			return true
 		}
 	}
-	fn.Call(args)
+	return false
 }
