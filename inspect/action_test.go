@@ -67,10 +67,10 @@ func TestAction_Each(t *testing.T) {
 		db, s := tables(t)
 		bet(t, s, "a", 4)
 		h, before := inspect.Handler(db, inspect.Options{Actions: operator}), everything(db)
-		assert.Contains(t, answer[outcome](t, post(h, c.fields+`,"dry_run":true`)).Text, c.would)
+		assert.Contains(t, decodeResponse[outcome](t, post(h, c.fields+`,"dry_run":true`)).Text, c.would)
 		assert.Contains(t, post(h, c.fields+`,"reason":" "`).Body.String(), "the reason is missing")
 		assert.Equal(t, before, everything(db), c.fields)
-		answer[outcome](t, post(h, c.fields+`,"reason":"<why>"`))
+		decodeResponse[outcome](t, post(h, c.fields+`,"reason":"<why>"`))
 		assert.Regexp(t, c.stored, everything(db))
 		assert.Equal(t, c.pot, must(s.Load(t.Context(), c.id)).Value.Pot, c.fields)
 	}
@@ -80,7 +80,7 @@ func TestAction_SnapshotTwice(t *testing.T) {
 	db, s := tables(t)
 	bet(t, s, "a", 1)
 	for _, reason := range []string{"one", "two"} {
-		answer[outcome](t, post(inspect.Handler(db, inspect.Options{Actions: operator}), `"action":"snapshot","reason":"`+reason+`"`))
+		decodeResponse[outcome](t, post(inspect.Handler(db, inspect.Options{Actions: operator}), `"action":"snapshot","reason":"`+reason+`"`))
 	}
 	assert.Contains(t, everything(db), "one (operator); two (operator)")
 }
@@ -123,9 +123,9 @@ func TestAction_Backup(t *testing.T) {
 	h := inspect.Handler(s.DB(), inspect.Options{Actions: operator, BackupDirectory: dir})
 	assert.Contains(t, post(h, `"action":"backup","dry_run":true`).Body.String(), "create the directory")
 	require.NoError(t, os.Mkdir(dir, 0o700))
-	assert.Contains(t, answer[outcome](t, post(h, `"action":"backup","dry_run":true`)).Text, dir)
+	assert.Contains(t, decodeResponse[outcome](t, post(h, `"action":"backup","dry_run":true`)).Text, dir)
 	assert.Empty(t, must(os.ReadDir(dir)))
-	done := answer[outcome](t, post(h, `"action":"backup","reason":"before the update"`))
+	done := decodeResponse[outcome](t, post(h, `"action":"backup","reason":"before the update"`))
 	copies := must(filepath.Glob(filepath.Join(dir, "a.db.*.backup")))
 	require.Len(t, copies, 1)
 	assert.Contains(t, done.Text, copies[0])
@@ -153,9 +153,9 @@ func TestAction_Rebuild(t *testing.T) {
 	must(s.Snapshot(t.Context(), "a"))
 	require.NoError(t, s.DB().Close())
 	s, h := program(t, path, laterBet{})
-	assert.Equal(t, []string{"Pot: 3 != 6"}, answer[outcome](t, post(h, `"action":"rebuild","dry_run":true`)).Differences)
+	assert.Equal(t, []string{"Pot: 3 != 6"}, decodeResponse[outcome](t, post(h, `"action":"rebuild","dry_run":true`)).Differences)
 	assert.Equal(t, 3, must(s.Load(t.Context(), "a")).Value.Pot)
-	answer[outcome](t, post(h, `"action":"rebuild","reason":"new rules"`))
+	decodeResponse[outcome](t, post(h, `"action":"rebuild","reason":"new rules"`))
 	assert.Equal(t, 6, must(s.Load(t.Context(), "a")).Value.Pot)
 	assert.Regexp(t, `"actor":"operator".*"because":"new rules"`, everything(s.DB()))
 }
@@ -169,13 +169,13 @@ func TestQuarantine(t *testing.T) {
 	require.NoError(t, s.DB().Close())
 	_, h := program(t, path, laterBet{})
 	diagnosis := func() string {
-		return string(answer[json.RawMessage](t, get(h, "quarantine", "kind", "tables", "id", "a")))
+		return string(decodeResponse[json.RawMessage](t, get(h, "quarantine", "kind", "tables", "id", "a")))
 	}
 	assert.Regexp(t, `no fives.*"head":7,"good":4,"intact":3`, diagnosis())
 	assert.Contains(t, get(h, "machines", "where", "pot>0").Body.String(), `"unread":1`)
 
-	assert.EqualValues(t, 7, answer[outcome](t, post(h, `"action":"revert","at":4,"dry_run":true`)).Head)
-	answer[outcome](t, post(h, `"action":"revert","at":4,"head":7,"reason":"x"`))
+	assert.EqualValues(t, 7, decodeResponse[outcome](t, post(h, `"action":"revert","at":4,"dry_run":true`)).Head)
+	decodeResponse[outcome](t, post(h, `"action":"revert","at":4,"head":7,"reason":"x"`))
 	assert.Equal(t, "{}", diagnosis())
 	f := find(t, h, "where", "pot=20")
 	assert.Equal(t, []uint64{4, 8}, f.moves)
@@ -195,7 +195,7 @@ func TestHooks(t *testing.T) {
 	bet(t, must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": Bet{}}})), "a", 2)
 	h := inspect.Handler(db, inspect.Options{Actions: operator})
 	assert.Contains(t, get(h, "").Body.String(), `{"status":"degraded","what":"rules","text":"a breaks a rule"}`)
-	assert.Contains(t, answer[outcome](t, post(h, `"action":"revert","at":1,"dry_run":true`)).Text, "breaks the rule that Pot is even")
+	assert.Contains(t, decodeResponse[outcome](t, post(h, `"action":"revert","at":1,"dry_run":true`)).Text, "breaks the rule that Pot is even")
 }
 
 // TestAction_StatesOnly acts on a kind that stores no records. Either the reason is stored in a
@@ -207,7 +207,7 @@ func TestAction_StatesOnly(t *testing.T) {
 	bet(t, s, "a", 3)
 	h := inspect.Handler(db, inspect.Options{Actions: operator})
 	for id, fields := range map[string]string{"a": `"action":"revert","at":2,"head":3`, "b": `"action":"fork","at":2,"new_id":"b"`} {
-		answer[outcome](t, post(h, fields+`,"reason":"why"`))
+		decodeResponse[outcome](t, post(h, fields+`,"reason":"why"`))
 		assert.Contains(t, get(h, "timeline", "kind", "tables", "id", id).Body.String(), "why (operator)", fields)
 	}
 	for _, fields := range []string{`"action":"mark","at":2`, `"action":"rebuild"`} {

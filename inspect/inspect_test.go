@@ -81,7 +81,7 @@ func get(h http.Handler, view string, query ...string) *httptest.ResponseRecorde
 	return w
 }
 
-func answer[T any](t testing.TB, w *httptest.ResponseRecorder) (v T) {
+func decodeResponse[T any](t testing.TB, w *httptest.ResponseRecorder) (v T) {
 	t.Helper()
 	require.Equal(t, http.StatusOK, w.Code, w.Body)
 	require.NoError(t, json.Unmarshal(w.Body.Bytes(), &v), w.Body)
@@ -101,17 +101,17 @@ func TestMachine_EachMoment(t *testing.T) {
 	db, s := tables(t)
 	bet(t, s, "a/..", 8)
 	h := inspect.Handler(db, inspect.Options{})
-	row := answer[struct{ States []moment }](t, get(h, "states", "kind", "tables", "id", "a/..", "at", "0", "n", "100")).States
+	row := decodeResponse[struct{ States []moment }](t, get(h, "states", "kind", "tables", "id", "a/..", "at", "0", "n", "100")).States
 	require.Len(t, row, 9)
 	for seq := range uint64(9) {
 		want, err := s.At(t.Context(), "a/..", savepoint.AtSeq(seq))
 		require.NoError(t, err)
-		one := answer[moment](t, get(h, "machine", "kind", "tables", "id", "a/..", "at", fmt.Sprint(seq)))
+		one := decodeResponse[moment](t, get(h, "machine", "kind", "tables", "id", "a/..", "at", fmt.Sprint(seq)))
 		assert.Equal(t, want.Value, one.State)
 		assert.Equal(t, want.Phase, one.Phase)
 		assert.Equal(t, one, row[seq])
 	}
-	last := answer[moment](t, get(h, "machine", "kind", "tables", "id", "a/..", "from", "7"))
+	last := decodeResponse[moment](t, get(h, "machine", "kind", "tables", "id", "a/..", "from", "7"))
 	assert.Equal(t, "bet", last.Record.Event)
 	assert.Equal(t, "player 1", last.Record.Actor)
 	assert.Len(t, last.Differences, 2)
@@ -125,7 +125,7 @@ func TestMachine_AtTime(t *testing.T) {
 	h := inspect.Handler(db, inspect.Options{})
 	now := time.Now().Truncate(time.Microsecond).UTC()
 	for _, at := range []string{now.Format(time.RFC3339Nano), now.Format("15:04:05.000000"), now.Add(time.Hour).Format("2006-01-02T15:04:05.000000") + " 01:00"} {
-		one := answer[struct {
+		one := decodeResponse[struct {
 			Seq uint64
 			At  time.Time
 		}](t, get(h, "machine", "kind", "tables", "id", "a", "at", at))
@@ -157,7 +157,7 @@ func TestTimeline(t *testing.T) {
 	require.NoError(t, err)
 	_, err = s.Mark(t.Context(), "a", 3, errors.New("too much"))
 	require.NoError(t, err)
-	line := answer[struct {
+	line := decodeResponse[struct {
 		Events, Actors, Phases []string
 		Runs                   [][2]uint64
 		Event, Phase           []int
@@ -185,7 +185,7 @@ func TestMachines_Pages(t *testing.T) {
 	}{{nil, 60}, {[]string{"id", "m1"}, 10}, {[]string{"phase", "over"}, 21}, {[]string{"id", "m1", "phase", "over"}, 3}, {[]string{"idle", "1h"}, 0}, {[]string{"within", "1h"}, 60}} {
 		seen, next := map[string]bool{}, ""
 		for range 100 {
-			page := answer[struct {
+			page := decodeResponse[struct {
 				Machines []struct{ ID string }
 				Next     string
 			}](t, get(h, "machines", append(c.query, "n", "7", "next", next)...))
@@ -346,7 +346,7 @@ func TestHandler_OtherFiles(t *testing.T) {
 			h := inspect.Handler(db, inspect.Options{})
 			assert.Contains(t, get(h, "machines").Body.String(), `"id":"one"`)
 			assert.Contains(t, get(h, "machines", "id", "one").Body.String(), `"id":"one"`)
-			line := answer[struct {
+			line := decodeResponse[struct {
 				Runs      [][2]uint64
 				Snapshots []uint64
 			}](t, get(h, "timeline", "kind", "docs", "id", "one"))

@@ -32,7 +32,7 @@ func TestMachines_CorruptLatestRecord(t *testing.T) {
 	db, _ = tablesIn(t, path)
 	h := inspect.Handler(db, inspect.Options{})
 	list := func(query ...string) (ids []string) {
-		for _, m := range answer[struct{ Machines []struct{ ID string } }](t, get(h, "machines", query...)).Machines {
+		for _, m := range decodeResponse[struct{ Machines []struct{ ID string } }](t, get(h, "machines", query...)).Machines {
 			ids = append(ids, m.ID)
 		}
 		return ids

@@ -38,7 +38,7 @@ func TestPicture_Mutation(t *testing.T) {
 		return svgOf(g.Pot)
 	}))
 	for pots := []int{1, 3, 6}; len(pots) > 0; { // On a slow host, a batch may end early.
-		row := answer[struct{ States []drawnState }](t, get(h, "states", "kind", "tables", "id", "a", "at", fmt.Sprint(4-len(pots)), "n", "3", "picture", "1"))
+		row := decodeResponse[struct{ States []drawnState }](t, get(h, "states", "kind", "tables", "id", "a", "at", fmt.Sprint(4-len(pots)), "n", "3", "picture", "1"))
 		require.NotEmpty(t, row.States)
 		for _, st := range row.States {
 			assert.Equal(t, svgOf(pots[0]), st.Picture)
@@ -47,7 +47,7 @@ func TestPicture_Mutation(t *testing.T) {
 			pots = pots[1:]
 		}
 	}
-	assert.Equal(t, svgOf(6), answer[drawnState](t, get(h, "machine", "kind", "tables", "id", "a", "picture", "1")).Picture)
+	assert.Equal(t, svgOf(6), decodeResponse[drawnState](t, get(h, "machine", "kind", "tables", "id", "a", "picture", "1")).Picture)
 	assert.Equal(t, Table{"play", 6, []string{"card 1", "card 2", "card 3"}}, must(s.Load(t.Context(), "a")).Value)
 }
 
@@ -70,7 +70,7 @@ func TestPicture_Errors(t *testing.T) {
 			}
 			return svg
 		}))
-		st := answer[drawnState](t, get(h, "machine", "kind", "tables", "id", "a", "picture", "1"))
+		st := decodeResponse[drawnState](t, get(h, "machine", "kind", "tables", "id", "a", "picture", "1"))
 		assert.Contains(t, st.Error, want)
 		assert.Empty(t, st.Picture, want)
 		assert.Equal(t, 1, st.State.Pot, want)
@@ -105,6 +105,6 @@ func TestPicture_Keep(t *testing.T) {
 	}
 	h := withViews(db, inspect.PictureOf(func(g *Table) string { return svgOf(g.Pot) }))
 	for _, at := range []string{"1", "2"} {
-		assert.Equal(t, svgOf(at), answer[drawnState](t, get(h, "machine", "kind", "kept", "id", "a", "at", at, "picture", "1")).Picture)
+		assert.Equal(t, svgOf(at), decodeResponse[drawnState](t, get(h, "machine", "kind", "kept", "id", "a", "at", at, "picture", "1")).Picture)
 	}
 }

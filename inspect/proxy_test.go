@@ -48,7 +48,7 @@ func TestPoll_Live(t *testing.T) {
 			Overview, Latest json.RawMessage
 			Sample           *struct{ Writes float64 }
 		}
-		poll := func() events { return answer[events](t, get(h, "live", "poll", "")) }
+		poll := func() events { return decodeResponse[events](t, get(h, "live", "poll", "")) }
 		assert.Nil(t, poll().Sample)
 		for writes := range 4 {
 			bet(t, s, "a", writes)

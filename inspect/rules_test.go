@@ -35,7 +35,7 @@ func TestMachine_ChangedRule(t *testing.T) {
 	require.NoError(t, err)
 	h := inspect.Handler(db, inspect.Options{})
 	states := func(at string) []moment {
-		return answer[struct{ States []moment }](t, get(h, "states", "kind", "tables", "id", "a", "at", at, "n", "9")).States
+		return decodeResponse[struct{ States []moment }](t, get(h, "states", "kind", "tables", "id", "a", "at", at, "n", "9")).States
 	}
 
 	assert.Len(t, states("0"), 1, "the list ends before a refused state")
@@ -55,6 +55,6 @@ func TestMachine_ChangedRule(t *testing.T) {
 	}
 
 	type finding struct{ To, Unread int }
-	found := answer[finding](t, get(h, "find", "kind", "tables", "id", "a", "where", "Pot>0"))
+	found := decodeResponse[finding](t, get(h, "find", "kind", "tables", "id", "a", "where", "Pot>0"))
 	assert.Equal(t, finding{To: 4, Unread: 2}, found)
 }

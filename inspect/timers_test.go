@@ -119,11 +119,11 @@ func (a *arena) at(seconds int64) int64     { return a.began + seconds*second }
 func (a *arena) handler() http.Handler      { return inspect.Handler(a.db, inspect.Options{}) }
 
 func (a *arena) turns(after string) turns {
-	return answer[turns](a, get(a.handler(), "timeline", "kind", "duels", "id", "a", "after", after))
+	return decodeResponse[turns](a, get(a.handler(), "timeline", "kind", "duels", "id", "a", "after", after))
 }
 
 func (a *arena) deadline(seq string) deadline {
-	d := answer[deadline](a, get(a.handler(), "deadline", "kind", "duels", "id", "a", "at", seq))
+	d := decodeResponse[deadline](a, get(a.handler(), "deadline", "kind", "duels", "id", "a", "at", seq))
 	d.Fired -= d.Fired % second // A timer may be a few milliseconds late.
 	return d
 }

@@ -27,7 +27,7 @@ type found struct {
 // find searches game "a" to its end.
 func find(t testing.TB, h http.Handler, query ...string) (f found) {
 	for after, more := 0, true; more; {
-		part := answer[struct {
+		part := decodeResponse[struct {
 			Runs       [][2]uint64
 			To, Unread int
 			More       bool
@@ -82,7 +82,7 @@ func TestRecords(t *testing.T) {
 	} {
 		var got []string
 		for next, more := "", true; more; more = next != "" {
-			page := answer[struct {
+			page := decodeResponse[struct {
 				Records []struct {
 					ID  string
 					Seq int
@@ -109,7 +109,7 @@ func TestDownload(t *testing.T) {
 	bet(t, s, "other", 1)
 	w := get(inspect.Handler(db, inspect.Options{}), "download", "kind", "tables", "id", id, "at", "3", "tag", "ranked")
 	assert.Equal(t, "attachment; filename*=utf-8''____b__%C3%A9_.json", w.Header().Get("Content-Disposition"))
-	file := answer[struct {
+	file := decodeResponse[struct {
 		Machine moment
 		Records []struct{ Data Bet }
 	}](t, w)
@@ -211,7 +211,7 @@ func TestLongGame(t *testing.T) {
 	longGame(t, s, 10_400)
 	h := inspect.Handler(db, inspect.Options{})
 	for query, want := range map[[2]string][2]uint64{{}: {401, 10_400}, {"around", "7"}: {1, 10_000}, {"around", "5100"}: {101, 10_100}, {"after", "10300"}: {10_301, 10_400}} {
-		line := answer[struct {
+		line := decodeResponse[struct {
 			Runs    [][2]uint64
 			Outline []int
 		}](t, get(h, "timeline", "kind", "tables", "id", "a", query[0], query[1]))

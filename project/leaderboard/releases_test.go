@@ -67,15 +67,15 @@ func TestRun_RenamedKind(t *testing.T) {
 func TestRun_RollbackOfARenamedPhase(t *testing.T) {
 	for steps, want := range map[string]string{
 		"ann count |":                    "ANN:1",
-		"ann |":                           "ANN:1",
+		"ann |":                          "ANN:1",
 		"ann count | compact":            "ANN:1",
 		"ann count | delete":             "ANN:1",
 		"ann count | delete compact":     "ANN:1",
 		"ann count | delete bob":         "ANN:1 BOB:1",
 		"ann count delete compact | bob": "ANN:1 BOB:1",
-		"ann delete | bob":                "ANN:1 BOB:1",
-		"ann delete bob |":                "BOB:1 (reported)", // Down converts only the latest game.
-		"pass |":                          "",
+		"ann delete | bob":               "ANN:1 BOB:1",
+		"ann delete bob |":               "BOB:1 (reported)", // Down converts only the latest game.
+		"pass |":                         "",
 	} {
 		t.Run(steps, func(t *testing.T) {
 			before, after, _ := strings.Cut(steps, "|")

@@ -101,7 +101,7 @@ func serve(c config) {
 		var q request
 		a := answer{Outcome: failed}
 		if s := current.Load(); s != nil && json.NewDecoder(r.Body).Decode(&q) == nil {
-			a = s.answer(q)
+			a = s.serve(q)
 		}
 		_ = json.NewEncoder(w).Encode(a) // the client treats a lost answer as unknown
 	}
@@ -207,9 +207,9 @@ func isAny(err error, targets ...error) bool {
 	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
-// answer classifies errors as the table in docs/GAMES.md does. Calls have no deadline, so the
+// serve classifies errors as the table in docs/GAMES.md does. Calls have no deadline, so the
 // library itself must end each of them.
-func (s *shard) answer(q request) answer {
+func (s *shard) serve(q request) answer {
 	a, err := s.do(context.Background(), q)
 	switch {
 	case err == nil:
