@@ -161,7 +161,7 @@ func (db *DB) acquire(ctx context.Context, a address, who *callback.Waiter) (*ma
 	return m, nil
 }
 
-// lockAsOwner is like locked, but also makes sure that the cached state can be trusted. If the
+// lockAsOwner is like lockMachine, but also makes sure that the cached state can be trusted. If the
 // engine allows only one writing process (see engine.Owner), this process must still own the
 // database. While the engine cannot tell whether that is so, lockAsOwner waits. The call began at
 // start.

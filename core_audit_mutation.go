@@ -415,8 +415,8 @@ func (db *DB) lendToDerive(k *kind, id string, st *any, calls *derivedCalls) *lo
 // phaseOfRebuilt calls Kind.Phase on a replayed state.
 func (db *DB) phaseOfRebuilt(k *kind, id string, st *any) (phase string, err error) {
 	if k.phases {
-		state := db.lendToDerive(k, id, st, &k.mutations.phases)
-		state.to(borrower{function: "Phase"}, func() { phase, err = k.phaseOf(k.value(*st)) })
+		lent := db.lendToDerive(k, id, st, &k.mutations.phases)
+		lent.to(borrower{function: "Phase"}, func() { phase, err = k.phaseOf(k.value(*st)) })
 	}
 	return phase, err
 }
@@ -425,8 +425,8 @@ func (db *DB) phaseOfRebuilt(k *kind, id string, st *any) (phase string, err err
 // may be stored next.
 func (db *DB) validRebuilt(k *kind, id string, st *any) (err error) {
 	if k.validates {
-		state := db.lend(k, id, st, true)
-		state.to(borrower{function: "Validate"}, func() { err = k.valid(k.value(*st)) })
+		lent := db.lend(k, id, st, true)
+		lent.to(borrower{function: "Validate"}, func() { err = k.valid(k.value(*st)) })
 	}
 	return err
 }

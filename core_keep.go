@@ -439,7 +439,7 @@ func (db *DB) assignedBetween(ctx context.Context, k *kind, id string, from, to 
 		}
 		assigned := e.Record.Assigned
 		changedOtherwise := len(assigned) == 0 && mayChangeGame(e.Record)
-		placeUnknown := slices.Contains(assigned, "") // A redaction has emptied a path.
+		placeUnknown := slices.Contains(assigned, "") // A redaction has left an empty path.
 		if changedOtherwise || placeUnknown {
 			return engine.Stop
 		}

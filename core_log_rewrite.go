@@ -139,8 +139,8 @@ func (db *DB) pushDraft(ctx context.Context, d *draft, ack *Ack) (*Ack, error) {
 // pushHead queues a write that changes the history of a locked machine, but not its seq or state.
 // It returns ack.
 func (db *DB) pushHead(m *machine, h *record.Head, w engine.Write, ack *Ack) *Ack {
-	writtenByOtherProcess := m.queued != w.Seq || m.token.Token != w.Was
-	if m.known && writtenByOtherProcess {
+	writtenByOtherProcess := m.known && (m.queued != w.Seq || m.token.Token != w.Was)
+	if writtenByOtherProcess {
 		m.forget()
 	}
 	if m.known {

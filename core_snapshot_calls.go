@@ -52,8 +52,8 @@ func (d *draft) prepareSnapshot(ctx context.Context) error {
 	dropsFields := k.dropsFieldsOf(&d.h)
 	lastUnderOtherRules := d.h.Snapshot == d.seq && !k.sameRules(d.h.Version)
 	prefersStored := dropsFields || lastUnderOtherRules
-	fileHasState := m.unsaved == nil && m.dependsOn == ""
-	if !prefersStored || k.upcasts(d.h.Version) || !fileHasState {
+	storedOrQueued := m.unsaved == nil && m.dependsOn == ""
+	if !prefersStored || k.upcasts(d.h.Version) || !storedOrQueued {
 		return d.migrate()
 	}
 	if err := m.awaitQueued(ctx); err != nil {

@@ -127,9 +127,10 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 	for _, m := range tx.known { // Lock in a fixed order, so that retried Updates do not deadlock.
 		_, err := tx.lock(m.kind, m.id)
 		backedOff := tx.wanted != nil
-		if backedOff { // fn returns the other errors if it still uses the machine.
+		if backedOff {
 			return nil, err
 		}
+		// Any other error is ignored here: fn gets it again if it still uses the machine.
 	}
 	err := tx.call(fn)
 	tx.ended = true

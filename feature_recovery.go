@@ -248,8 +248,8 @@ func (r *recoverer) rebuildAt(ctx context.Context, p Point) (state, best *rebuil
 		return nil, nil, err
 	}
 	status := report.Restored
-	fromOwnSnapshot := state.source != record.SourceReplaced && state.externalSource() == ""
-	if p.what == pointLatest && (len(tried) == 0 || fromOwnSnapshot) {
+	fromSnapshotOrStart := state.source != record.SourceReplaced && state.externalSource() == ""
+	if p.what == pointLatest && (len(tried) == 0 || fromSnapshotOrStart) {
 		status = report.Healthy // An older snapshot gives the same state, so it also counts.
 	}
 	r.report(status, state)

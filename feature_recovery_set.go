@@ -54,7 +54,7 @@ func (db *DB) setFields(ctx context.Context, k *kind, q *repair.Request) (r repa
 
 func (d *draft) setFields(ctx context.Context, q *repair.Request, r *repair.Result) error {
 	k := d.m.kind
-	r.Game = (repair.Game{Created: d.h.Created, Life: d.h.Life})
+	r.Game = repair.Game{Created: d.h.Created, Life: d.h.Life}
 	if q.Game != (repair.Game{}) && q.Game != r.Game {
 		return fmt.Errorf("%w: a new machine has taken the ID", edit.ErrChanged)
 	}

@@ -80,8 +80,8 @@ func (c *call) printExpiry(all []report.Expiring, skipped []string) {
 		if m.Later {
 			what += " (later)"
 		}
-		segments = segments + m.Segments
-		snapshots = snapshots + m.Snapshots
+		segments += m.Segments
+		snapshots += m.Snapshots
 		later = later || m.Later
 		fmt.Fprintf(c.out, "%s/%s: %s\n", term.Printable(m.Kind), term.Printable(m.ID), what)
 	}

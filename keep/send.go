@@ -73,9 +73,9 @@ func recovered(fn func()) (err error) {
 	return nil
 }
 
-// emptyOutbox calls the send functions whose save has succeeded, and discards the others, because
-// the reload that follows undoes their moves. The caller holds the game's lock, and has waited for
-// the game's pending writes.
+// emptyOutbox is called once a game has been reloaded. It calls the send functions whose save has
+// succeeded, and discards the others, because the reload has undone their moves. The caller holds
+// the game's lock, and has waited for the game's pending writes.
 func (s *store) emptyOutbox(id string, o *outbox) {
 	o.mu.Lock()
 	ack, covered := o.ack, o.covered

@@ -73,7 +73,7 @@ func (w *writtenFile) copied(rng *rand.Rand, first int, inOrder bool) (file []by
 		case upTo == 0 && at < last:
 			upTo = 2 + rng.IntN(len(w.files[at])/recordedPage)
 		case upTo > 0:
-			at = at + 1
+			at++
 			upTo = 0
 		}
 		from := w.files[at]

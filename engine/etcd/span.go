@@ -36,7 +36,7 @@ func (s *span) add(machine string, number, seq, pos uint64, time int64) {
 		if r := &s.runs[n-1]; r.number == number && r.seq+1 == seq && r.pos+1 == pos {
 			r.seq = seq
 			r.pos = pos
-			r.events = r.events + 1
+			r.events++
 			return
 		}
 	}

@@ -120,7 +120,7 @@ func (d *decoder) decode(root any, ids *Identities) (err error) {
 	// If references come before their targets, the first pass allocates the targets, and the second
 	// fills the same memory again.
 	for d.again = true; d.again && d.pass < maxPasses; {
-		d.pass = d.pass + 1
+		d.pass++
 		d.again = false
 		d.reversals = nil
 		d.lockers = nil

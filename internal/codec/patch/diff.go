@@ -195,15 +195,15 @@ func (d *differ) entries(i, j int) (endA, endB int, ok bool) {
 			d.out = append(d.out, d.a[i:codec.Skip(d.a, i, 1)]...)
 			d.out = codec.AppendBool(appendOperator(d.out, opDelete), true)
 			i = codec.Skip(d.a, i, 2)
-			na = na - 1
-			m.count = m.count + 1
+			na--
+			m.count++
 		case order > 0:
 			value, next := codec.Skip(d.b, j, 1), codec.Skip(d.b, j, 2)
 			d.out = append(d.out, d.b[j:value]...)
 			d.set(d.b[value:next])
 			j = next
-			nb = nb - 1
-			m.count = m.count + 1
+			nb--
+			m.count++
 		default:
 			value := codec.Skip(d.b, j, 1)
 			d.out = append(d.out, d.b[j:value]...)
@@ -250,8 +250,8 @@ func (d *differ) elements(i, j int) (endA, endB int) {
 			d.splice(&m, total-na, p, q, func(b []byte) []byte { return append(codec.AppendArray(b, q), d.b[j:next]...) })
 			i = codec.Skip(d.a, i, p)
 			j = next
-			na = na - p
-			nb = nb - q
+			na -= p
+			nb -= q
 		}
 	}
 	d.end(m)

@@ -6,9 +6,9 @@ import (
 )
 
 // A Consent lists what a release may lack of a kind, because the operator has run the command
-// rollback. Unlike an [Acceptance], it is stored in the kind's note, and covers events, phases and
-// versions as well as fields. Each release that writes to the kind stores only the part that it
-// needs, so the consent ends with the first release that lacks nothing.
+// rollback. Unlike an [Acceptance], it is stored in the kind's note, and can also permit a release
+// to lack an event. Each release that writes to the kind stores only the part that it needs, so the
+// consent ends with the first release that lacks nothing.
 //
 // The type also crosses the admin socket in gob encoding.
 type Consent struct {
@@ -47,8 +47,8 @@ func (n *Note) SetConsent(c *Consent) {
 }
 
 // A Waiver applies a [Consent] to a release that is being registered, and collects the part that
-// this release needs. It is no further source of permission, and exists only in memory. A nil
-// Waiver permits nothing.
+// this release needs. Unless it probes, it permits only what the Consent does. It exists only in
+// memory. A nil Waiver permits nothing.
 type Waiver struct {
 	Given  *Consent // nil permits everything, to find out which consent the release needs
 	Needed Consent

@@ -135,7 +135,7 @@ func (p *Pass) scan(ctx context.Context, from string, reached func(last string) 
 				if h.Missing() {
 					continue
 				}
-				read = read + 1
+				read++
 				last = h.ID
 				after = h.Key
 				if selects(h) {

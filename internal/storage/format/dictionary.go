@@ -157,9 +157,9 @@ func (d *Dictionary) appendElements(dst, text []byte) []byte {
 			continue
 		}
 		for at > literal && from > 0 && text[from-1] == text[at-1] {
-			at = at - 1
-			from = from - 1
-			n = n + 1
+			at--
+			from--
+			n++
 		}
 		dst = appendLiteral(dst, text[literal:at])
 		dst = appendCopy(dst, at-from, n)

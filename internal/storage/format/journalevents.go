@@ -65,8 +65,8 @@ func (w *WriteEvents) Next() bool {
 	}
 	e := &w.Entry
 	w.left, w.at = w.left-1, at+int(n)
-	e.Seq = e.Seq + 1
-	e.Pos = e.Pos + 1
+	e.Seq++
+	e.Pos++
 	e.Time = int64(time>>1) ^ -int64(time&1)
 	e.Bytes = w.b[at:w.at]
 	return true
