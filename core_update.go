@@ -222,7 +222,7 @@ func (tx *Tx) call(fn func(*Tx) error) (err error) {
 }
 
 // next returns the Tx with which an Update starts over after it has backed off, that is, released
-// all its machines; see [DB.Update].
+// all its machines; see "A write" in docs/internals/DESIGN.md.
 func (tx *Tx) next() *Tx {
 	known := append(tx.known, tx.locked...)
 	known = append(known, tx.wanted)

@@ -72,9 +72,9 @@ type Options struct {
 	Timeout time.Duration
 	// Accept decides whether to take over although the rehearsal has found problems. It is called
 	// with the error from [savepoint.DB.Rehearse], and returns true to take over anyway. You need
-	// it only for a difference that a new minor version cannot declare. Returning true overrules
-	// all problems, so set Accept for that release only. If Accept is nil, a failed rehearsal stops
-	// the handover.
+	// it only for a difference that a new minor version cannot declare, as after a move to another
+	// processor architecture. Returning true overrules all problems, so set Accept for that release
+	// only. If Accept is nil, a failed rehearsal stops the handover.
 	Accept func(problems error) bool
 	// Logger receives the outcome of each handover, and its steps at level Debug. Default
 	// slog.Default().

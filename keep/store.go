@@ -126,12 +126,14 @@ func (s *Store[T]) Go(ctx context.Context, id string, game *T, opts ...savepoint
 // panic in a callback is only logged.
 //
 // lock guards the game. You may call Send with or without holding it. The Store holds it to read
-// the game and to run the callback, so the callback must not take it.
+// the game and to run the callback, so the callback must not take it. It does not hold lock while
+// it waits for the disk.
 //
-// lock may be nil, for example if a single goroutine owns the game. The callback then waits for
-// your next [Store.Save]. With or without a lock, Save runs the waiting callbacks before it
-// returns, unless an earlier callback is still running. So call Save before the process exits, and
-// before you give the struct another ID.
+// lock may be nil, for example if a single goroutine owns the game. Nothing is then saved in the
+// background, and the callback waits for your next [Store.Save], so call Save after the game's last
+// Send. With or without a lock, Save runs the waiting callbacks before it returns, unless an
+// earlier callback is still running. Call it before the process exits, and before you give the
+// struct another ID.
 //
 // If a save fails, it is retried while the callbacks wait; see "Unsaved games" in the package
 // comment. Waiting callbacks are discarded by Reload and Revert, when the database is closed or has

@@ -46,9 +46,10 @@
 // If you restore a backup from before a purge, rebuild the projections that lost records to that
 // purge, because they may already be past them.
 //
-// Purges from before a projection's first run are not reported. A restore or an import is reported
-// once per name. If Run restarts before it has passed all the records of a reported compaction, it
-// reports the remaining ones again.
+// Purges from before a projection's first run are not reported. Once 1,000 reports of purges are
+// waiting, the older ones are merged. A restore or an import is reported once per name. If Run
+// restarts before it has passed all the records of a reported compaction, it reports the remaining
+// ones again.
 //
 // # Several processes
 //
@@ -110,11 +111,11 @@ type Options struct {
 	//     to a kind that is not registered. If the stored event is readable, Event holds it as
 	//     generic values, such as maps and slices.
 	//   - Unread records were compacted or archived. Aside receives one of them, without its
-	//     content, and [savepoint.ErrCompacted].
+	//     content, and an error that matches [savepoint.ErrCompacted].
 	//   - A machine with unread records was purged. Aside receives its last record, with only Kind,
 	//     Seq and Pos set, and an error that matches both ErrCompacted and [savepoint.ErrNotFound].
 	//   - A kind stores no events ([savepoint.SnapshotOnly]). Once per Run, Aside receives a record
-	//     with only Kind set, and [savepoint.ErrUnsupported].
+	//     with only Kind set, and an error that matches [savepoint.ErrUnsupported].
 	//   - The file was restored from a backup, or records were imported into it, and Resume is not
 	//     set. Aside receives an empty record and a [*savepoint.HistoryError], whose Common field
 	//     is the position after which Run continues.
@@ -122,9 +123,9 @@ type Options struct {
 	// Aside may see a record again after a crash. One call can stand for several lost records, so
 	// do not ignore a call because of its position.
 	//
-	// If Aside is nil, Run stops and returns the error. It only reports the problem in the log and
-	// in DB.Health, and continues, after a purge, a restore or an import, for a record of a newer
-	// version that has been rolled back, and for a kind without events if Options.Kinds is empty.
+	// If Aside is nil, Run stops and returns the error. The exceptions, which Run only reports in
+	// the log and in DB.Health, are a purge, a restore, an import, a record of a newer version that
+	// has been rolled back, and a kind without events if Options.Kinds is empty.
 	Aside func(savepoint.AnyRecord, error) error
 	// Resume is for a handler that stores its own position together with its results. Resume must
 	// return the last position stored, as a string from [savepoint.DB.PositionText], or "" to start
@@ -157,12 +158,12 @@ const maxBatch = 100_000
 // store a bare Pos: after a restore or an import, the same numbers belong to other records.
 //
 // fn may modify the records, and may call the database. It must use the context that it is given.
-// If it returns an error or panics, the records are retried one at a time, with pauses that grow
-// from 100 ms to a minute, up to [Options.Tries] times. Transient errors are retried indefinitely:
-// a full disk, a timeout, a network error, a deadlock or serialization failure from a PostgreSQL
-// driver, and any error that matches ErrUnavailable, ErrInDoubt, ErrBusy or ErrAborted. Wrap
-// [savepoint.ErrUnavailable] to mark any other error as transient. ErrClosed, ErrStopped and a
-// HistoryError end Run without skipping the record.
+// If it returns an error or panics, the records are read again and retried one at a time, with
+// pauses that grow from 100 ms to a minute, up to [Options.Tries] times. Transient errors are
+// retried indefinitely: a full disk, a timeout, a network error, a deadlock or serialization
+// failure from a PostgreSQL driver, and any error that matches ErrUnavailable, ErrInDoubt, ErrBusy
+// or ErrAborted. Wrap [savepoint.ErrUnavailable] to mark any other error as transient. ErrClosed,
+// ErrStopped and a HistoryError end Run without skipping the record.
 //
 // Run always returns an error: context.Cause(ctx), ErrClosed, or the reason why it cannot continue.
 // The error matches [savepoint.ErrBusy] if a projection with this name is already running on db.

@@ -85,10 +85,9 @@ type Options struct {
 // and to are the paths of the corrupt file and the new file.
 //
 // The corrupt file is not modified. If a process has it open for writing, the error matches
-// savepoint.ErrLocked. The new file must not exist yet. It is written under a temporary name in the
-// same directory, opened once as a check, synced, and then renamed. If File fails or ctx is done,
-// the new file is not created. The directory needs free space for three times the size of the
-// corrupt file.
+// savepoint.ErrLocked. The new file must not exist yet. It appears only once it is complete,
+// checked and durable. If File fails or ctx is done, the new file is not created. The directory
+// needs free space for three times the size of the corrupt file.
 //
 // File sets Report.Tree if it finds bbolt's tree of pages for the latest transaction. That tree
 // shows which values are current, so purged machines and records that were removed from a log do

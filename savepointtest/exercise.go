@@ -26,8 +26,8 @@ const replays = 4
 //
 //   - Every event of the kind was appended at least once, to any of the machines.
 //   - Every event and state is unchanged by encoding and decoding: no encoding method loses data,
-//     and no struct inside an any turns into a map. (Values in fields of type any are checked in
-//     the first 256 writes of each event type, and only in a sample of the later writes.)
+//     and no struct inside an any turns into a map. Values of type any are only sampled after 256
+//     writes of an event type.
 //   - If Kind.Normalized is set, every Apply leaves the state normalized, as that field describes.
 //     Exercise checks this after every event, even for large states.
 //   - Only Apply changes a state. An event's Check method, the kind's Phase, Validate,
