@@ -3,11 +3,14 @@ package journal
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"runtime"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"unsafe"
 
@@ -274,4 +277,45 @@ func TestHandle_Sync(t *testing.T) {
 	require.NoError(t, f.Close())
 	require.ErrorIs(t, (&Handle{File: f}).Sync(), os.ErrClosed)
 	require.NoError(t, (&Handle{File: f, dsync: true}).Sync())
+}
+
+// TestConcurrent runs a writer, a checkpointer and a caller of State, as the engine does.
+//  1. Each State is consistent in itself, and its last LSN never falls.
+//  2. The writer waits for the checkpointer only after ErrFull.
+func TestConcurrent(t *testing.T) {
+	const last = 3000
+	w := newWorld(t, 1, true)
+	var wg sync.WaitGroup
+	var done atomic.Bool
+	checkpoint := make(chan uint64)
+	wg.Go(func() {
+		for lsn := range checkpoint {
+			assert.NoError(t, w.j.Checkpointed(lsn))
+		}
+	})
+	wg.Go(func() {
+		var previous uint64
+		for !done.Load() && !t.Failed() {
+			state := w.j.State()
+			assert.LessOrEqual(t, max(state.Checkpointed, state.Sealed, previous), state.Last)
+			previous = state.Last
+			runtime.Gosched()
+		}
+	})
+	for lsn := uint64(1); lsn <= last && !t.Failed(); {
+		w.g.Reset()
+		w.g.Write(make([]byte, 8+lsn*631%9000))
+		_, err := w.j.Append(&w.g)
+		if errors.Is(err, ErrFull) {
+			checkpoint <- w.j.State().Sealed
+			continue
+		}
+		assert.NoError(t, err)
+		lsn++
+	}
+	done.Store(true)
+	close(checkpoint)
+	wg.Wait()
+	assert.EqualValues(t, last, w.j.State().Last)
+	assert.Positive(t, w.j.State().Checkpointed)
 }
