@@ -148,8 +148,8 @@ func (s *changeStream) group(r *journalRecord, lsn, pos uint64, edit bool) {
 //
 // If a step involved a corrupt head, the change is published without its bytes, so the subscriber
 // needs a new copy of the file. The step was applied to a substitute for the corrupt head (see
-// ledger.substituteHead). An older copy has a different head for that machine, and could not apply the step
-// correctly. A change that is larger than maxChange is also published without its bytes.
+// ledger.substituteHead). An older copy has a different head for that machine, and could not apply
+// the step correctly. A change that is larger than maxChange is also published without its bytes.
 func (s *changeStream) direct(b *batch, lsn uint64) {
 	if s.to == nil {
 		return
