@@ -87,10 +87,9 @@ func readDisk(f *os.File, at int64, b []byte) (err error) {
 // If a write fails, the wait consumes its error, and the next sync of f returns nil. To see the
 // error, the caller must sync another descriptor that was opened before the write.
 func startWriting(f *os.File, from, length int64) {
-	const write, wait = 2, 1 // SYNC_FILE_RANGE_WRITE, SYNC_FILE_RANGE_WAIT_BEFORE
-	_ = syscall.SyncFileRange(int(f.Fd()), from, length, write)
+	_ = unix.SyncFileRange(int(f.Fd()), from, length, unix.SYNC_FILE_RANGE_WRITE)
 	if before := from + length - mostUnwritten; before > 0 {
-		_ = syscall.SyncFileRange(int(f.Fd()), 0, before, wait)
+		_ = unix.SyncFileRange(int(f.Fd()), 0, before, unix.SYNC_FILE_RANGE_WAIT_BEFORE)
 	}
 }
 

@@ -1,10 +1,10 @@
-//go:build !unix
+//go:build !unix || solaris || aix
 
 package bolt
 
 import "testing"
 
-// makePipe skips the test, because this system has no named pipes in the file system.
+// makePipe skips the test, because package syscall cannot make a named pipe on this system.
 func makePipe(t *testing.T, _ string) {
 	t.Skip("not on this system: a file that is a pipe")
 }
