@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -34,6 +35,7 @@ var murals = savepoint.Kind[mural]{Name: "mural", Events: savepoint.Events[mural
 // A limit of 64 MiB leaves 18 MiB for the cache, 2 MiB for the queue and 4 MiB for the memtable.
 // The games together outgrow the cache, and the first one's moves are larger than the other two.
 func TestMemoryLimit_ChangesNoResult(t *testing.T) {
+	long.Sweep(t)
 	const games, limit = 40, 64 << 20
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
 	opt := savepoint.Options{MaxEvent: 8 << 20}
