@@ -23,23 +23,29 @@ func (db *DB) warm(ctx context.Context, k *kind, ids []string) error {
 	if err := db.callbacks.Check(); err != nil { // The worker goroutines cannot detect a callback.
 		return outwardf("warm %s: %w", k.name, err)
 	}
+	load := func(i int) (struct{}, error) { return struct{}{}, db.warmOne(ctx, k, ids[i]) }
 	var errs []error
-	err := parallel.Do(ctx, runtime.GOMAXPROCS(0), len(ids), func(i int) (*machine, error) {
-		if err := checkID(ids[i]); err != nil {
-			return nil, err
-		}
-		m, err := db.acquire(ctx, k.at(ids[i]), callback.Library)
-		if err == nil {
-			db.release(m)
-		}
-		return m, err
-	}, func(i int, _ *machine, err error) error {
+	collect := func(i int, _ struct{}, err error) error { // Do calls it for one ID at a time.
 		if err != nil {
 			errs = append(errs, outwardf("warm %s %.60q: %w", k.name, ids[i], err))
 		}
 		return context.Cause(ctx)
-	})
+	}
+	err := parallel.Do(ctx, runtime.GOMAXPROCS(0), len(ids), load, collect)
 	return errors.Join(append(errs, err)...)
+}
+
+// warmOne loads a machine into the cache. A machine that does not exist is no error.
+func (db *DB) warmOne(ctx context.Context, k *kind, id string) error {
+	if err := checkID(id); err != nil {
+		return err
+	}
+	m, err := db.acquire(ctx, k.at(id), callback.Library) // Options.Waiting does not limit this wait.
+	if err != nil {
+		return err
+	}
+	db.release(m)
+	return nil
 }
 
 // address identifies a machine.

@@ -16,7 +16,7 @@ func (db *DB) saveState(ctx context.Context, at address, state any, opts []Write
 		if err == nil || !errors.As(err, &c) || c.base == nil {
 			return h, err
 		}
-		base.asked = true // No lock is needed, because the state at a given seq never changes.
+		base.lookedUp = true // No lock is needed, because the state at a given seq never changes.
 		st, err := above.stateAt(ctx, db, at, c.Want)
 		base.err = err
 		if err == nil {
@@ -59,9 +59,9 @@ func (p ConflictPolicy) validate(hasMerge bool) error {
 // passed to IfSeq. Save loads that state only after its first attempt has hit the conflict, and
 // does not hold the machine's lock while it does so.
 type mergeBase struct {
-	asked bool  // Save has looked it up
-	value any   // *S; nil if the state is not known
-	err   error // why it is not known
+	lookedUp bool  // Save has tried to load it
+	value    any   // *S; nil if the state is not known
+	err      error // why it is not known
 }
 
 // resolve returns the state that a conflicting Save should store: enc unchanged, enc merged with
@@ -81,22 +81,22 @@ func (b *mergeBase) resolve(d *draft, c *ConflictError, enc []byte) ([]byte, err
 			return enc, nil
 		}
 	}
-	if !b.asked {
+	if !b.lookedUp { // saveState loads the base without the lock, and tries again.
 		c.base = b
 		return nil, c
 	}
-	now, err := k.encode(d.value())
+	current, err := k.encode(d.value())
 	if err != nil {
 		return nil, err
 	}
 	if k.onConflict == ConflictManual {
-		return nil, b.addSides(k, c, enc, now)
+		return nil, b.addSides(k, c, enc, current)
 	}
 	if b.value == nil {
 		return nil, errors.Join(c, fmt.Errorf("no base state for the merge: cannot load the state at the seq passed to IfSeq: %w", b.err))
 	}
 	if k.merge != nil {
-		mine, theirs, err := decodeSides(k, enc, now)
+		mine, theirs, err := decodeSides(k, enc, current)
 		if err != nil {
 			return nil, err
 		}
@@ -106,11 +106,11 @@ func (b *mergeBase) resolve(d *draft, c *ConflictError, enc []byte) ([]byte, err
 		}
 		return d.encodeSaved(merged)
 	}
-	began, err := k.encode(b.value)
+	base, err := k.encode(b.value)
 	if err != nil {
 		return nil, err
 	}
-	return mergeEncoded(c, began, enc, now)
+	return mergeEncoded(c, base, enc, current)
 }
 
 // addSides fills in c.Base, c.Mine and c.Theirs for ConflictManual, and returns c. The three states

@@ -136,7 +136,7 @@ func (f *finder) latestCopyTime(ctx context.Context, g *continuous.Generation, c
 func (f *finder) otherTimeline(g *continuous.Generation, s *continuous.StartHeader) *Moment {
 	f.Starts[g] = s
 	for _, end := range f.Histories() {
-		if end.Pos() > f.Common(end, g) {
+		if end.LastPos() > f.Common(end, g) {
 			return latestMoment(end, math.MaxUint64)
 		}
 	}

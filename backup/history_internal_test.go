@@ -232,7 +232,7 @@ func TestHistories_Old(t *testing.T) {
 			require.NoError(t, err)
 			var got []int
 			for _, end := range all.Histories() {
-				got = append(got, int(end.Pos()))
+				got = append(got, int(end.LastPos()))
 			}
 			assert.Equal(t, test.want, got)
 		})

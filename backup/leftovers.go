@@ -55,10 +55,10 @@ func completeLog(ctx context.Context, c *continuous.Client, g *continuous.Genera
 // or edit that the earlier generations lack.
 func (f *finder) wasCutShort(ctx context.Context, g *continuous.Generation) (bool, error) {
 	s := f.Starts[g]
-	pos := g.Pos()
+	pos := g.LastPos()
 	hasAllRecords := func(h *continuous.Generation) bool {
 		earlier := h.Number < g.Number && h.Last() > 0 && f.SameStore(h, g)
-		return earlier && min(h.Pos(), f.Common(h, g)) >= pos
+		return earlier && min(h.LastPos(), f.Common(h, g)) >= pos
 	}
 	if s == nil || !slices.ContainsFunc(f.All, hasAllRecords) {
 		return false, nil

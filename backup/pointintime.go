@@ -43,7 +43,7 @@ func (f *finder) find(ctx context.Context, when Moment) (to destination, _ error
 		if e, ok := errors.AsType[*MomentError](err); ok {
 			refused = cmp.Or(refused, err)
 			// The timeline may contain the point in time although it cannot be restored.
-			reachesPos := when.Pos > 0 && when.Pos <= end.Pos()
+			reachesPos := when.Pos > 0 && when.Pos <= end.LastPos()
 			if e.Why != errNoMoment || reachesPos {
 				lacking = append(lacking, end)
 			}
@@ -96,7 +96,7 @@ func (f *finder) findIn(ctx context.Context, end *continuous.Generation, when Mo
 	case end.Last() == 0: // The generation has no changes of its own yet.
 		return f.findTime(ctx, end, when, continuous.LastTime)
 	}
-	return destination{g: end, change: end.Last(), pos: end.Pos()}, nil
+	return destination{g: end, change: end.Last(), pos: end.LastPos()}, nil
 }
 
 // sharedUpTo returns the last position up to which the records of g are part of the timeline that
@@ -158,7 +158,7 @@ func (f *finder) findBoth(ctx context.Context, end *continuous.Generation, when 
 	for _, g := range f.Ancestors(end) {
 		s := f.Starts[g]
 		beginsLater := s != nil && s.Pos > when.Pos
-		if beginsLater || min(g.Pos(), f.sharedUpTo(g, end)) < when.Pos {
+		if beginsLater || min(g.LastPos(), f.sharedUpTo(g, end)) < when.Pos {
 			continue
 		}
 		if change := changeNamed(g, when); change > 0 {
@@ -205,7 +205,7 @@ func (f *finder) findTime(ctx context.Context, end *continuous.Generation, when 
 	parted := false
 	for _, g := range f.Ancestors(end) {
 		own := f.sharedUpTo(g, end)
-		if !better(min(g.Pos(), own)) {
+		if !better(min(g.LastPos(), own)) {
 			continue
 		}
 		one, err := destinationAt(ctx, f.Client, g, when, t, math.MaxUint64)
@@ -286,7 +286,7 @@ func (f *finder) lacksNextRecord(to destination, end *continuous.Generation) boo
 			continue
 		}
 		reached := func(pos uint64) bool {
-			return slices.ContainsFunc(f.All, func(g *continuous.Generation) bool { return g.Opening == e.ID && g.Pos() >= pos })
+			return slices.ContainsFunc(f.All, func(g *continuous.Generation) bool { return g.Opening == e.ID && g.LastPos() >= pos })
 		}
 		if reached(pos + 1) {
 			return false

@@ -269,7 +269,7 @@ func (r *restorer) tryRoutes(ctx context.Context, routes []route, to *os.File) e
 func (r *restorer) noRouteError(ctx context.Context, f *finder, to destination, why error) error {
 	e := &MomentError{Wanted: r.when, Why: why}
 	for _, g := range f.Ancestors(to.g) {
-		if g == to.g || g.Pos() > min(to.pos, f.sharedUpTo(g, to.g)) {
+		if g == to.g || g.LastPos() > min(to.pos, f.sharedUpTo(g, to.g)) {
 			continue
 		}
 		copied, err := r.hasCopy(ctx, f.routes(destination{g: g, change: g.Last()}))

@@ -14,7 +14,7 @@ const positionJump = 1 << 40
 // recordsAfter returns the number of records after position pos in the timeline that ends with the
 // generation end. Skipped positions (see positionJump) do not count.
 func (f *finder) recordsAfter(end *continuous.Generation, pos uint64) (n uint64) {
-	last := end.Pos()
+	last := end.LastPos()
 	advance := func(to uint64) {
 		if to <= pos {
 			return

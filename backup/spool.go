@@ -41,7 +41,7 @@ func (s *spool) Write(p []byte) (n int, err error) {
 		room := s.size - len(s.partial)
 		part := p[n:min(len(p), n+room)]
 		n += len(part)
-		if len(part) == s.size {
+		if len(part) == s.size { // Nothing is buffered, so the chunk needs no copy.
 			err = s.add(part)
 			continue
 		}

@@ -173,7 +173,7 @@ func (c *Catalog) Common(a, b *Generation) uint64 {
 		if i+1 < len(eras) {
 			return eras[i+1].After
 		}
-		return max(g.Pos(), eras[i].After)
+		return max(g.LastPos(), eras[i].After)
 	}
 	at := make(map[uint64]int, len(y))
 	for i := range y {
@@ -195,15 +195,15 @@ func (c *Catalog) Common(a, b *Generation) uint64 {
 func (c *Catalog) commonWithoutEra(a, b *Generation, x, y []engine.Era) uint64 {
 	switch s, t := c.Starts[a], c.Starts[b]; {
 	case t == nil: // The start is corrupt. Assume a single timeline, as in most backups.
-		return a.Pos()
+		return a.LastPos()
 	case len(t.Eras) == 0: // Release 0.1 wrote b. It continues a if its positions do.
-		return min(a.Pos(), y[len(y)-1].After)
+		return min(a.LastPos(), y[len(y)-1].After)
 	case s == nil || len(s.Eras) == 0:
-		beforeErasOfB := min(a.Pos(), y[0].After)
+		beforeErasOfB := min(a.LastPos(), y[0].After)
 		beforeBothBegan := min(x[len(x)-1].After, y[len(y)-1].After)
 		return max(beforeErasOfB, beforeBothBegan)
 	}
-	return min(a.Pos(), y[0].After) // nonzero only if more than maxEras eras lie in between
+	return min(a.LastPos(), y[0].After) // nonzero only if more than maxEras eras lie in between
 }
 
 // Histories returns the last generation of each timeline, the latest first.
@@ -226,14 +226,14 @@ func (c *Catalog) EndsOf(all []*Generation) (ends []*Generation) {
 				return false
 			}
 			common := c.Common(g, end)
-			contained = g.Pos() <= common
+			contained = g.LastPos() <= common
 			if contained {
-				if g.Pos() == end.Pos() && c.edited[g] {
+				if g.LastPos() == end.LastPos() && c.edited[g] {
 					edited[end] = true
 				}
 				return false
 			}
-			return end.Pos() <= common && !edited[end]
+			return end.LastPos() <= common && !edited[end]
 		})
 		if !contained {
 			ends = append(ends, g)
@@ -253,16 +253,11 @@ func (c *Catalog) History(end *Generation) (all []*Generation) {
 		if g.Number > end.Number || g.Last() == 0 {
 			continue
 		}
-		eras := c.ErasOf(g)
-		began := min(g.Pos(), eras[len(eras)-1].After)
-		if s := c.Starts[g]; s != nil {
-			began = min(began, s.Pos) // It is lower if Open repeated changes.
-		}
 		if g == end {
 			all = append(all, g)
 			continue
 		}
-		beganInTimeline := began <= c.Common(g, end)
+		beganInTimeline := c.startPos(g) <= c.Common(g, end)
 		if beganInTimeline && c.SameStore(g, end) {
 			all = append(all, g)
 		}
@@ -283,6 +278,17 @@ func (c *Catalog) Ancestors(end *Generation) []*Generation {
 		g = c.Named(before.Name)
 	}
 	return all
+}
+
+// startPos returns the position of the state with which g began.
+func (c *Catalog) startPos(g *Generation) uint64 {
+	eras := c.ErasOf(g)
+	ownEra := eras[len(eras)-1]
+	pos := min(g.LastPos(), ownEra.After)
+	if s := c.Starts[g]; s != nil {
+		pos = min(pos, s.Pos) // It is lower if Open repeated changes from the file's journal.
+	}
+	return pos
 }
 
 // SameStore reports whether two generations may have been written by the same database.
@@ -314,7 +320,7 @@ func (c *Catalog) Unused(g *Generation) bool {
 		return false
 	}
 	hasCopy := !s.Copied.IsZero() || len(g.Copies) > 0
-	if hasCopy || s.Pos > 0 || g.Pos() > 0 {
+	if hasCopy || s.Pos > 0 || g.LastPos() > 0 {
 		return false
 	}
 	return !slices.ContainsFunc(s.Eras, func(e engine.Era) bool { return e.After > 0 }) // s.Pos excludes the journal.

@@ -25,7 +25,7 @@ func (c *Catalog) findEdits(ctx context.Context) error {
 	var furthest uint64
 	positions := map[*Generation]uint64{}
 	for i, g := range c.All {
-		pos := g.Pos()
+		pos := g.LastPos()
 		overtaken := func(older *Generation) bool { return positions[older] > pos && c.Common(older, g) >= pos }
 		if pos < furthest && c.Starts[g] != nil && slices.ContainsFunc(c.All[:i], overtaken) {
 			suspects = append(suspects, g)
@@ -65,7 +65,7 @@ func (c *Catalog) Compare(ctx context.Context, id string, file engine.History, o
 		if !c.SameStore(end, g) {
 			continue
 		}
-		if end.Pos() <= c.Common(end, g) {
+		if end.LastPos() <= c.Common(end, g) {
 			if !otherWriter {
 				break
 			}

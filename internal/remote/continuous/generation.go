@@ -263,8 +263,8 @@ func (g *Generation) ReadCopy(ctx context.Context, c *Client, f *FullCopy) (h Co
 	return h, chunks, err
 }
 
-// Pos returns the generation's last position, or 0 if there is none.
-func (g *Generation) Pos() uint64 {
+// LastPos returns the generation's last position, or 0 if there is none.
+func (g *Generation) LastPos() uint64 {
 	if m := g.Latest(math.MaxUint64); m != nil {
 		return m.Pos
 	}
@@ -279,7 +279,7 @@ func (g *Generation) posAfter(change uint64) uint64 {
 			return g.Log[i].Pos
 		}
 	}
-	return g.Pos()
+	return g.LastPos()
 }
 
 // A Moment is a point in time of a generation. It converts to backup.Moment.

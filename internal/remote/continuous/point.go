@@ -26,7 +26,7 @@ func PointOf(name string) Point {
 	if g := ParseGeneration(dir); ok && g != nil {
 		g.Add(object)
 		if g.Last() > 0 {
-			return Point{Generation: g.Number, Change: g.Last(), Pos: g.Pos()}
+			return Point{Generation: g.Number, Change: g.Last(), Pos: g.LastPos()}
 		}
 	}
 	return Point{}

@@ -43,7 +43,7 @@ type Waiter struct {
 // Call and Library are shared by all callers of [Lock.Acquire] that hold no other lock.
 var (
 	Call    = &Waiter{}                // a call from the application
-	Library = &Waiter{unlimited: true} // the library itself
+	Library = &Waiter{unlimited: true} // the library itself, which may wait however many others do
 )
 
 // waits synchronizes the waiters of one database that wait while holding locks.
