@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.24.0
-	github.com/liap-tui/savepoint v0.0.0-20270102083704-58c29541448f
+	github.com/liap-tui/savepoint v0.0.0-20270102104846-d995f54ae4eb
 	github.com/stretchr/testify v1.12.1
 )
 
