@@ -2,7 +2,9 @@ package rollback_test
 
 import (
 	"fmt"
+	"log/slog"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -10,6 +12,7 @@ import (
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
 // This file tests the history of games that two releases have played by different rules.
@@ -67,6 +70,25 @@ func TestPrevious_UndoAfterAnAbandonedRollback(t *testing.T) {
 		}
 		require.NoError(t, undoLast(t, games))
 		assert.NoError(t, undoLast(t, games), "abandoned: %v", abandoned)
+	}
+}
+
+// The replay stops at a move that the previous release lacks, so nothing can confirm the bet before it.
+func TestPrevious_PastIsRefusedAfterTheClockWentBack(t *testing.T) {
+	for _, back := range []time.Duration{0, time.Hour} {
+		ctx, path, clock := t.Context(), shortPath(t), dbtest.NewClock()
+		opt := sp.Options{Admin: true, Now: clock.Now, Logger: slog.New(slog.DiscardHandler)}
+		dbtest.WithKind(t, path, opt, jackpotKind(sp.Hybrid, v1), func(games *sp.Store[jackpot]) {
+			must(games.Append(ctx, "g", richBet{N: 5}))
+			must(games.Append(ctx, "g", doubled{}))
+			clock.Turn(-back)
+			rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
+		})
+		dbtest.WithKind(t, path, opt, potKind(sp.Hybrid), func(old *sp.Store[pot]) {
+			assert.Equal(t, 20, must(old.Load(ctx, "g")).Value.Chips)
+			past, err := old.At(ctx, "g", sp.AtSeq(1))
+			assert.ErrorIs(t, err, sp.ErrNoPoint, "the players saw 10 chips, not %d; the clock went back by %v", past.Value.Chips, back)
+		})
 	}
 }
 
