@@ -5,7 +5,7 @@ go 1.26
 replace github.com/liap-tui/savepoint => ../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270102104846-d995f54ae4eb
+	github.com/liap-tui/savepoint v0.0.0-20270102120037-ac65b784f87c
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/protobuf v1.36.8
 )

@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../../
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20270102104846-d995f54ae4eb
+	github.com/liap-tui/savepoint v0.0.0-20270102120037-ac65b784f87c
 	github.com/stretchr/testify v1.12.1
 )
 

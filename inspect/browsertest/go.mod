@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.24.0
-	github.com/liap-tui/savepoint v0.0.0-20270102104846-d995f54ae4eb
+	github.com/liap-tui/savepoint v0.0.0-20270102120037-ac65b784f87c
 	github.com/stretchr/testify v1.12.1
 )
 
