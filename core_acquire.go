@@ -141,7 +141,7 @@ func (db *DB) acquire(ctx context.Context, a address, who *callback.Waiter) (*ma
 	if db.cache.opt.Off && m.idle() && !m.failed.Load() {
 		m.forget()
 	}
-	// compareHead skips a machine with queued writes, so it may lack those of another process.
+	// compareHead skips a machine with queued writes, so it may lack another process's writes.
 	mayBeStale := db.opt.Shared && !m.idle() && m.known && !m.failed.Load()
 	m.compared = !mayBeStale
 	if err := db.compareHead(ctx, m); err != nil {

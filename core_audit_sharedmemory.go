@@ -269,7 +269,7 @@ func (p *probe) detach(k *kind, id string, t *eventType, value any) {
 	}
 }
 
-// keepOriginals adds those of d to s.originals. The caller holds s.mu.
+// keepOriginals adds d.Originals to s.originals. The caller holds s.mu.
 func (s *eventSharing) keepOriginals(d codec.Detached) {
 	if len(d.Originals) > 0 {
 		s.bytes += d.Bytes

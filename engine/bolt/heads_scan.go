@@ -133,7 +133,7 @@ func (s *headScan) next() (machine string, h engine.Head, ok bool, err error) {
 	return machine, h, true, nil
 }
 
-// ended reports whether neither source has any more heads.
+// ended reports whether both sources are exhausted.
 func (s *headScan) ended() bool { return s.file.end() && s.mem.end() }
 
 // fileHeads are heads that were copied from the file in one transaction.
