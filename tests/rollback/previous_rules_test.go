@@ -1,6 +1,7 @@
 package rollback_test
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -90,6 +91,56 @@ func TestPrevious_PastIsRefusedAfterTheClockWentBack(t *testing.T) {
 			assert.ErrorIs(t, err, sp.ErrNoPoint, "the players saw 10 chips, not %d; the clock went back by %v", past.Value.Chips, back)
 		})
 	}
+}
+
+func TestPrevious_PastIsRefusedAfterTheClockWentBackOffline(t *testing.T) {
+	ctx, path, clock := t.Context(), shortPath(t), dbtest.NewClock()
+	opt := sp.Options{Now: clock.Now, Logger: slog.New(slog.DiscardHandler)}
+	dbtest.WithKind(t, path, opt, jackpotKind(sp.Hybrid, v1), func(games *sp.Store[jackpot]) {
+		must(games.Append(ctx, "g", richBet{N: 5}))
+		must(games.Append(ctx, "g", doubled{}))
+		clock.Turn(-time.Hour)
+		must(games.Append(ctx, "g", richBet{N: 1}))
+	})
+	rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
+	dbtest.WithKind(t, path, opt, potKind(sp.Hybrid), func(old *sp.Store[pot]) {
+		assert.Equal(t, 22, must(old.Load(ctx, "g")).Value.Chips)
+		past, err := old.At(ctx, "g", sp.AtSeq(1))
+		assert.ErrorIs(t, err, sp.ErrNoPoint, "the players saw 10 chips, not %d", past.Value.Chips)
+	})
+}
+
+// faultyBet is like bet, but fails for a bet of 13.
+type faultyBet bet
+
+func (e faultyBet) Apply(p *pot, m sp.Meta) error {
+	if e.N == 13 {
+		return errors.New("unlucky")
+	}
+	return bet(e).Apply(p, m)
+}
+
+// An abandoned rollback declares no other rules, so the states before a faulty record stay readable.
+func TestPrevious_FaultyRecordBeforeAnAbandonedRollback(t *testing.T) {
+	ctx, path := t.Context(), shortPath(t)
+	games := served(t, path, doubling(sp.Hybrid))
+	must(games.Append(ctx, "earlier", doubleBet{N: 1}))
+	rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
+	require.NoError(t, games.DB().Close())
+
+	games = served(t, path, potKind(sp.Hybrid))
+	for _, n := range []int{1, 2, 13, 4} {
+		must(games.Append(ctx, "g", bet{N: n}))
+	}
+	rollBack(t, path, cli.Kind(doubling(sp.Hybrid)))
+	command(t, 0, []string{"migrate", path, "-yes"})
+	require.NoError(t, games.DB().Close())
+
+	faulty := potKind(sp.Hybrid)
+	faulty.Events = sp.Events[pot]{"bet": faultyBet{}}
+	past, err := served(t, path, faulty).At(ctx, "g", sp.AtSeq(2))
+	require.NoError(t, err)
+	assert.Equal(t, 3, past.Value.Chips)
 }
 
 func TestPrevious_TwoReleasesBack(t *testing.T) {
