@@ -18,7 +18,7 @@ import (
 
 // libraryVersion is recorded in new files, for information only. Between releases it is the next
 // version followed by "-dev".
-const libraryVersion = "0.7.0-dev"
+const libraryVersion = "0.8.0-dev"
 
 // openFile opens the bbolt file at path as an engine. If s is not nil, it receives the file's
 // changes, for the continuous backup.
