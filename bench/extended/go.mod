@@ -15,8 +15,8 @@ require (
 	github.com/mattn/go-sqlite3 v1.14.53
 	github.com/stretchr/testify v1.12.1
 	github.com/vmihailenco/msgpack/v5 v5.4.1
-	go.etcd.io/bbolt v1.5.0
-	golang.org/x/sys v0.49.0
+	go.etcd.io/bbolt v1.5.1
+	golang.org/x/sys v0.51.0
 )
 
 require (

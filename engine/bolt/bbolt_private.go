@@ -14,7 +14,7 @@ import (
 // bbolt with different fields, so each use needs a warning in warnOfBbolt.
 
 // testedBbolt is the version of bbolt that go.mod requires.
-const testedBbolt = "v1.5.0"
+const testedBbolt = "v1.5.1"
 
 // warnOfBbolt logs each safeguard that does not work with db, a *bbolt.DB. No write transaction may
 // be running.
