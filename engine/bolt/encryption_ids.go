@@ -35,7 +35,7 @@ type HiddenIDs struct {
 // before e is used.
 //
 // Existing IDs cannot be encrypted later. If want is true and the file has machines with plaintext
-// IDs, the file is left unchanged and the error matches engine.ErrUnsupported.
+// IDs, no data is changed and the error matches engine.ErrUnsupported.
 func HideIDs(e *Engine, want bool) (engine.Engine, error) {
 	ctx := context.Background()
 	secret, err := e.Note(ctx, noteIDs)

@@ -89,6 +89,14 @@ func (c *config) checkKeys(keys []keyCheck) error {
 	return nil
 }
 
+// checkCurrentKey returns an error if the key that encrypts new values cannot be added to the list
+// of a file with the given identity.
+func (c *config) checkCurrentKey(identity fileIdentity) error {
+	identity.keys = slices.Clone(identity.keys)
+	_, err := identity.addCurrentKey(c.keys)
+	return err
+}
+
 // addCurrentKey adds the key that encrypts new values, if there is one, to the identity's list of
 // keys. added reports whether the list changed.
 func (f *fileIdentity) addCurrentKey(keys *format.Keyring) (added bool, err error) {

@@ -4,11 +4,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 	"unsafe"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/liap-tui/savepoint/encryption"
 )
 
 // dirOnExt4 returns a temporary directory on ext4. The usual one is in memory during quick runs.
@@ -61,5 +64,42 @@ func TestOpen_DropsUnwrittenPages(t *testing.T) {
 			assert.False(t, cached())
 			require.NoError(t, e.Close())
 		})
+	}
+}
+
+// TestOpen_RefusedKeyKeepsTimes checks that the keys are checked before the page cache is repaired.
+// The repair changes the file's times, from which the next Open would infer a foreign write.
+func TestOpen_RefusedKeyKeepsTimes(t *testing.T) {
+	const far, length = 64 << 20, 2 << 20
+	path := filepath.Join(dirOnExt4(t), "test.db")
+	var ids []uint32
+	for id := range uint32(maxKeys) {
+		ids = append(ids, id+1)
+		e, err := openWith(path, keyed(t, 0, ids...))
+		require.NoError(t, err)
+		require.NoError(t, e.Close())
+	}
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	require.NoError(t, err)
+	defer f.Close()
+	if allocate(f, far, far+length) != nil {
+		t.Skip("it needs a file system that preallocates")
+	}
+	for name, o := range map[string]config{
+		"no keys":       {},
+		"a missing key": keyed(t, 0, ids[1:]...),
+		"too many keys": keyed(t, 0, append(ids, maxKeys+1)...),
+	} {
+		_, err := f.ReadAt(make([]byte, length), far) // This gives the repair pages to drop.
+		require.NoError(t, err)
+		require.NoError(t, os.Chtimes(path, time.Time{}, time.Unix(1e9, 0)))
+		var before, after unix.Stat_t
+		require.NoError(t, unix.Stat(path, &before))
+
+		_, err = openWith(path, o)
+		require.ErrorIs(t, err, encryption.ErrKey, name)
+		require.NoError(t, unix.Stat(path, &after))
+		assert.Equal(t, before.Mtim, after.Mtim, name)
+		assert.Equal(t, before.Ctim, after.Ctim, name)
 	}
 }
