@@ -18,6 +18,7 @@ step() {
 
 step installable
 step cover
+step newer-go PACKAGES=./...
 step codec
 step bench-short
 step cross

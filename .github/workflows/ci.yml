@@ -44,12 +44,14 @@ jobs:
           - { target: lint, packages: shellcheck }
           - { target: test, packages: sqlite3 prometheus }
           - { target: slow, packages: sqlite3 }
+          - { target: newer-go, packages: sqlite3, tests: ./... }
           - { target: modules, packages: postgresql pgbouncer etcd-server strace }
           - { target: browser, packages: nginx fonts-inter }
           - { target: crash-short, packages: strace }
     env:
       TARGET: ${{ matrix.target }}
-      PACKAGES: ${{ matrix.packages }}
+      INSTALL: ${{ matrix.packages }}
+      PACKAGES: ${{ matrix.tests }} # a variable of the Makefile
       CHROMIUM: /usr/bin/google-chrome # preinstalled on the runner
     steps:
       - uses: actions/checkout@v5
@@ -63,7 +65,7 @@ jobs:
         if: matrix.packages
         run: |
           sudo apt-get update -qq
-          xargs sudo apt-get install -y -qq --no-install-recommends <<<"$PACKAGES"
+          xargs sudo apt-get install -y -qq --no-install-recommends <<<"$INSTALL"
       - name: Run make
         run: make -s "$TARGET" 2>&1 | tee "$RUNNER_TEMP/log"
       - name: List the checks that were not done
