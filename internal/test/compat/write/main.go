@@ -38,6 +38,14 @@ var conditions = map[string]func(ctx context.Context, dir string) error{
 	"url/abandoned": abandoned,
 }
 
+// A scenario creates a database in dir that has kinds and tests of its own.
+type scenario func(ctx context.Context, dir string, o *savepoint.Options) error
+
+var scenarios = map[string]scenario{
+	"rollback/open": compat.PlayRollback,
+	"types/own":     compat.PlayOwnTypes,
+}
+
 func main() {
 	log.SetFlags(0)
 	if len(os.Args) != 2 {
@@ -52,8 +60,10 @@ func main() {
 			log.Fatalf("%s: %v", name, err)
 		}
 	}
-	if err := writeRollback(ctx, filepath.Join(os.Args[1], "rollback", "open.zip")); err != nil {
-		log.Fatalf("rollback/open: %v", err)
+	for name, play := range scenarios {
+		if err := writeScenario(ctx, filepath.Join(os.Args[1], name+".zip"), play); err != nil {
+			log.Fatalf("%s: %v", name, err)
+		}
 	}
 }
 
@@ -81,9 +91,9 @@ func write(ctx context.Context, path string, condition func(context.Context, str
 	return pack(path, left)
 }
 
-// writeRollback creates a zip file with the database of compat.PlayRollback. It has no description,
-// because its contents depend on which version opens it.
-func writeRollback(ctx context.Context, path string) error {
+// writeScenario creates a zip file with the database of play. It has no description, because the
+// tests know what it contains.
+func writeScenario(ctx context.Context, path string, play scenario) error {
 	dir, err := os.MkdirTemp("", "compat")
 	if err != nil {
 		return err
@@ -91,7 +101,7 @@ func writeRollback(ctx context.Context, path string) error {
 	defer os.RemoveAll(dir)
 	o := options(dir)
 	o.NoCompression = true // The tests search the file for a redacted text.
-	if err := compat.PlayRollback(ctx, dir, o); err != nil {
+	if err := play(ctx, dir, o); err != nil {
 		return err
 	}
 	return pack(path, dir)
