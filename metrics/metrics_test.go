@@ -26,7 +26,7 @@ func metricOf(t *testing.T, s *report.Stats, name string) metrics.Metric {
 // TestOf_ErrorsFromTheStart checks that every operation that package savepoint counts has an error
 // sample even before its first error.
 func TestOf_ErrorsFromTheStart(t *testing.T) {
-	source, err := os.ReadFile("../core_metrics.go")
+	source, err := os.ReadFile("../internal/core/metrics.go")
 	require.NoError(t, err)
 	list := regexp.MustCompile(`opNames = \[ops\]string\{([^}]*)\}`).FindSubmatch(source)
 	require.NotNil(t, list, "the names of the operations")

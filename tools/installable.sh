@@ -146,7 +146,7 @@ done
 
 echo "as a release, from a module proxy"
 cd "$host"
-release=$(sed -n 's/^const libraryVersion = "\(.*\)"/v\1/p' core_file.go) query=latest
+release=$(sed -n 's/^const LibraryVersion = "\(.*\)"/v\1/p' internal/core/file.go) query=latest
 if [[ $release = *-dev ]]; then
 	release=${release%-dev}
 	git config user.name installable

@@ -37,7 +37,7 @@ edit() {
 # set_version NUMBER sets the version that new files record, also in the expected output of tests.
 set_version() {
 	local file
-	edit "s/^\(const libraryVersion = \).*/\1\"$1\"/" core_file.go
+	edit "s/^\(const LibraryVersion = \).*/\1\"$1\"/" internal/core/file.go
 	for file in examples/liaptui/testdata/script/*.txt; do
 		edit "s/^\(made .* by version \)[0-9][^,]*/\1$1/" "$file"
 	done

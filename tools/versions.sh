@@ -50,7 +50,7 @@ changed() (
 	for nested in $(git ls-files '*/go.mod'); do
 		paths+=(":!${nested%go.mod}")
 	done
-	git diff --numstat --no-renames -I"${root}[^ ]* v[0-9]" -I'^const libraryVersion = ' "$2" HEAD -- "${paths[@]}" | cut -f3
+	git diff --numstat --no-renames -I"${root}[^ ]* v[0-9]" -I'^const LibraryVersion = ' "$2" HEAD -- "${paths[@]}" | cut -f3
 )
 
 # require_current WHO fails unless each version of our modules that standard input names has the

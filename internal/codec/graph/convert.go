@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+
+	"github.com/liap-tui/savepoint/internal/codec"
 )
 
 // This file stores the values of a type that has a Conversion.
@@ -74,7 +76,7 @@ func (c *Codec) addConverted(conversions []Conversion) {
 			types[1] = conv.Type.Elem()
 		}
 		for _, t := range types {
-			c.addConcrete(t.String(), t, false)
+			c.addConcrete(codec.StoredName(t), t, false)
 		}
 	}
 }

@@ -169,7 +169,7 @@ func stack() (names []string) {
 	for more := n > 0; more; {
 		var f runtime.Frame
 		f, more = frames.Next()
-		names = append(names, f.Function)
+		names = append(names, asInRoot(f.Function))
 	}
 	return names
 }
@@ -179,6 +179,16 @@ var (
 	here   = reflect.TypeFor[Marks]().PkgPath()
 	module = strings.TrimSuffix(here, "/internal/run/callback")
 )
+
+// asInRoot renames a function of the root package's implementation as if the root declared it.
+func asInRoot(name string) string {
+	rest, internal := strings.CutPrefix(name, module+"/internal/")
+	pkg, function, _ := strings.Cut(rest, ".")
+	if internal && (pkg == "core" || pkg == "assembly" || strings.HasPrefix(pkg, "feature/")) {
+		return module + "." + function
+	}
+	return name
+}
 
 // inlined matches the name of a library iterator that the compiler has inlined into the function
 // that ranges over it, such as "main.play.(*Store[...]).Events.1".

@@ -1,0 +1,129 @@
+package assembly
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/liap-tui/savepoint/admin"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/migration"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsing"
+	"github.com/liap-tui/savepoint/internal/feature/verification"
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/repair"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// serveAdmin creates the admin socket if Options.Admin is set. If that fails, as on a full disk, it
+// keeps trying in the background.
+func serveAdmin(db *core.DB) {
+	if !db.Opt.Admin || db.Opt.ReadOnly || db.Opt.Engine != nil || db.Path == savepoint.Memory {
+		return
+	}
+	served := admin.Database{
+		Engine: db.Eng, States: func(ctx context.Context, kind string, id string, m admin.Moment, fn func(admin.State) error) error {
+			return statesForAdmin(ctx, db, kind, id, m, fn)
+		}, Stats: db.Stats, Health: db.CheckHealth, Backup: db.BackupFile, Extract: func(ctx context.Context, path string) error { return rehearsing.Extract(ctx, db, path) },
+		Migrate: func(ctx context.Context, m admin.Migration) (admin.Migrated, error) {
+			return migrateForAdmin(ctx, db, m)
+		},
+		Verify: func(ctx context.Context, kind, id string) (*report.Verify, error) {
+			k, err := db.Kinds.Served(kind)
+			if err != nil {
+				return nil, err
+			}
+			return verification.VerifyMachine(ctx, db, k, id)
+		},
+		Changes: func() (<-chan struct{}, func()) {
+			sub := db.Notifier.Subscribe("")
+			return sub.Signal, func() { db.Notifier.Unsubscribe("", sub) }
+		},
+	}
+	unexported.Set[repair.Repairer](&served, Bridged{db})
+	path := atomicfile.Abs(db.Path) // The working directory may change before a retry.
+	listen := func() (*admin.Server, error) {
+		s, err := admin.Serve(path, served, db.Log)
+		if !errors.Is(err, savepoint.ErrUnsupported) {
+			db.Health.SetSocketError("admin", "the command-line tool cannot inspect the open database", err)
+		}
+		return s, err
+	}
+	var err error
+	if db.Admin, err = listen(); err == nil {
+		return
+	}
+	db.Log.Error("cannot create the admin socket: the command-line tool cannot inspect the database while it is open", "path", db.Path, "error", err)
+	if errors.Is(err, savepoint.ErrUnsupported) {
+		return
+	}
+	db.Tasks.Go("retry the admin socket", func(ctx context.Context) {
+		for pace.Rest(ctx, time.Second) == nil {
+			if s, err := listen(); err == nil {
+				db.Log.Info("created the admin socket", "path", db.Path)
+				<-ctx.Done()
+				closeAdmin(db, s)
+				return
+			}
+		}
+	})
+}
+
+// migrateForAdmin runs Migrate for a client of the admin socket.
+func migrateForAdmin(ctx context.Context, db *core.DB, m admin.Migration) (admin.Migrated, error) {
+	k, err := db.Kinds.Served(db.Kinds.FindOrStub(m.Kind).Stored)
+	if err != nil {
+		return admin.Migrated{}, err
+	}
+	rep, err := migration.MigrateKind(ctx, db, k, core.MigrateOptions{To: savepoint.V(m.To[0], m.To[1], m.To[2]), AcceptLoss: m.AcceptLoss, Reason: m.Reason, Actor: record.ActorAdmin})
+	sent := admin.Migrated{To: [3]uint16{rep.To.Major, rep.To.Minor, rep.To.Patch}, Machines: rep.Machines, Migrated: rep.Migrated, Behind: rep.Behind,
+		Reinstated: rep.Reinstated, Lost: rep.Lost, Played: rep.Played}
+	for _, failure := range rep.Failed {
+		sent.Failed = append(sent.Failed, failure.Error())
+	}
+	return sent, err
+}
+
+// statesForAdmin serves the results of States to a client of the admin socket.
+func statesForAdmin(ctx context.Context, db *core.DB, kind, id string, m admin.Moment, fn func(admin.State) error) error {
+	p := history.Latest()
+	if !m.Time.IsZero() {
+		p = history.AtTime(m.Time)
+	} else if m.Set {
+		p = history.AtSeq(m.Seq)
+	}
+	var stored bridge.Stored
+	var failed error
+	pass := func(st savepoint.State[savepoint.Doc], _ error) bool {
+		h := &st.Head
+		sent := admin.State{Seq: h.Seq, Pos: h.Pos, Behind: h.Behind, Phase: h.Phase, Version: h.Version.String(), Created: h.Created, Updated: h.Updated, Encoded: stored.State}
+		sent.Head, failed = json.Marshal(h)
+		if failed == nil {
+			failed = fn(sent)
+		}
+		return failed == nil
+	}
+	deleted, err := history.States(ctx, db, db.Kinds.FindOrStub(kind), id, p, &stored, pass)
+	if deleted.Deleted {
+		pass(savepoint.State[savepoint.Doc]{Head: deleted}, nil)
+		return err
+	}
+	return cmp.Or(failed, err)
+}
+
+func closeAdmin(db *core.DB, s *admin.Server) {
+	if s == nil {
+		return
+	}
+	if err := s.Close(); err != nil {
+		db.Log.Warn("the admin socket could not be removed: the next start replaces it", "path", db.Path, "error", err)
+	}
+}

@@ -1,0 +1,313 @@
+package assembly
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/codec/edit"
+	"github.com/liap-tui/savepoint/internal/codec/graph"
+	"github.com/liap-tui/savepoint/internal/config"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/erasing"
+	"github.com/liap-tui/savepoint/internal/feature/feed"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsing"
+	"github.com/liap-tui/savepoint/internal/feature/timer"
+	"github.com/liap-tui/savepoint/internal/feature/verification"
+	"github.com/liap-tui/savepoint/internal/remote/offsite"
+	"github.com/liap-tui/savepoint/internal/remote/protection"
+	"github.com/liap-tui/savepoint/internal/remote/sealing"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/catalog"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/service/rehearsal"
+	"github.com/liap-tui/savepoint/internal/service/timers"
+	"github.com/liap-tui/savepoint/internal/storage/erasure"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
+)
+
+// Bridged implements [bridge.DB], which documents the methods.
+type Bridged struct{ DB *core.DB }
+
+func (b Bridged) Logger() *slog.Logger     { return b.DB.Log }
+func (b Bridged) Closing() <-chan struct{} { return b.DB.Background.Done() }
+
+func (Bridged) Variables() [][3]string {
+	all := [][3]string{{kindnote.AcceptVariable, "-", "AcceptLostFields"}, {kindnote.AcceptNamedVariable, "-", "AcceptLossOf"}, {offsite.DropVariable, "-", "-"}}
+	for _, s := range config.Configurable {
+		all = append(all, [3]string{s.Variable, s.Key, s.Field})
+	}
+	return all
+}
+
+func (b Bridged) Rehearse(ctx context.Context, report *rehearsal.Report) error {
+	return rehearsing.Rehearse(ctx, b.DB, report)
+}
+
+func (b Bridged) Extract(ctx context.Context, path string) error {
+	return rehearsing.Extract(ctx, b.DB, path)
+}
+
+func (b Bridged) SendIndexes(ctx context.Context, w io.Writer) error {
+	return b.DB.Catalog.Send(ctx, w)
+}
+
+func (b Bridged) WarmUp(ctx context.Context, indexes io.Reader, passed bool) any {
+	return warmUp(ctx, b.DB, indexes, passed)
+}
+
+func (b Bridged) OpenProjection(name string) (any, error) {
+	s, err := feed.OpenProjection(b.DB, name)
+	return s, savepoint.Outward(err)
+}
+
+func (b Bridged) LeaveRollbacks()  { b.DB.Kinds.LeaveRollbacks = true }
+func (b Bridged) SuccessorFailed() { b.DB.Kinds.Resumed = true }
+
+func (b Bridged) SetHandoverError(err error) {
+	b.DB.Health.SetSocketError("handover", "no new release can take over", err)
+}
+
+// The methods of bridge.Inspection.
+
+func (b Bridged) Head(ctx context.Context, kind, id string) (any, uint64, error) {
+	return b.DB.HeadOf(ctx, kind, id)
+}
+
+func (b Bridged) DurableHead(ctx context.Context, kind, id string) (any, uint64, error) {
+	return b.DB.DurableHead(ctx, b.DB.Kinds.FindOrStub(kind), id)
+}
+
+func (b Bridged) Records(ctx context.Context, kind, id string, from uint64, fn func(uint64, *record.Envelope) bool) error {
+	_, err := b.DB.LogOf(b.DB.Kinds.FindOrStub(kind), id).Walk(ctx, machinelog.Records(from-1, engine.All), func(e *machinelog.Entry) error {
+		return core.StopUnless(e.Err != nil || fn(e.Seq, new(*e.Record)))
+	})
+	return err
+}
+
+func (b Bridged) Outages(ctx context.Context) timers.Outages {
+	exact, _ := b.DB.Uptime.Outages(ctx).Exact()
+	return exact
+}
+
+func (b Bridged) Deadline(ctx context.Context, kind, id string, seq uint64, fired int64) (timers.Deadline, error) {
+	return timer.PastDeadline(ctx, b.DB, b.DB.Kinds.FindOrStub(kind).At(id), seq, fired)
+}
+
+func (b Bridged) Engine() engine.Engine { return b.DB.Eng }
+func (b Bridged) Store(kind string) any { return b.DB.Kinds.StoreOf(kind) }
+
+func (b Bridged) MarkOutdated(kind, id string, err error) error {
+	return b.DB.MarkOutdated(b.DB.Background, b.DB.Kinds.FindOrStub(kind), id, false, err)
+}
+
+func (b Bridged) UseArchive(o *config.Options) (err error) {
+	b.DB.Opt.Archive = o.Archive
+	if b.DB.Erasure == nil && o.KeyStore != nil { // A server decrypts its file, but not the archive.
+		b.DB.Opt.KeyStore, b.DB.Erasure = o.KeyStore, erasure.New(b.DB.Eng, o.KeyStore, false)
+	}
+	readClaim(b.DB)
+	b.DB.Outside, err = sealing.New(o.Encryption)
+	return err
+}
+
+// The methods of bridge.Keep.
+
+func (Bridged) Errorf(format string, args ...any) error { return savepoint.Outwardf(format, args...) }
+
+func (b Bridged) Patched(kind string) *bridge.Patched { return b.DB.Kinds.Find(kind).Patched }
+
+func (b Bridged) InPlay(ctx context.Context, kind string) any {
+	return feed.CurrentHeads(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), catalog.Filter{InPlay: true})
+}
+
+func (b Bridged) RunTimers(ctx context.Context, kind string, expire func(context.Context, string) error) error {
+	return timer.RunTimers(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), expire)
+}
+
+func (b Bridged) LoadStamped(ctx context.Context, kind, id string, locked func(document any, at bridge.Stamp)) (any, error) {
+	var head savepoint.Head
+	err := b.DB.ReadDurable(ctx, b.DB.Kinds.FindOrStub(kind).At(id), func(m *core.Machine) error {
+		locked(m.Kind.Value(m.Live), core.StampOf(m.Seq, &m.H))
+		return nil
+	}, func(h savepoint.Head) error {
+		head = h
+		return nil
+	})
+	return head, err
+}
+
+func (b Bridged) DurableStamp(ctx context.Context, kind, id string) (bridge.Stamp, bool) {
+	stored, h, err := b.DB.LogOf(b.DB.Kinds.FindOrStub(kind), id).ReadHead(ctx)
+	if err != nil || stored.Number == 0 {
+		return bridge.Stamp{}, false
+	}
+	return core.StampOf(stored.Seq, &h), true
+}
+
+func (b Bridged) Explain(ctx context.Context, kind, id string, from, to bridge.Stamp, past *graph.Past, doc []byte) bool {
+	k := b.DB.Kinds.FindOrStub(kind)
+	paths, redacted, ok := k.Patched.Corrections.Between(id, from, to)
+	past.Redacted = ok && redacted
+	if !ok { // Another process may have run the command.
+		paths, ok = b.DB.AssignedBetween(ctx, k, id, from, to)
+	}
+	if ok {
+		edit.Extents(past.Doc, doc, paths, func(start, end int) {
+			past.Assigned = append(past.Assigned, graph.Assignment{Start: start, End: end})
+		})
+	}
+	return ok
+}
+
+func (b Bridged) Misfits(kind string, state []byte) []graph.Misfit {
+	kinds, err := b.DB.Kinds.Named([]string{kind})
+	if err != nil || kinds[0].Patched == nil {
+		return nil
+	}
+	return kinds[0].Misfits(state)
+}
+
+func (b Bridged) RedactGame(ctx context.Context, kind, id string, r *bridge.Redaction) error {
+	return erasing.Redact(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), id, erasing.Redaction{Game: r, Edited: map[erasing.ShownState][2][]byte{}})
+}
+
+// The methods of bridge.Views.
+
+func (b Bridged) Subscribe(kind, id string) bridge.Subscription {
+	return feed.SubscribeView(b.DB, b.DB.Kinds.Find(kind), id)
+}
+
+func (b Bridged) ReadLatest(ctx context.Context, kind, id string, changes *bridge.Changes) (bridge.Latest, error) {
+	return feed.ReadThroughOutage(ctx, b.DB, b.DB.Kinds.Find(kind).At(id), changes)
+}
+
+func (b Bridged) Decode(kind string, encoded []byte) (any, error) {
+	st, err := b.DB.Kinds.Find(kind).Decode(encoded)
+	return st, savepoint.Outward(err)
+}
+
+func (b Bridged) MayWait() error { return savepoint.Outward(b.DB.Callbacks.Check()) }
+
+func (b Bridged) UnderTest(kind string) bool { return b.DB.Kinds.Find(kind).Normal.Testing.Load() }
+
+func (b Bridged) CheckReader(kind, id string, r *bridge.Reader, state any, call func()) {
+	feed.CheckSee(b.DB, b.DB.Kinds.Find(kind), id, r, state, call)
+}
+
+// The methods of bridge.Results.
+
+func (Bridged) CheckID(id string) error { return core.CheckID(id) }
+
+func (b Bridged) FinalPhases(kind string) map[string]bool { return b.DB.Kinds.Find(kind).Final }
+
+func (b Bridged) PhaseOf(kind string, state any) (string, error) {
+	k := b.DB.Kinds.Find(kind)
+	phase, err := k.PhaseOf(k.Value(state))
+	return phase, savepoint.Outward(err)
+}
+
+func (b Bridged) KeepsEvents(kind string) bool {
+	return savepoint.KeepsEvents(b.DB.Kinds.Find(kind).Strategy)
+}
+
+func (b Bridged) Lives(ctx context.Context, kind, id string, from uint64) (bridge.Lives, error) {
+	lives, err := history.LivesFrom(ctx, b.DB, b.DB.Kinds.Find(kind), id, from)
+	return lives, savepoint.Outward(err)
+}
+
+func (b Bridged) SnapshotState(ctx context.Context, kind, id string, seq uint64) (any, error) {
+	st, err := history.SnapshotState(ctx, b.DB, b.DB.Kinds.Find(kind), id, seq)
+	return st, savepoint.Outward(err)
+}
+
+// The methods of bridge.Testing.
+
+func (b Bridged) VerifyAll(ctx context.Context) error {
+	return b.DB.Maintainer.VerifyAll(ctx)
+}
+
+func (b Bridged) EvictAll() { b.DB.Cache.EvictAll() }
+
+func (b Bridged) AwaitBackupAtClose() { b.DB.Backup.BePatient() }
+
+func (b Bridged) ScrubOnce() {
+	store, _ := verification.Scrubbed(b.DB)
+	store.Rest = func(_ context.Context, d time.Duration) error {
+		if d == store.Every {
+			return context.Canceled
+		}
+		return nil
+	}
+	b.DB.Scrub.Run(context.Background(), store)
+}
+
+func (b Bridged) CheckNormalized(kind string) { b.DB.Kinds.Find(kind).Normal.Testing.Store(true) }
+func (b Bridged) CheckAllRules(kind string)   { b.DB.Kinds.Find(kind).AllRules.Store(true) }
+func (b Bridged) SetLargeKind(machines int64) { b.DB.Catalog.SetLargeKind(machines) }
+func (b Bridged) FixSeed(seed *uint64)        { b.DB.Seed.Value.Store(seed) }
+
+func (b Bridged) SpendDigestBudget(kind string) { b.DB.Kinds.Find(kind).Digests.Spend(0, 1<<50) }
+
+// The code below describes a database and its options to package protection, which checks deploys.
+
+func SetupOf(path string, o config.Options) (*protection.Setup, error) {
+	if err := o.Validate(); err != nil {
+		return nil, err
+	}
+	atURL := o.Archive == nil && o.Backup.URL != ""
+	o.ReadOnly = true // This selects a local archive that Open is going to upload.
+	o.SetDefaultArchive(beside.Locate(path).Archive().Beside)
+	if o.KeyStore != nil {
+		o.KeyStoreURL = ""
+	}
+	return protectionSetup(&o, path, atURL), nil
+}
+
+func protectionSetup(o *config.Options, path string, archiveAtURL bool) *protection.Setup {
+	return &protection.Setup{
+		Path: atomicfile.Abs(path), Backup: o.Backup, Encryption: o.Encryption, Mirrors: o.Mirrors,
+		KeyStore: o.KeyStore, KeyStoreURL: o.KeyStoreURL,
+		Archive: o.Archive, ArchiveAtURL: archiveAtURL, OnlyExisting: o.OnlyExisting,
+	}
+}
+
+func (b Bridged) Protection(ctx context.Context, next *protection.Inventory) (*protection.Inventory, error) {
+	db := b.DB
+	if db.Closed.Load() {
+		return nil, savepoint.ErrClosed
+	}
+	ctx, cancel := db.Tasks.Bind(ctx)
+	defer cancel(nil)
+	return protection.Describe(ctx, &protection.Running{
+		Setup: protectionSetup(&db.Opt, db.Path, db.Backup.HoldsArchive()), ID: db.Report.Identity.ID,
+		Engine: rehearsing.SealedEngine(db), File: db.FileEngine(), Notes: db.Notes,
+		Backup: db.Backup, Mirrors: db.Mirrors, Sealing: db.Outside, LastSegment: func(ctx context.Context, machine string) (protection.Segment, bool) {
+			return lastSegment(ctx, db, machine)
+		},
+	}, next)
+}
+
+// lastSegment identifies the archived segment that ends where a machine's log begins.
+func lastSegment(ctx context.Context, db *core.DB, machine string) (s protection.Segment, ok bool) {
+	name, id, _ := db.Kinds.MachineOf(machine)
+	log := db.LogOf(db.Kinds.FindOrStub(name), id)
+	_, h, err := log.ReadHead(ctx)
+	if err != nil || h.Base == 0 {
+		return s, false
+	}
+	base, err := log.Base(ctx, h.Base)
+	if err != nil {
+		return s, false
+	}
+	stored, _, _ := record.SplitMachineKey(machine)
+	return protection.Segment{Kind: stored, ID: id, To: base.Seq, Digest: fmt.Sprintf("%x", base.Digest)}, true
+}

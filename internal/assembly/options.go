@@ -1,0 +1,74 @@
+package assembly
+
+import (
+	"context"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/config"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/erasing"
+	"github.com/liap-tui/savepoint/internal/feature/verification"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+)
+
+// warnIgnoredOptions logs each option that has less effect with an Engine or with Shared than in a
+// file. o is what the application passed to Open. Tools read a database with the options of its
+// server, so nothing is logged for them.
+func warnIgnoredOptions(ctx context.Context, db *core.DB, o *config.Options) {
+	if o == nil || o.Engine == nil || o.ReadOnly || bridge.IsScratch(ctx) {
+		return
+	}
+	_, scrubs := verification.Scrubbed(db)
+	_, vacuums := contract.As[engine.Vacuumer](db.Eng)
+	_, backsUp := contract.As[engine.Backuper](db.Eng)
+	_, reportsCrashes := contract.As[engine.Reporter](db.Eng)
+	const (
+		opensFile = "it applies to a file that Open opens; remove it, and see the engine's own options"
+		noScrub   = "corruption is found only when the data is read; use the checks of the engine's storage"
+	)
+	for _, option := range []struct {
+		name    string
+		ignored bool
+		effect  string
+	}{
+		{"MustExist", o.MustExist, opensFile},
+		{"AcceptLostPages", o.AcceptLostPages, opensFile},
+		{"AdoptCopy", o.AdoptCopy, opensFile},
+		{"LockTimeout", o.LockTimeout != 0, opensFile},
+		{"NoCompression", o.NoCompression, opensFile},
+		{"Journal", o.Journal != 0, opensFile},
+		{"Admin", o.Admin, "there is no socket for the command-line tool; use package inspect"},
+		{"ScrubEvery", o.ScrubEvery > 0 && !scrubs, noScrub},
+		{"VacuumAtOpen", o.VacuumAtOpen > 0 && !vacuums, "the engine's storage reclaims its own space; remove the option"},
+		{"VacuumAtPurge", o.VacuumAtPurge && !vacuums, "purged and redacted bytes stay on disk until the engine's storage overwrites them; set Kind.Erasable"},
+		{"BackupRate", o.BackupRate > 0 && !vacuums && !backsUp, "there is no file to copy; remove the option"},
+		{"RecoverPartial", o.RecoverPartial && (db.Owner != nil || !reportsCrashes), "no check runs after a crash; call Store.Recover for a quarantined machine"},
+	} {
+		if option.ignored {
+			db.Log.Warn("Options." + option.name + " has no effect with this engine: " + option.effect)
+		}
+	}
+	if o.ScrubEvery == 0 && !scrubs && (db.Owner != nil || db.Opt.Shared) {
+		db.Log.Info("this engine has no scrubs: " + noScrub)
+	}
+	if db.Opt.Shared && len(o.Hooks) > 0 {
+		db.Log.Warn("with Options.Shared, hooks see only the writes of this process: use package project to see all writes")
+	}
+	if moved, _ := erasing.CameFromFile(ctx, db); moved && !o.OnlyUser { // Purge asks again, and reports an error.
+		db.Log.Warn("Purge fails for machines with data in the archive, key store or mirrors of the file that this database was copied from: use the same ones, and set Options.OnlyUser once that file is out of use")
+	}
+}
+
+// warnSharedTimers logs how Options.Shared weakens the timers of a kind.
+func warnSharedTimers(db *core.DB, k *core.Kind) {
+	if !db.Opt.Shared || db.Opt.ReadOnly || k.Untyped() {
+		return
+	}
+	late := "a minute"
+	if _, feeds := contract.As[engine.Feeder](db.Eng); feeds && savepoint.KeepsEvents(k.Strategy) {
+		late = "a second"
+	}
+	db.Log.Warn("with Options.Shared, DB.Health does not notice if no server runs timers, and the timers that other servers set are seen up to "+late+" late: call RunTimers on every server", "kind", k.Name)
+}

@@ -1,0 +1,182 @@
+package assembly
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/codec/edit"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/erasing"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/migration"
+	"github.com/liap-tui/savepoint/internal/feature/recovery"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/repair"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// Repair executes the repairs of the command-line tool, whether the tool has opened the file or
+// has asked a server through the admin socket.
+func (b Bridged) Repair(ctx context.Context, q repair.Request) (r repair.Result, err error) {
+	defer savepoint.Guard("a repair", &err) // An operator's slip must not end the server.
+	switch q.Op {
+	case repair.RecoverAll:
+		return repairAll(ctx, b.DB, &q)
+	case repair.RollBack:
+		r.Prepared, err = migration.HandBack(ctx, b.DB, &q)
+		return r, err
+	case repair.Segment:
+		r.Segment, err = lookUpSegment(ctx, b.DB, &q)
+		return r, err
+	case repair.NextNotes:
+		return repair.Result{Notes: nextNotes(&b.DB.Kinds), Pending: migration.PendingRollbacks(ctx, b.DB)}, nil
+	}
+	k := b.DB.Kinds.Find(b.DB.Kinds.FindOrStub(q.Kind).Name)
+	if k == nil {
+		return r, fmt.Errorf("%w: the server has not registered kind %.60q: try again if it is starting, and otherwise stop it first", savepoint.ErrUnsupported, q.Kind)
+	}
+	switch q.Op {
+	case repair.Labeled:
+		r.Labeled, err = lookUpLabel(ctx, b.DB, k, q.Label)
+		return r, err
+	case repair.Unarchive: // The state stays the same, so a game in memory is no obstacle.
+		r.Unarchived, err = history.Unarchive(ctx, b.DB, k, q.ID)
+		return r, err
+	}
+	r, err = repairMachine(ctx, b.DB, k, &q)
+	r.Conflict = errors.Is(err, edit.ErrChanged) || (q.IfSeq != 0 && errors.Is(err, savepoint.ErrConflict))
+	return r, err
+}
+
+func repairMachine(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Request) (r repair.Result, err error) {
+	if q.Writes() || q.Op == repair.Check {
+		if err := checkRepair(k, q.Target()); err != nil {
+			return r, err
+		}
+	}
+	if takenOver(ctx, db, k, q.ID, q.Seen) {
+		return r, erasing.ErrIDTaken
+	}
+	switch q.Op {
+	case repair.Check:
+		r.Game = erasing.StoredGame(ctx, db, k, q.ID)
+	case repair.Set:
+		if q.DryRun {
+			return recovery.PreviewSet(ctx, db, k, q)
+		}
+		return recovery.SetFields(ctx, db, k, q)
+	case repair.Recover:
+		r.Recover, err = recovery.RecoverMachine(ctx, db, k, q.ID, recovery.RecoverOptions{To: repairPoint(q.Point), Partial: q.Partial,
+			TakeBack: q.TakeBack, IfSeq: q.IfSeq, DryRun: q.DryRun, Reason: q.Reason, Actor: q.Actor})
+	case repair.Fork:
+		var h savepoint.Head
+		if h, err = history.Fork(ctx, db, k, q.ID, repairPoint(q.Point), q.NewID, []savepoint.WriteOption{savepoint.By(q.Actor), savepoint.Because(q.Reason)}); err == nil {
+			r.Head, err = json.Marshal(&h)
+		}
+	case repair.Redact:
+		if err := erasing.CheckGame(ctx, db, k, q.ID, q.Game); err != nil {
+			return r, err
+		}
+		err = erasing.Redact(ctx, db, k, q.ID, erasing.Redaction{Seqs: q.Seqs, Fn: func(rec *savepoint.AnyRecord) error { return clearRecord(rec, &q.Redaction) }})
+	case repair.Purge:
+		err = erasing.PurgeCompletely(ctx, db, k, q.ID, q.Game)
+	default:
+		err = fmt.Errorf("%w: the server does not know the repair %.60q: upgrade it, or stop it first", savepoint.ErrUnsupported, q.Op)
+	}
+	return r, err
+}
+
+// takenOver reports whether a new game of package keep has taken an ID after record seq, which the
+// head does not show. It ignores records that cannot be read, so that corrupt games can be repaired.
+func takenOver(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64) (taken bool) {
+	if k.Patched == nil || seq == 0 {
+		return false
+	}
+	_, _ = db.LogOf(k, id).Walk(ctx, machinelog.Records(seq, engine.All), func(e *machinelog.Entry) error {
+		taken = taken || (e.Record != nil && slices.Contains(e.Record.Tags, record.TagNewGame))
+		return nil
+	})
+	return taken
+}
+
+// checkRepair returns an error if a repair would not reach a game that package keep has in memory.
+func checkRepair(k *core.Kind, id string) error {
+	if k.Patched == nil || k.Patched.CheckRepair == nil {
+		return nil
+	}
+	return k.Patched.CheckRepair(id)
+}
+
+// repairAll runs RecoverAll, provided that every machine that it would change may be repaired.
+func repairAll(ctx context.Context, db *core.DB, q *repair.Request) (r repair.Result, err error) {
+	kinds, err := db.KindInfos(ctx)
+	if err != nil {
+		return r, err
+	}
+	for _, k := range kinds {
+		if db.Kinds.Find(k.Name) == nil {
+			r.Skipped = append(r.Skipped, k.Name)
+		}
+	}
+	if q.Writes() {
+		found, err := recovery.RecoverAll(ctx, db, recovery.RecoverAllOptions{DryRun: true, Workers: 1})
+		if err != nil {
+			return r, err
+		}
+		for _, m := range found.Failed {
+			if err := checkRepair(db.Kinds.FindOrStub(m.Kind), m.ID); err != nil {
+				return r, err
+			}
+		}
+	}
+	// One worker leaves the other processors to the players.
+	rep, err := recovery.RecoverAll(ctx, db, recovery.RecoverAllOptions{Partial: q.Partial, DryRun: q.DryRun, Workers: 1})
+	if err == nil {
+		r.RecoverAll = *rep
+	}
+	return r, err
+}
+
+func repairPoint(p repair.Point) history.Point {
+	switch {
+	case p.BeforeError:
+		return history.BeforeError()
+	case !p.Time.IsZero():
+		return history.AtTime(p.Time)
+	case p.BySeq:
+		return history.AtSeq(p.Seq)
+	}
+	return history.Latest()
+}
+
+// clearRecord removes from rec what r specifies.
+func clearRecord(rec *savepoint.AnyRecord, r *repair.Redaction) error {
+	if r.Actor {
+		rec.Actor = ""
+		rec.Because = ""
+		rec.Cause = ""
+		rec.Correlation = ""
+		rec.Key = ""
+		rec.Tags = nil
+		rec.Error = ""
+	}
+	doc, err := codec.Normalize(rec.Event)
+	if err != nil {
+		return err
+	}
+	if err := r.Clear(rec.Name, doc); err != nil {
+		return err
+	}
+	b, err := codec.Marshal(doc)
+	if err == nil {
+		rec.Event, err = recovery.UnmarshalAs(reflect.TypeOf(rec.Event), b)
+	}
+	return err
+}

@@ -1,0 +1,27 @@
+package assembly
+
+import (
+	"context"
+
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/feed"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/migration"
+	"github.com/liap-tui/savepoint/internal/feature/timer"
+)
+
+// upcalls implements [core.Upcalls].
+type upcalls struct{}
+
+func (upcalls) NextTimer(d *core.Draft) core.DraftTimer { return timer.NextTimer(d) }
+
+func (upcalls) StateAt(ctx context.Context, db *core.DB, at core.Address, seq uint64) (any, error) {
+	_, st, err := history.At(ctx, db, at.Kind, at.ID, history.AtSeq(seq))
+	return st, err
+}
+
+func (upcalls) CheckRebuilt(db *core.DB, k *core.Kind, id string, r *core.RebuiltState) {
+	feed.CheckRebuilt(db, k, id, r)
+}
+
+func (upcalls) GoBack(ctx context.Context, d *core.Draft) error { return migration.GoBack(ctx, d) }

@@ -1,0 +1,2 @@
+// Package config validates options, fills in their defaults, and reads them from settings.
+package config

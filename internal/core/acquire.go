@@ -1,0 +1,546 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// Warm loads machines into the cache, concurrently. It continues after an error until ctx is done,
+// and returns all errors joined.
+func (db *DB) Warm(ctx context.Context, k *Kind, ids []string) error {
+	if db.Closed.Load() {
+		return savepoint.ErrClosed
+	}
+	if err := db.Callbacks.Check(); err != nil { // The worker goroutines cannot detect a callback.
+		return savepoint.Outwardf("warm %s: %w", k.Name, err)
+	}
+	load := func(i int) (struct{}, error) { return struct{}{}, db.warmOne(ctx, k, ids[i]) }
+	var errs []error
+	collect := func(i int, _ struct{}, err error) error { // Do calls it for one ID at a time.
+		if err != nil {
+			errs = append(errs, savepoint.Outwardf("warm %s %.60q: %w", k.Name, ids[i], err))
+		}
+		return context.Cause(ctx)
+	}
+	err := parallel.Do(ctx, runtime.GOMAXPROCS(0), len(ids), load, collect)
+	return errors.Join(append(errs, err)...)
+}
+
+// warmOne loads a machine into the cache. A machine that does not exist is no error.
+func (db *DB) warmOne(ctx context.Context, k *Kind, id string) error {
+	if err := CheckID(id); err != nil {
+		return err
+	}
+	m, err := db.Acquire(ctx, k.At(id), callback.Library) // Options.Waiting does not limit this wait.
+	if err != nil {
+		return err
+	}
+	db.Release(m)
+	return nil
+}
+
+// Address identifies a machine.
+type Address struct {
+	Kind *Kind
+	ID   string
+	Last *atomic.Pointer[Machine] // the machine that a Ref last found; nil if no Ref is used
+}
+
+// acquireLive is the fast path of acquire. If the machine's decoded state is cached and nobody
+// holds the machine's lock, it returns the machine with the lock held. Otherwise it returns nil,
+// and the caller must use acquire. now is a recent clock reading.
+func (db *DB) acquireLive(a Address, now time.Time) *Machine {
+	if db.Owner != nil || db.Opt.Shared || db.Cache.opt.Off {
+		return nil
+	}
+	var m *Machine
+	if a.Last != nil {
+		m = a.Last.Load()
+	}
+	if m == nil {
+		m = a.Kind.Machines.Find(a.ID)
+		if m == nil {
+			return nil
+		}
+		if a.Last != nil {
+			a.Last.Store(m)
+		}
+	}
+	if !m.TryAcquire() {
+		return nil
+	}
+	used := db.Cache.at(now)
+	loaded := !m.Gone && m.Live != nil && !m.Failed.Load()
+	trusted := loaded && m.epoch == a.Kind.Mutations.epoch.Load()
+	if !trusted || db.Cache.outlived(m, used) {
+		m.Release()
+		return nil
+	}
+	m.use(used)
+	m.compared = true
+	db.Metrics.hits.Add(1)
+	return m
+}
+
+// acquireExisting returns a machine with its lock held and its live state loaded, or an error if it
+// does not exist. now is a recent clock reading.
+func (db *DB) acquireExisting(ctx context.Context, a Address, now time.Time) (*Machine, error) {
+	if db.Closed.Load() {
+		return nil, savepoint.ErrClosed
+	}
+	m := db.acquireLive(a, now)
+	if m == nil {
+		err := CheckID(a.ID)
+		if err == nil {
+			m, err = db.Acquire(ctx, a, callback.Call)
+		}
+		if err == nil && !m.compared {
+			err = db.refreshShared(ctx, m)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if !m.Exists() {
+		notFound := NotFoundError(m)
+		premises := db.premisesOf(m)
+		db.Release(m)
+		if err := db.awaitPremises(ctx, premises); err != nil {
+			return nil, err
+		}
+		return nil, notFound
+	}
+	return m, nil
+}
+
+// Acquire returns the machine with its lock held and its live state loaded. The caller must call
+// release.
+func (db *DB) Acquire(ctx context.Context, a Address, who *callback.Waiter) (*Machine, error) {
+	k := a.Kind
+	start := db.Timeout.Now()
+	m, err := db.lockAsOwner(ctx, a, who, start)
+	if err != nil {
+		return nil, err
+	}
+	if err = db.Timeout.since(start); err == nil {
+		err = db.Timeout.awaitWithdrawn(ctx, m)
+	}
+	if err != nil {
+		db.Release(m)
+		return nil, err
+	}
+	if db.Cache.opt.Off && m.Idle() && !m.Failed.Load() {
+		m.Forget()
+	}
+	// compareHead skips a machine with queued writes, so it may lack another process's writes.
+	mayBeStale := db.Opt.Shared && !m.Idle() && m.Known && !m.Failed.Load()
+	m.compared = !mayBeStale
+	if err := db.compareHead(ctx, m); err != nil {
+		db.Release(m)
+		return nil, err
+	}
+	if epoch := k.Mutations.epoch.Load(); m.epoch != epoch { // One of the kind's functions was caught modifying a state.
+		m.epoch = epoch
+		if m.Known {
+			m.Live = nil
+		}
+	}
+	if m.Live != nil && !m.Failed.Load() {
+		db.Metrics.hits.Add(1)
+		return m, nil
+	}
+	if err := db.runOrRelease(m, func() error { return db.load(ctx, m) }); err != nil {
+		if errors.Is(err, savepoint.ErrUnavailable) {
+			db.Uptime.Block()
+		}
+		return nil, err
+	}
+	return m, nil
+}
+
+// lockAsOwner is like lockMachine, but also makes sure that the cached state can be trusted. If the
+// engine allows only one writing process (see engine.Owner), this process must still own the
+// database. While the engine cannot tell whether that is so, lockAsOwner waits. The call began at
+// start.
+func (db *DB) lockAsOwner(ctx context.Context, a Address, who *callback.Waiter, start time.Time) (*Machine, error) {
+	for {
+		m, err := db.lockMachine(ctx, a, who)
+		if err != nil || db.Owner == nil || db.Owner.Held() == nil {
+			return m, err
+		}
+		db.Release(m)
+		if err := db.AwaitOwnership(ctx, start); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// AwaitOwnership waits until this process is certain to own the database, if the engine is an
+// engine.Owner. The engine's timeout counts from start.
+func (db *DB) AwaitOwnership(ctx context.Context, start time.Time) error {
+	if db.Owner == nil {
+		return nil
+	}
+	for waited := false; ; waited = true {
+		err := db.Owner.Held()
+		if err == nil {
+			if waited {
+				db.Timeout.responded()
+			}
+			return nil
+		}
+		db.Uptime.Block()
+		if errors.Is(err, engine.ErrLost) || db.Timeout.over(start) || db.Closed.Load() { // Close does not wait for the engine.
+			return stoppedIfLost(err)
+		}
+		select {
+		case <-time.After(ownershipCheckInterval):
+		case <-db.Owner.Lost():
+		case <-db.Background.Done():
+			return savepoint.ErrClosed
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %w", err, context.Cause(ctx))
+		}
+	}
+}
+
+// ownershipCheckInterval is the interval between checks of whether this process still owns the
+// database.
+const ownershipCheckInterval = 5 * time.Millisecond
+
+// lockMachine returns the machine with its lock held. It does not load the machine.
+func (db *DB) lockMachine(ctx context.Context, a Address, who *callback.Waiter) (*Machine, error) {
+	for {
+		m := db.Cache.get(a.Kind, a.ID)
+		if err := m.Acquire(ctx, who); err != nil {
+			return nil, err
+		}
+		if !m.Gone {
+			if a.Last != nil {
+				a.Last.Store(m)
+			}
+			return m, nil
+		}
+		m.Release() // It was evicted while we waited for the lock.
+	}
+}
+
+// compareHead discards the cached state of a locked machine if the stored head shows that another
+// process has written to the machine. It does nothing if the machine has queued writes, or if
+// Options.Shared is not set, in which case no other process writes.
+func (db *DB) compareHead(ctx context.Context, m *Machine) error {
+	if !db.Opt.Shared || !m.Known || !m.Idle() || m.Failed.Load() {
+		return nil
+	}
+	start := db.Timeout.Now()
+	head, err := db.LogAt(m.Key).Head(ctx)
+	db.Timeout.readEnded(ctx, start, err)
+	if err != nil && !errors.Is(err, engine.ErrDamaged) {
+		return err
+	}
+	if err != nil || head.Seq != m.Queued || head.Token != m.token.Token {
+		m.Forget()
+	}
+	return nil
+}
+
+// runOrRelease calls fn, which may call application functions, on a machine that the caller has
+// locked. If fn succeeds, the machine stays locked. Otherwise runOrRelease releases the machine,
+// even if an application function calls runtime.Goexit.
+func (db *DB) runOrRelease(m *Machine, fn func() error) (err error) {
+	succeeded := false
+	defer func() {
+		if !succeeded {
+			db.Release(m)
+		}
+	}()
+	err = db.Callbacks.Run(fn)
+	succeeded = err == nil
+	return err
+}
+
+// refreshShared brings a locked machine up to date with the writes of other processes. acquire
+// skips that step for a machine with queued writes, so refreshShared first waits for those writes.
+// It releases the machine on error.
+func (db *DB) refreshShared(ctx context.Context, m *Machine) error {
+	err := m.AwaitQueued(ctx)
+	switch {
+	case err != nil, m.Failed.Load():
+	case m.Unsaved == nil:
+		err = db.compareHead(ctx, m)
+	case !m.Exists(): // Any other read stores the unsaved writes, and so finds a conflict.
+		err = db.recheck(ctx, m)
+	}
+	if err != nil {
+		db.Release(m)
+		return err
+	}
+	if m.Live != nil && !m.Failed.Load() {
+		return nil
+	}
+	return db.runOrRelease(m, func() error { return db.load(ctx, m) })
+}
+
+// load loads the live state of a locked machine, from its encoded state or from
+// the engine.
+func (db *DB) load(ctx context.Context, m *Machine) error {
+	if m.Failed.Load() {
+		if err := db.forgetFailed(ctx, m); err != nil {
+			return err
+		}
+	}
+	if m.Known {
+		db.Metrics.secondHits.Add(1)
+		if applied, err := m.replayLive(); err == nil {
+			if applied > 0 {
+				db.checkReplay(ctx, m.Kind.At(m.ID), m.Live, &m.H, applied-1, m.Seq)
+			}
+			return nil
+		}
+		// The cached records have been applied successfully before, but replaying them has now
+		// failed. The state must therefore be read from the engine.
+		if m.pending.Load() > 0 {
+			return fmt.Errorf("%w: %s %q cannot be rebuilt while writes are queued: retry once those writes are stored", savepoint.ErrBusy, m.Kind.Name, m.ID)
+		}
+		if err := db.forgetFailed(ctx, m); err != nil {
+			return err
+		}
+	}
+	if err := m.AwaitQueued(ctx); err != nil { // A Purge may still be queued after its caller stopped waiting.
+		return err
+	}
+	if err := db.Quarantine.refuse(m.Kind, m.ID); err != nil {
+		return err
+	}
+	start := time.Now()
+	var tried []report.Attempt
+	var err error
+	r := db.fromPrepared(ctx, m.Kind, m.ID)
+	if r == nil {
+		r, _, tried, err = db.Rebuild(ctx, m.Kind, m.ID, engine.All, 0)
+		db.Timeout.readEnded(ctx, start, err)
+	}
+	found := err == nil && r.Stored.Number != 0
+	unreadable := err != nil && !errors.Is(err, savepoint.ErrNotFound)
+	if found || unreadable {
+		db.Metrics.misses.Add(1)
+	}
+	if errors.Is(err, savepoint.ErrStopped) {
+		db.stopWithFile()
+	}
+	if err != nil {
+		return db.CannotRebuild(m.Kind, m.ID, err)
+	}
+	db.Quarantine.Remove(m.Kind, m.ID)
+	for _, a := range tried {
+		db.Log.Warn("machine rebuilt from a fallback, such as an older snapshot, because some of its stored data could not be used: the machine works, but check it with Store.Verify", "kind", m.Kind.Name, "id", m.ID, "attempt", a.String())
+	}
+	db.Metrics.rebuilt(time.Since(start), len(tried))
+	m.counts.rebuilds.Add(1)
+	db.Late.AddTo(&r.Head, m.Key, r.Seq)
+	m.SetRebuilt(db, r)
+	if m.Kind.Mutations.Found.Load() { // Validate or Phase may have modified the state.
+		m.Live = nil
+		if err := m.decodeLive(); err != nil {
+			return err
+		}
+	}
+	if len(r.Tail.bytes) > minTail {
+		m.trim(db)
+	}
+	return nil
+}
+
+// forgetFailed discards the cached state of a locked machine after one of its writes failed. It
+// first waits for all queued writes to resolve. The next load reads from the engine.
+func (db *DB) forgetFailed(ctx context.Context, m *Machine) error {
+	if m.doubt.Load() && db.Committer.Stopped.Load() != nil { // The engine may not reflect what the next Open finds.
+		return fmt.Errorf("%w: a write to %s %q may or may not have been stored: reopen the database", savepoint.ErrInDoubt, m.Kind.Name, m.ID)
+	}
+	if err := m.AwaitQueued(ctx); err != nil {
+		return err
+	}
+	db.failUnsaved(m, ErrEarlierFailed)
+	m.Forget()
+	m.latest.Store(nil)
+	m.dropped.Store(nil)
+	m.doubt.Store(false)
+	m.raced.Store(false)
+	m.Failed.Store(false)
+	return nil
+}
+
+// AwaitQueued waits until no step of a locked machine is queued.
+func (m *Machine) AwaitQueued(ctx context.Context) error {
+	latest := m.latest.Load()
+	if m.pending.Load() == 0 || latest == nil {
+		return nil
+	}
+	start := m.Kind.Timeout.Now()
+	err := m.Kind.Timeout.limit(ctx, latest.await)
+	if err == nil && latest.err != nil {
+		err = m.Kind.Timeout.since(start)
+	}
+	if err != nil {
+		return fmt.Errorf("wait for queued writes of %s %q: %w", m.Kind.Name, m.ID, err)
+	}
+	return nil
+}
+
+// Release unlocks m and reports its size to the cache. A machine that does not exist or is not
+// loaded is removed from the cache.
+func (db *DB) Release(m *Machine) {
+	empty := !m.Known || m.Seq == 0
+	drop := m.Idle() && !m.doubt.Load() && empty
+	size := m.size()
+	resized := size != m.reported
+	m.reported = size
+	if drop {
+		m.Gone = true
+	}
+	justEnded := m.justEnded
+	foundEnded := m.foundEnded
+	m.justEnded = false
+	m.foundEnded = false
+	m.Release()
+	switch {
+	case drop:
+		db.Cache.remove(m)
+	case resized || db.Cache.opt.Off:
+		db.Cache.resize(m, size)
+	}
+	if justEnded || foundEnded {
+		db.Cache.addEnded(m, justEnded)
+	}
+}
+
+// DropUnused removes a machine from memory if it is neither loaded nor in use.
+func (db *DB) DropUnused(ctx context.Context, m *Machine) error {
+	if err := m.Acquire(ctx, callback.Library); err != nil {
+		return err
+	}
+	db.Release(m)
+	return nil
+}
+
+// releaseWhenDurable unlocks a machine, then waits until all writes that its in-memory state
+// included are durable.
+func (db *DB) releaseWhenDurable(ctx context.Context, m *Machine) error {
+	unsaved := m.Unsaved != nil
+	durable := !unsaved && m.Durable.Load() == m.Seq && m.pending.Load() == 0
+	if durable {
+		db.Release(m)
+		return nil
+	}
+	ack := m.awaited()
+	db.Release(m)
+	if unsaved {
+		err := db.save(ctx, m.Kind, m.ID, ack)
+		if errors.Is(err, savepoint.ErrConflict) {
+			err = racedError{err}
+		}
+		return err
+	}
+	if db.Timeout != nil && db.Callbacks.CheckAlone() == nil { // Unlike its writer, a reader need not learn the outcome.
+		if err := db.Timeout.limit(ctx, ack.await); errors.Is(err, savepoint.ErrUnavailable) {
+			return err
+		}
+	}
+	if err := waitRaced(ctx, ack); err != nil {
+		if _, raced := errors.AsType[racedError](err); raced {
+			return err
+		}
+		return fmt.Errorf("the state that was read from %s %q is not durable, because it includes a queued write that was not confirmed as stored: %w", m.Kind.Name, m.ID, err)
+	}
+	return nil
+}
+
+// waitRaced waits for a write. It returns a racedError if another process wrote first.
+func waitRaced(ctx context.Context, ack *Ack) error {
+	_, err := ack.wait(ctx)
+	if err != nil && ack.Resolved() && ack.LostToOtherProcess() {
+		return racedError{err}
+	}
+	return err
+}
+
+// racedError means that the state a reader saw was not stored, because another process wrote to the
+// machine first. The read can be retried.
+type racedError struct{ error }
+
+func (e racedError) Unwrap() error { return e.error }
+
+// ReadAgain reports whether a read that failed with err on its nth attempt should be retried. If
+// so, it first waits briefly.
+func ReadAgain(ctx context.Context, n int, err error) bool {
+	if err == nil { // Avoid the cost of AsType on the common path.
+		return false
+	}
+	_, raced := errors.AsType[racedError](err)
+	if !raced || n >= MaxConflicts {
+		return false
+	}
+	return WaitAfterConflict(ctx, n)
+}
+
+// AwaitDurable waits until the machine's in-memory writes are durable, so that the caller can read
+// them from the engine. It returns the machine unlocked, and does not load it.
+func (db *DB) AwaitDurable(ctx context.Context, k *Kind, id string) (*Machine, error) {
+	if err := CheckID(id); err != nil {
+		return nil, err
+	}
+	for n := 1; ; n++ {
+		if db.Closed.Load() {
+			return nil, savepoint.ErrClosed
+		}
+		m := k.Machines.Find(id)
+		if m == nil {
+			return NewMachine(k, id), nil
+		}
+		start := db.Timeout.Now()
+		if err := m.Acquire(ctx, callback.Call); err != nil {
+			return nil, err
+		}
+		err := db.Timeout.since(start)
+		switch {
+		case err != nil:
+		case m.Failed.Load():
+			err = db.forgetFailed(ctx, m)
+		default:
+			err = db.compareHead(ctx, m)
+		}
+		if err != nil {
+			m.Release()
+			return nil, err
+		}
+		err = db.releaseWhenDurable(ctx, m)
+		if !ReadAgain(ctx, n, err) {
+			return m, err
+		}
+	}
+}
+
+// ForgetLive drops a machine's live state, which forces a rebuild on its next use. DeleteSnapshot
+// calls it because the live state may derive from the deleted snapshot, so the next snapshot would
+// bring the deleted content back.
+func (db *DB) ForgetLive(ctx context.Context, k *Kind, id string) error {
+	m, err := db.acquireIdle(ctx, k, id, false)
+	if err == nil {
+		m.Forget()
+		db.Release(m)
+	}
+	return err
+}
+
+// LostRace marks err as a racedError.
+func LostRace(err error) error { return racedError{err} }

@@ -1,0 +1,432 @@
+package core
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"path"
+	"reflect"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/internal/run/logonce"
+	"github.com/liap-tui/savepoint/internal/run/sampling"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// Only Apply may change a state. Check, Phase, Validate, SnapshotWhen, Timer, Labels and the
+// callbacks of Update and View get the live state itself, because a copy for each call would cost
+// more than the rest of the write. A change that they make is called a mutation. It is detected by
+// comparing encoded states, undone, and reported in the log and in Stats. The comparisons are:
+//
+//   - The live state, after each rejected write in which a function has seen it. A large state is
+//     compared only after the first few such writes and a sample of later ones, but then always
+//     before it is stored.
+//   - The state before and after each function, in the first writes of each event type, the first
+//     Updates and Views, and a sample of later ones. These are the loans below.
+//   - The state about to be stored against a replay of the records, in a sample.
+//   - A rebuilt state before and after Validate, always, and before and after Phase, in a sample.
+//
+// Package sampling has the rates, which are lower for larger states. Once a kind has had a
+// mutation, all of its calls are compared.
+
+const confirmations = 8 // replays that must agree before they override the live state
+
+// kindMutations tracks whether a kind's functions have been caught mutating a state, and counts the
+// calls from which the samples are drawn.
+type kindMutations struct {
+	Found atomic.Bool   // a function has mutated a state, so none is trusted from now on
+	epoch atomic.Uint32 // live states from an earlier epoch are rebuilt from the records
+
+	updates, views, states, rejected sampling.Counter
+	phases, Timers, labels           derivedCalls
+	callbacks, rejecting             sampling.FuncCounters // of all Updates, and of the rejected ones
+}
+
+// due reports whether a call should be checked for mutations: rate selects it, or the kind has had
+// a mutation.
+func (m *kindMutations) due(rate sampling.Rate, calls *sampling.Counter) bool {
+	return rate.Due(calls) || m.Found.Load()
+}
+
+// reportMutation logs and counts a mutation that has been undone. The argument by is the
+// application function that changed a machine's state, and field names what it changed. After the
+// kind's first mutation, its other cached machines may be affected too, so they are rebuilt from
+// their records at their next use.
+func (db *DB) reportMutation(k *Kind, id string, by Borrower, field string) {
+	if !k.Mutations.Found.Swap(true) {
+		k.Mutations.epoch.Add(1)
+	}
+	first := db.Metrics.Mutations.Add(k, id, by, field)
+	if first {
+		db.Log.Error(fmt.Sprintf("%s changes %s of a %s, but only events may change the state: the change was undone; make the change in the Apply of an event instead", by, cmp.Or(field, "the state"), k.Name),
+			"kind", k.Name, "id", id)
+	}
+}
+
+// mutationLog counts the mutations of a database.
+type mutationLog struct {
+	mu     sync.Mutex
+	stats  report.Mutations
+	again  report.Nondeterminism
+	logged logonce.Set // by kind and function
+}
+
+// Add counts a mutation and reports whether it is that function's first.
+func (l *mutationLog) Add(k *Kind, id string, by Borrower, field string) (first bool) {
+	l.mu.Lock()
+	l.stats.Count++
+	l.stats.Kind = k.Name
+	l.stats.ID = strings.Clone(id)
+	l.stats.Function = by.name()
+	l.stats.Source = by.source()
+	l.stats.Field = field
+	l.mu.Unlock()
+	return l.logged.First(k.Name + "/" + by.String())
+}
+
+func (l *mutationLog) snapshot() (report.Mutations, report.Nondeterminism) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.stats, l.again
+}
+
+// sampleRejected reports whether to check the live state for mutations now that the draft's write
+// has been rejected. A small state is always checked. A large state is checked in a sample of the
+// rejections, and in the first rejections that involve a given Check method or Update callback.
+// Rejections with small states count toward those too.
+func (d *Draft) sampleRejected() bool {
+	k := d.M.Kind
+	s := &d.state
+	size := len(d.M.Encoded.State)
+	sampled := k.Mutations.due(sampling.Rejections.For(size), &k.Mutations.rejected)
+	newCheck := s.checked != nil && sampling.NewFunctions.First(&s.checked.rejected)
+	newCallback := s.asked && sampling.NewFunctions.FirstOf(&k.Mutations.rejecting, s.callback)
+	small := sampling.Weight(size) == 1
+	return small || sampled || newCheck || newCallback
+}
+
+// revertMutations undoes any change that the functions of a rejected write have made to the live
+// state. If sampleRejected returns false, it only marks the machine as unproven, and encodeProven
+// checks the state before it is next stored.
+//
+// A change is found by comparing the live state with a replay. The encoded result of the replay is
+// cached, so that each further rejected write costs only one encoding.
+func (d *Draft) revertMutations() {
+	m := d.M
+	if m.Live == nil || !m.Known {
+		return
+	}
+	m.unproven = !d.sampleRejected()
+	if m.unproven {
+		return
+	}
+	m.CheckSkipped() // The encoding may become the start of later replays.
+	live, err := appendState(d.Made.payload[:0], m.Kind.Value(m.Live))
+	if err != nil { // A state that cannot be encoded cannot have been stored.
+		m.Live = nil
+		return
+	}
+	d.Made.payload = live
+	if !m.Encoded.Current(m.Seq) {
+		enc := replayedState(d.DB, m, nil, nil, live)
+		if enc == nil {
+			enc = live
+		}
+		m.Encoded.reset(bytes.Clone(enc), m.Seq)
+	}
+	if changed(m.Kind, m.Encoded.State, live) {
+		m.Live = nil
+		d.DB.reportMutation(m.Kind, m.ID, Borrower{Function: "a function that saw the state of a refused write"}, changedField(m.Kind, m.Encoded.State, live))
+	}
+}
+
+// EncodeProven returns the encoded live state, for storing. In a sample of the calls, and whenever
+// there is reason to suspect a mutation, it compares the state with a replay of the records. If
+// they differ, the result of the replay replaces the live state.
+//
+// The replay covers the records of m, then the records of the draft d, and then next, the record
+// that d is adding. d and next may be nil.
+func EncodeProven(db *DB, m *Machine, d *Draft, next *record.Envelope) ([]byte, error) {
+	k := m.Kind
+	rate := sampling.StoredStates
+	if d != nil { // a long draft is compared less often, because each time all of its records are replayed
+		rate = rate.AtMostOneIn(len(d.Made.Records) / 4)
+	}
+	normalized := m.CheckSkipped()
+	enc, err := m.encodeLive()
+	// Package keep compares the result of each patch itself, and its states are immutable.
+	if err != nil || k.Patched != nil {
+		return enc, err
+	}
+	suspect := !normalized || m.unproven
+	if !suspect {
+		sampled := k.Mutations.due(rate, &k.Mutations.states)
+		if !sampled {
+			return enc, nil
+		}
+	}
+	m.unproven = false
+	replayed := replayedState(db, m, d, next, enc)
+	if replayed == nil || !changed(k, replayed, enc) {
+		return enc, nil
+	}
+	if m.Live, err = k.Decode(replayed); err != nil {
+		return nil, err
+	}
+	if normalized { // Otherwise the cause is a wrong Kind.Normalized, which is reported separately.
+		db.reportMutation(m.Kind, m.ID, Borrower{Function: "a function that saw the state in an earlier call"}, changedField(k, replayed, enc))
+	}
+	return replayed, nil
+}
+
+// replayedState replays a machine's records and returns the encoded result, for comparison with
+// live, the encoded live state. d and next are as in encodeProven. If the result differs from live,
+// the replay is repeated several times to confirm it. replayedState returns nil if the replay
+// proves nothing, because it fails or an Apply is not deterministic.
+func replayedState(db *DB, m *Machine, d *Draft, next *record.Envelope, live []byte) []byte {
+	first, value, err := replayAgain(m, d, next)
+	if err != nil {
+		return nil
+	}
+	if m.Kind.sameStates(first, live) {
+		return live // The caller's next comparison is then trivial, even for maps.
+	}
+	if m.separateFromReplay(db, value, live) {
+		return nil
+	}
+	unsteady := testKeptEvents(db, m.Kind)
+	if unsteady { // Repeated replays would agree if Apply reads a clock that counts only seconds.
+		return nil
+	}
+	for range confirmations {
+		again, _, err := replayAgain(m, d, next)
+		if err != nil {
+			return nil
+		}
+		if !m.Kind.sameStates(first, again) {
+			findNondeterministic(db, m, d, next)
+			return nil
+		}
+	}
+	return first
+}
+
+// replayAgain replays the records that encodeProven describes, and returns the resulting *S with
+// its encoding.
+func replayAgain(m *Machine, d *Draft, next *record.Envelope) (enc []byte, value any, err error) {
+	r, err := m.Replayed()
+	if err != nil {
+		return nil, nil, err
+	}
+	if d != nil {
+		if err := r.ApplyTail(len(d.Made.Records), func(i int) []byte { return d.Made.Records[i] }); err != nil {
+			return nil, nil, err
+		}
+	}
+	if next != nil {
+		if err := r.Apply(r.Seq+1, next); err != nil {
+			return nil, nil, err
+		}
+	}
+	value = m.Kind.Value(r.St)
+	enc, err = m.Kind.Encode(value)
+	return enc, value, err
+}
+
+// To give a live state to an application function that may only read it, wrap the call:
+//
+//	db.lend(k, id, &st, compare).to(borrower{function: "Phase"}, func() { ... })
+//
+// If compare is set, a change that the function makes to the state is undone and reported. The
+// functions after the wrapper decide which loans are compared, for each place where states are lent.
+
+// A loan gives a state to application functions that may only read it. A loan that is not compared
+// is nil, so that it costs next to nothing.
+type loan struct {
+	db *DB
+	Address
+	state  *any   // the *State[S], which is replaced if a function changes it
+	before []byte // its encoding when it was lent
+}
+
+// lend begins a loan of *st, which lasts until the library changes the state. If compare is set, it
+// encodes the state. A state that cannot be encoded is not compared.
+func (db *DB) lend(k *Kind, id string, st *any, compare bool) *loan {
+	if !compare {
+		return nil
+	}
+	return newLoan(db, k, id, st)
+}
+
+// newLoan is separate from lend so that lend is inlined.
+func newLoan(db *DB, k *Kind, id string, st *any) *loan {
+	before := EncodeOrNil(k, *st)
+	if before == nil {
+		return nil
+	}
+	return &loan{db, k.At(id), st, before}
+}
+
+// To runs call, which passes the state to b, and then reclaims the state. It is small enough to
+// be inlined, along with call.
+func (l *loan) To(b Borrower, call func()) {
+	call()
+	l.reclaim(b)
+}
+
+// reclaim undoes and reports any change that b has made to the state, if the loan is compared.
+func (l *loan) reclaim(b Borrower) {
+	if l == nil {
+		return
+	}
+	k := l.Kind
+	field, modified := k.ModifiedSince(l.before, k.Value(*l.state))
+	if !modified {
+		return
+	}
+	if undone, err := k.Decode(l.before); err == nil {
+		l.db.reportMutation(k, l.ID, b, field)
+		*l.state = undone
+	}
+}
+
+// A Borrower identifies an application function in the report of a mutation. It fits in four words,
+// so the compiler keeps it in registers.
+type Borrower struct {
+	Function string
+	Which    any // the *eventType that has the method, the callback itself, or nil
+}
+
+// name returns what the function is, such as "Check of event played".
+func (b Borrower) name() string {
+	if t, ok := b.Which.(*EventType); ok {
+		return b.Function + " of event " + t.Name
+	}
+	return b.Function
+}
+
+// source returns the name and location of the callback, such as "game.(*Table).Deal.func1,
+// table.go:42", or "" if there is none.
+func (b Borrower) source() string {
+	v := reflect.ValueOf(b.Which)
+	if v.Kind() != reflect.Func {
+		return ""
+	}
+	f := runtime.FuncForPC(v.Pointer())
+	if f == nil {
+		return ""
+	}
+	file, line := f.FileLine(v.Pointer())
+	return fmt.Sprintf("%s, %s:%d", path.Base(f.Name()), path.Base(file), line)
+}
+
+func (b Borrower) String() string {
+	if source := b.source(); source != "" {
+		return b.name() + " (" + source + ")"
+	}
+	return b.name()
+}
+
+// lend lends the live state to functions of the kind. Whether that is compared is decided once for
+// each event or full state, by checkEvent or addState.
+func (d *Draft) lend() *loan {
+	d.NoteLent()
+	return d.DB.lend(d.M.Kind, d.M.ID, &d.M.Live, d.state.compared)
+}
+
+// NoteLent records that an application function sees the live state, so that draft.rollback checks
+// it for mutations.
+func (d *Draft) NoteLent() { d.state.lent = true }
+
+// checkEvent calls the Check of an event, if it has one.
+func (d *Draft) checkEvent(t *EventType, ev any) (err error) {
+	k := d.M.Kind
+	d.state.compared = k.Mutations.due(sampling.Events.For(d.stateSize()), &t.writes)
+	if t.checks {
+		d.state.checked = t
+		d.lend().To(Borrower{Function: "Check", Which: t}, func() { err = k.check(ev, d.Value(), &d.meta) })
+	}
+	return err
+}
+
+// LendToCallback lends the live state to the callback of an Update, which has asked for it. The
+// callback keeps running while the library appends its events, so there is no call to wrap:
+// reclaimFromCallback ends the loan.
+func (d *Draft) LendToCallback() {
+	s := &d.state
+	k := d.M.Kind
+	if d.H.Deleted || s.loan != nil {
+		return
+	}
+	if !s.asked {
+		s.asked = true
+		s.watched = k.Mutations.due(sampling.Updates.For(d.stateSize()), &k.Mutations.updates)
+		if !s.watched {
+			s.watched = sampling.NewFunctions.FirstOf(&k.Mutations.callbacks, s.callback)
+		}
+	}
+	s.loan = d.DB.lend(k, d.M.ID, &d.M.Live, s.watched)
+	s.lent = true
+}
+
+// reclaimFromCallback ends the loan that lendToCallback began, if there is one.
+func (d *Draft) reclaimFromCallback() {
+	if s := &d.state; s.loan != nil {
+		s.loan.reclaim(Borrower{Function: "the callback of an Update", Which: s.callback})
+		s.loan = nil
+	}
+}
+
+// lendToView lends the live state to the callback of a View. timed is set if the View is one of
+// sampling.TimedViews.
+func (db *DB) lendToView(m *Machine, timed bool) *loan {
+	s := &m.Kind.Mutations
+	amongFirst := sampling.Views.First(&s.views)
+	compare := amongFirst || s.Found.Load()
+	if !compare && timed {
+		compare = sampling.Views.For(len(m.Encoded.State)).Draw()
+	}
+	return db.lend(m.Kind, m.ID, &m.Live, compare)
+}
+
+// derivedCalls counts the calls of Timer, Labels or Phase for sampling.Derived. They may get a
+// state whose size is unknown until it is encoded.
+type derivedCalls struct {
+	count sampling.Counter
+	size  atomic.Int64 // of the state that was compared last
+}
+
+// LendToDerive lends *st to the function whose calls are counted in calls.
+func (db *DB) LendToDerive(k *Kind, id string, st *any, calls *derivedCalls) *loan {
+	compare := k.Mutations.due(sampling.Derived.For(int(calls.size.Load())), &calls.count)
+	l := db.lend(k, id, st, compare)
+	if l != nil {
+		calls.size.Store(int64(len(l.before)))
+	} else if compare { // The state cannot be encoded.
+		calls.size.Store(0)
+	}
+	return l
+}
+
+// PhaseOfRebuilt calls Kind.Phase on a replayed state.
+func (db *DB) PhaseOfRebuilt(k *Kind, id string, st *any) (phase string, err error) {
+	if k.Phases {
+		lent := db.LendToDerive(k, id, st, &k.Mutations.phases)
+		lent.To(Borrower{Function: "Phase"}, func() { phase, err = k.PhaseOf(k.Value(*st)) })
+	}
+	return phase, err
+}
+
+// validRebuilt calls Kind.Validate on a replayed state. Every call is compared, because the state
+// may be stored next.
+func (db *DB) validRebuilt(k *Kind, id string, st *any) (err error) {
+	if k.Validates {
+		lent := db.lend(k, id, st, true)
+		lent.To(Borrower{Function: "Validate"}, func() { err = k.Valid(k.Value(*st)) })
+	}
+	return err
+}

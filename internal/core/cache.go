@@ -1,0 +1,555 @@
+package core
+
+import (
+	"cmp"
+	"context"
+	"hash/maphash"
+	"math"
+	gometrics "runtime/metrics"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/config"
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+// cache holds the machines in memory. Its lock guards the cache's bookkeeping. Using a cached
+// machine does not take that lock, and only sets slot.used. No goroutine waits for a machine's lock
+// while holding the cache's lock.
+type cache struct {
+	opt   config.CacheOptions
+	limit int64 // limit on size: CacheOptions.Bytes minus GC headroom
+	start time.Time
+	late  atomic.Int64 // number of entries in lateSums, which count against the limit
+
+	mu         sync.Mutex
+	live       level // machines with a decoded state
+	encoded    level // machines with only an encoded state
+	size       int64 // total size of all machines, in bytes
+	liveSize   int64 // size of their decoded states
+	evicted    int64
+	demoted    int64
+	expired    int64
+	sweeper    *time.Timer // runs sweep; nil while no machine can expire
+	trimmer    *time.Timer // see trimLater; nil while the cache is within its limits
+	trimPauses pace.Backoff
+	closed     bool // the timers must not be set again
+
+	ended endedSet
+
+	left     []*Machine                        // machines evicted under the current lock, for keepSums
+	keepSums func(left []*Machine, swept bool) // see DB.keepSums; called without the lock
+	leaving  atomic.Int64                      // how many calls of keepSums with machines are under way
+}
+
+// slot is the cache's data for one machine. All fields except used are guarded by cache.mu.
+type slot struct {
+	used  atomic.Int64 // time of the last use, in nanoseconds since cache.start
+	level *level       // nil when the machine is not in the cache
+	index int          // in level.all
+	size  machineSize
+	same  *Machine // the next one with the same hash; guarded by the tablePart
+}
+
+func NewCache(o config.CacheOptions, keepSums func([]*Machine, bool)) *cache {
+	return &cache{opt: o, limit: withoutGarbage(o.Bytes), start: time.Now(), keepSums: keepSums,
+		trimPauses: pace.Backoff{First: firstTrim, Max: lastTrim}}
+}
+
+// Room returns how many bytes the cached machines may use. The state digests that are kept for
+// evicted machines (see lateSums) count against the cache's limit. They count for at most an eighth
+// of the limit, because evicting a machine to make room may add another digest.
+func (c *cache) Room() int64 { return c.limit - min(c.late.Load()*lateBytes, c.limit/8) }
+
+// withoutGarbage returns how many bytes of live data fit in a memory budget of the given size. The
+// rest of the budget is needed for garbage, which the garbage collector lets grow in proportion to
+// the live data. With the default GOGC, the result is half of the budget.
+func withoutGarbage(bytes int64) int64 {
+	s := []gometrics.Sample{{Name: "/gc/gogc:percent"}}
+	gometrics.Read(s)
+	percent := uint64(100)
+	if s[0].Value.Kind() == gometrics.KindUint64 && s[0].Value.Uint64() <= 400 { // With the collector off, only GOMEMLIMIT bounds the garbage.
+		percent = s[0].Value.Uint64()
+	}
+	return int64(float64(bytes) * 100 / float64(100+percent))
+}
+
+// unlock releases c.mu, and then passes the machines in c.left, which were evicted under the lock,
+// to c.keepSums. swept reports whether the caller is sweep.
+func (c *cache) unlock(swept bool) {
+	left := c.left
+	c.left = nil
+	if len(left) > 0 {
+		c.leaving.Add(1)
+		defer c.leaving.Add(-1)
+	}
+	c.mu.Unlock()
+	if len(left) > 0 || swept {
+		c.keepSums(left, swept)
+	}
+}
+
+// AwaitLeaving waits until c.keepSums has finished with the evicted machines, or ctx is done. Until
+// then, such a machine is neither in the cache nor in lateSums, so Close would miss its digest.
+func (c *cache) AwaitLeaving(ctx context.Context) {
+	for c.leaving.Load() > 0 && ctx.Err() == nil {
+		_ = pace.Rest(ctx, time.Millisecond)
+	}
+}
+
+// at converts a time to the form used in slot.used.
+func (c *cache) at(t time.Time) int64 { return int64(t.Sub(c.start)) }
+
+// outlived reports whether the machine has been unused for longer than the TTL.
+func (c *cache) outlived(m *Machine, now int64) bool {
+	return c.opt.TTL > 0 && now-m.slot.used.Load() > int64(c.opt.TTL)
+}
+
+// get returns the machine, creating an entry if it is not in memory, and marks it as used.
+func (c *cache) get(k *Kind, id string) *Machine {
+	now := c.at(time.Now())
+	if m := k.Machines.Find(id); m != nil && !c.outlived(m, now) {
+		m.use(now)
+		return m
+	}
+	c.mu.Lock()
+	defer c.unlock(false)
+	m := k.Machines.Find(id)
+	if m != nil && c.outlived(m, now) {
+		if c.evict(m) {
+			c.expired++
+			m = nil
+		}
+	}
+	if m != nil {
+		m.use(now)
+		return m
+	}
+	m = NewMachine(k, id)
+	m.use(now)
+	m.slot.size.encoded = MachineBytes
+	c.size += m.slot.size.encoded
+	c.encoded.add(m)
+	k.Machines.add(m)
+	if c.opt.TTL > 0 && c.sweeper == nil && !c.closed {
+		c.sweeper = time.AfterFunc(c.opt.TTL+c.opt.TTL/4, c.sweep)
+	}
+	return m
+}
+
+// sweep evicts expired machines. It reschedules itself as long as any machines are in memory.
+func (c *cache) sweep() {
+	c.mu.Lock()
+	defer c.unlock(true)
+	c.expire(math.MaxInt)
+	c.sweeper = nil
+	if !c.closed && c.count() > 0 {
+		c.sweeper = time.AfterFunc(c.opt.TTL/4+1, c.sweep)
+	}
+}
+
+// Close stops the cache's timers.
+func (c *cache) Close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	if c.sweeper != nil {
+		c.sweeper.Stop()
+	}
+	if c.trimmer != nil {
+		c.trimmer.Stop()
+	}
+	if c.ended.sweeper != nil {
+		c.ended.sweeper.Stop()
+	}
+}
+
+// count returns the number of machines. c.mu is held.
+func (c *cache) count() int { return len(c.live.all) + len(c.encoded.all) }
+
+// Machines returns all machines in memory, those with a decoded state first.
+func (c *cache) Machines() []*Machine {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Concat(c.live.all, c.encoded.all)
+}
+
+// remove removes a machine from the cache. The caller has already set m.gone.
+func (c *cache) remove(m *Machine) {
+	c.mu.Lock()
+	c.drop(m)
+	c.mu.Unlock()
+}
+
+// drop removes m from its level and from its kind's table, and subtracts its size from the totals.
+// c.mu is held.
+func (c *cache) drop(m *Machine) {
+	if m.slot.level == nil {
+		return
+	}
+	m.slot.level.remove(m)
+	c.ended.remove(m)
+	c.size -= m.slot.size.live + m.slot.size.encoded
+	c.liveSize -= m.slot.size.live
+	m.slot.size = machineSize{}
+	m.Kind.Machines.remove(m)
+}
+
+// resize updates the size of a machine after a use, and evicts machines if necessary.
+func (c *cache) resize(m *Machine, size machineSize) {
+	c.mu.Lock()
+	defer c.unlock(false)
+	if m.slot.level == nil {
+		return // It has been evicted in the meantime.
+	}
+	c.setSize(m, size)
+	c.enforceBounds()
+	c.trimLater()
+}
+
+// The shortest and the longest pause between attempts to evict machines that were busy; see
+// trimLater.
+const (
+	firstTrim = 50 * time.Millisecond
+	lastTrim  = time.Second
+)
+
+// trimLater schedules a call of enforceBounds after a pause, if the cache exceeds its limits now.
+// Machines with queued writes cannot be evicted yet, and without this timer they would stay until
+// the database is used again. c.mu is held.
+func (c *cache) trimLater() {
+	if c.trimmer != nil || c.closed {
+		return
+	}
+	if c.withinBounds() && c.ended.recent.Len() <= keptEnded {
+		c.trimPauses.Reset()
+		return
+	}
+	c.trimmer = time.AfterFunc(c.trimPauses.Next(), func() {
+		c.mu.Lock()
+		defer c.unlock(false)
+		c.trimmer = nil
+		if !c.closed {
+			c.enforceBounds()
+			c.trimLater()
+		}
+	})
+}
+
+// withinBounds reports whether the cache is within the limits of its CacheOptions. c.mu is held.
+func (c *cache) withinBounds() bool {
+	if c.opt.Off {
+		return c.count() == 0
+	}
+	bytesFit := c.size <= c.Room()
+	machinesFit := c.opt.Machines == 0 || c.count() <= c.opt.Machines
+	return bytesFit && machinesFit
+}
+
+// setSize records the new size of m and updates the totals. It moves m to c.live if m has a decoded
+// state, and to c.encoded otherwise. c.mu is held.
+func (c *cache) setSize(m *Machine, size machineSize) {
+	old := m.slot.size
+	if size == old {
+		return
+	}
+	c.size += size.live + size.encoded - old.live - old.encoded
+	c.liveSize += size.live - old.live
+	m.slot.size = size
+	want := &c.encoded
+	if size.live > 0 {
+		want = &c.live
+	}
+	if m.slot.level != want {
+		m.slot.level.remove(m)
+		want.add(m)
+	}
+}
+
+// enforceBounds demotes and evicts machines, least recently used first, until the cache is within
+// its limits or no more machines can be removed. c.mu is held.
+func (c *cache) enforceBounds() {
+	c.trimEnded()
+	if c.opt.TTL > 0 {
+		c.expire(16) // A caller is waiting, so leave the rest to sweep.
+	}
+	if c.opt.Off {
+		c.shrink(&c.live, c.evict, func() bool { return len(c.live.all) == 0 })
+		c.shrink(&c.encoded, c.evict, func() bool { return len(c.encoded.all) == 0 })
+		return
+	}
+	demotedEnough := func() bool { return c.liveSize <= c.limit/4 || c.size <= c.Room() }
+	c.shrink(&c.live, c.demote, demotedEnough)
+	c.shrink(&c.encoded, c.evict, c.withinBounds)
+	c.shrink(&c.live, c.evict, c.withinBounds)
+}
+
+// expire evicts machines that have been unused for longer than the TTL, up to the given number.
+// c.mu is held.
+func (c *cache) expire(most int) {
+	now := c.at(time.Now())
+	old := now - int64(c.opt.TTL)
+	for _, l := range []*level{&c.live, &c.encoded} {
+		for ; most > 0 && l.earliestUse() < old; most-- {
+			m := l.oldest()
+			if m == nil || m.slot.used.Load() >= old {
+				break
+			}
+			if c.evict(m) {
+				c.expired++
+			} else {
+				m.use(now)
+			}
+		}
+	}
+}
+
+// EvictAll evicts every machine that is not in use.
+func (c *cache) EvictAll() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	never := func() bool { return false }
+	c.shrink(&c.live, c.evict, never)
+	c.shrink(&c.encoded, c.evict, never)
+	c.left = nil
+}
+
+// EvictUnwritten evicts the machines with the given IDs, unless they are in use or have been played.
+func (c *cache) EvictUnwritten(k *Kind, ids []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, id := range ids {
+		m := k.Machines.Find(id)
+		if m == nil {
+			continue
+		}
+		if m.TryAcquire() {
+			if !m.written && m.slot.level != nil {
+				c.evictLocked(m)
+			}
+			m.Release()
+		}
+	}
+}
+
+// maxBusy is how many busy machines shrink tries before it gives up, because a caller is waiting.
+var maxBusy = threshold.New("savepoint.maxBusy", 64, 1)
+
+// shrink calls remove for the machines of a level, least recently used first, until done returns
+// true. A machine that cannot be removed is in use, so it is marked as used now.
+func (c *cache) shrink(l *level, remove func(*Machine) bool, done func() bool) {
+	for busy := 0; busy < maxBusy && !done(); {
+		m := l.oldest()
+		if m == nil {
+			return
+		}
+		if !remove(m) {
+			now := c.at(time.Now())
+			m.use(max(now, m.slot.used.Load()+1)) // later than before, even if the clock has not moved
+			busy++
+		}
+	}
+}
+
+// evict removes a machine if it is not in use and all its writes are durable. c.mu is held.
+func (c *cache) evict(m *Machine) bool {
+	if !m.TryAcquire() {
+		return false
+	}
+	defer m.Release()
+	return c.evictLocked(m)
+}
+
+// evictLocked is like evict, for a caller that holds the machine's lock.
+func (c *cache) evictLocked(m *Machine) bool {
+	if !m.Idle() || m.doubt.Load() { // A failed machine can be evicted: it must be reloaded anyway.
+		return false
+	}
+	m.Gone = true
+	c.drop(m)
+	c.evicted++
+	m.noteTail()
+	if needsLateSum(m) {
+		c.left = append(c.left, m)
+	} else {
+		m.Forget() // A Ref may still point to it.
+	}
+	return true
+}
+
+// demote drops the decoded state of a machine that is not in use. c.mu is held.
+func (c *cache) demote(m *Machine) bool {
+	if !m.TryAcquire() {
+		return false
+	}
+	defer m.Release()
+	if m.Failed.Load() || m.Encoded.State == nil {
+		return false
+	}
+	m.Live = nil
+	m.Encoded.Tail.clip()
+	m.reported = m.size()
+	c.setSize(m, m.reported)
+	c.demoted++
+	return true
+}
+
+// level holds the machines of one of the two levels of the cache; see CacheOptions.
+//
+// There is no LRU list, so using a machine does not have to update one. Instead, the least recently
+// used machines are searched for only when some must be removed. The field limit is a cutoff time,
+// and the field old is a sorted list of every machine that was last used at or before that time.
+// When old is empty, a scan of all machines refills it with roughly the oldest sixteenth.
+type level struct {
+	all   []*Machine
+	old   []candidate // the least recently used one last
+	limit int64
+}
+
+// candidate is a machine that may be evicted. The entry is outdated if the machine's slot.used is
+// now later than used.
+type candidate struct {
+	machine *Machine
+	used    int64
+}
+
+func (l *level) add(m *Machine) {
+	m.slot.level = l
+	m.slot.index = len(l.all)
+	l.all = append(l.all, m)
+	l.consider(m)
+}
+
+func (l *level) remove(m *Machine) {
+	last := len(l.all) - 1
+	l.all[m.slot.index] = l.all[last]
+	l.all[m.slot.index].slot.index = m.slot.index
+	l.all[last] = nil
+	l.all = l.all[:last]
+	m.slot.level = nil
+}
+
+// consider inserts m into l.old if m was last used at or before l.limit.
+func (l *level) consider(m *Machine) {
+	if c := (candidate{m, m.slot.used.Load()}); c.used <= l.limit {
+		i, _ := slices.BinarySearchFunc(l.old, c, newerFirst)
+		l.old = slices.Insert(l.old, i, c)
+	}
+}
+
+func newerFirst(a, b candidate) int { return cmp.Compare(b.used, a.used) }
+
+// earliestUse returns a lower bound on the last use of every machine in the level.
+func (l *level) earliestUse() int64 {
+	if n := len(l.old); n > 0 {
+		return l.old[n-1].used
+	}
+	return l.limit
+}
+
+// oldest returns the least recently used machine, or nil if there is none.
+func (l *level) oldest() *Machine {
+	for len(l.all) > 0 {
+		if len(l.old) == 0 {
+			l.refillOld()
+			continue
+		}
+		last := len(l.old) - 1
+		c := l.old[last]
+		if c.machine.slot.level == l && c.machine.slot.used.Load() == c.used {
+			return c.machine
+		}
+		l.old[last] = candidate{}
+		l.old = l.old[:last]
+		if c.machine.slot.level == l {
+			l.consider(c.machine)
+		}
+	}
+	return nil
+}
+
+// refillOld refills l.old, which must be empty, with the least recently used machines. It picks the
+// cutoff time l.limit from a sample of the machines.
+func (l *level) refillOld() {
+	const samples = 64
+	step := max(1, len(l.all)/samples)
+	var times []int64
+	for i := 0; i < len(l.all); i += step {
+		times = append(times, l.all[i].slot.used.Load())
+	}
+	slices.Sort(times)
+	l.limit = times[len(times)-1]
+	if step > 1 {
+		l.limit = times[len(times)/16]
+	}
+	for _, m := range l.all {
+		if used := m.slot.used.Load(); used <= l.limit {
+			l.old = append(l.old, candidate{m, used})
+		}
+	}
+	slices.SortFunc(l.old, newerFirst)
+}
+
+// MachineTable indexes the in-memory machines of a kind by ID. Each part has its own lock, so calls
+// on different machines rarely contend. The maps are keyed by hash rather than by string, so a
+// lookup needs few memory reads.
+type MachineTable struct{ parts [64]tablePart }
+
+type tablePart struct {
+	mu     sync.Mutex
+	byHash map[uint64]*Machine // the first machine with each hash; slot.same links the others
+	_      [48]byte            // pads the part to a cache line
+}
+
+var tableSeed = maphash.MakeSeed()
+
+// part returns the part for an ID, and the ID's hash.
+func (t *MachineTable) part(id string) (*tablePart, uint64) {
+	hash := maphash.String(tableSeed, id)
+	return &t.parts[hash%uint64(len(t.parts))], hash
+}
+
+// Find returns the machine, or nil if it is not in memory.
+func (t *MachineTable) Find(id string) *Machine {
+	p, hash := t.part(id)
+	p.mu.Lock()
+	m := p.byHash[hash]
+	for m != nil && m.ID != id {
+		m = m.slot.same
+	}
+	p.mu.Unlock()
+	return m
+}
+
+// add adds a machine, which must not be in the table already.
+func (t *MachineTable) add(m *Machine) {
+	p, hash := t.part(m.ID)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.byHash == nil {
+		p.byHash = map[uint64]*Machine{}
+	}
+	m.slot.same = p.byHash[hash]
+	p.byHash[hash] = m
+}
+
+// remove removes a machine, which must be in the table.
+func (t *MachineTable) remove(m *Machine) {
+	p, hash := t.part(m.ID)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if first := p.byHash[hash]; first != m {
+		for first.slot.same != m {
+			first = first.slot.same
+		}
+		first.slot.same = m.slot.same
+	} else if m.slot.same == nil {
+		delete(p.byHash, hash)
+	} else {
+		p.byHash[hash] = m.slot.same
+	}
+	m.slot.same = nil
+}

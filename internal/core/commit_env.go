@@ -1,0 +1,98 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+)
+
+// CommitEnv returns the functions through which the committer uses the database.
+func (db *DB) CommitEnv() commitEnv {
+	commit := func(steps []engine.Step, results []engine.Result) error {
+		db.Storing.Lock()
+		defer db.Storing.Unlock()
+		ctx := db.Committing
+		if err := db.Kinds.Unnoted.Store(ctx, db.Eng, steps); err != nil {
+			return err
+		}
+		err := db.Eng.Commit(ctx, steps, results)
+		db.Catalog.Committed(steps, results, err)
+		if errors.Is(err, savepoint.ErrDiskFull) && errors.Is(err, engine.ErrNothingStored) {
+			if stopped := db.fileStopped(); stopped != nil { // The disk was full at Open, but is no longer.
+				return fmt.Errorf("%w: %w", engine.ErrNothingStored, stopped)
+			}
+		}
+		return err
+	}
+	site := db.Backup.Site()
+	if site != nil && db.Opt.Backup.Strict {
+		local := commit
+		commit = func(steps []engine.Step, results []engine.Result) error {
+			return site.CommitStrictly(db.Committing, func() error { return local(steps, results) })
+		}
+	}
+	return commitEnv{
+		commit: db.Uptime.Watch(commit),
+		stopped: func(cause error) {
+			db.Uptime.Block()
+			advice := "reopen the database"
+			if site != nil && errors.Is(cause, engine.ErrLost) {
+				advice = "stop this server, and keep its file, which may contain moves that the backup lacks"
+			}
+			db.Log.Error("writing has stopped: "+advice, "path", db.Path, "error", cause)
+			db.Hooks.stopped(cause)
+		},
+		committed: db.Metrics.group,
+		stored: func(s *step, result *engine.Result) {
+			db.Metrics.stored(s, result)
+			db.Hooks.stored(s)
+			db.Mirrors.Stored(s.first)
+			db.Mirrors.Stored(s.writes)
+		},
+		resolving: func(a *Ack, err error, now time.Time) {
+			db.Metrics.wrote(a, err, now)
+			db.Hooks.resolved(a, err, now)
+		},
+		notify:    db.Notifier.Committed,
+		machineOf: db.Kinds.MachineOf,
+		timeout:   db.Timeout,
+	}
+}
+
+// fileStopped returns the reason why the database's file must be opened again, or nil.
+func (db *DB) fileStopped() error {
+	if file := db.FileEngine(); file != nil {
+		return file.Stopped()
+	}
+	return nil
+}
+
+// StopAndWakeReaders ends all writing from outside the committer's goroutine. It also wakes the
+// readers that are waiting for records, which the committer does only after a group.
+func (db *DB) StopAndWakeReaders(cause error) {
+	db.Committer.stop(cause)
+	db.Notifier.Committed(nil, true)
+}
+
+// stopWithFile ends all writing if the file must be opened again. Waiting for a commit to fail is not
+// enough: after a failed read, moves already fail while their machine is loaded.
+func (db *DB) stopWithFile() {
+	err := db.fileStopped()
+	committing := db.Committer.Since.Load() > 0 // If that commit has failed, its error is more exact.
+	if err != nil && !committing && db.Committer.Stopped.Load() == nil {
+		db.StopAndWakeReaders(err)
+	}
+}
+
+// StopWhenLost ends all writing when another process has taken over the database.
+func (db *DB) StopWhenLost(ctx context.Context, o engine.Owner) {
+	select {
+	case <-o.Lost():
+		db.StopAndWakeReaders(o.Held()) // Held returns the reason.
+	case <-ctx.Done():
+	}
+}

@@ -1,0 +1,816 @@
+package core
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/run/sampling"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/timers"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// A Draft is one machine's part of a write that is under construction. All checking, applying and
+// encoding happens here, in the caller's goroutine, with the machine's lock held from newDraft
+// until publish or rollback. The committer only stores the result.
+//
+// Only the core changes the fields of a draft or a machine. Features read them, and call methods.
+type Draft struct {
+	DB  *DB
+	M   *Machine
+	Opt *savepoint.WriteOptions
+	Now int64 // time of its records, in microseconds since 1970
+
+	badNow error // set if Options.Now returned a time that is out of range
+
+	Back       *Rollback // the kind's rollback when the draft began, or nil
+	wentBack   bool      // migrateBack has added its record
+	olderPhase string    // for a rollback's records, the phase in the older version; "" if unknown
+
+	Seq   uint64           // seq of the latest record, including the draft's
+	H     record.Head      // the head after that record
+	Newer *record.Newer    // of that record
+	meta  savepoint.Meta   // the Meta of the event being appended
+	draws *savepoint.Draws // the random numbers for its Apply
+	first *engine.Write    // a migration, stored in its own step before the rest; or nil
+	timer DraftTimer
+
+	copies *flatCopies // nil until an event needs it
+
+	joint    bool   // Meta.Joint of its records, until correctJoint has run
+	byKeep   bool   // see bridge.KeepWrite
+	restored uint64 // the seq of its first restored record, or 0
+
+	key   draftKey
+	Made  draftRecords
+	state draftState
+	Snaps draftSnapshots
+}
+
+// draftRecords holds the records that a draft has created.
+type draftRecords struct {
+	Records [][]byte       // canonical bytes, including the records of first
+	events  []engine.Event // the records of this step, for the engine
+	payload []byte         // the encoded event being appended; the next one overwrites it
+	size    int64          // size of the step so far, including first and snapshots
+	step    *step          // owns the memory of records, events and the head
+}
+
+// has reports whether fn returns true for the engine.Terms of any of the step's records.
+func (r *draftRecords) has(fn func(*engine.Terms) bool) bool {
+	return slices.ContainsFunc(r.events, func(ev engine.Event) bool { return fn(&ev.Terms) })
+}
+
+// draftState tracks a draft's changes to the machine's live state.
+type draftState struct {
+	touched     bool   // Apply or a full state has changed m.live, so rollback must drop it
+	encodedUpTo int    // 1 + index of the latest record after which the state was encoded; 0 if none
+	encoded     []byte // the encoded state after that record
+	later       int    // size of the records after that one, or of all records if there is none
+	grows       bool   // an event was applied, so the state may be larger than before
+
+	checked   *EventType // the type of the latest event whose Check was called
+	skipsWalk bool       // the state is not normalized after the current event; see the type normalization
+
+	appended bool // the application has appended an event since the last full state; see auditResult
+	unsaved  bool // the write may stay in memory, where a replay can happen even under SnapshotOnly
+
+	// lent is set once an application function has seen m.live. compared is set if the state is
+	// compared before and after each such call, to detect mutations.
+	lent, compared bool
+	// asked and watched are like lent and compared, for the callback of an Update.
+	asked, watched bool
+	callback       any   // the callback of the Update
+	loan           *loan // of the state that it was given, if watched; otherwise nil
+	blank          any   // the New state that a callback sees for a deleted machine; created on demand
+}
+
+// draftPool holds unused drafts.
+var draftPool = sync.Pool{New: func() any { return new(Draft) }}
+
+// maxMeta is the maximum size of a record in bytes, excluding its event.
+const maxMeta = 64 << 10
+
+// NewDraft returns an empty draft for a locked machine. read is a recent reading of the clock,
+// or zero; see timeOfRecords.
+func NewDraft(db *DB, m *Machine, opt *savepoint.WriteOptions, read time.Time) *Draft {
+	m.rescue()
+	m.trim(db)
+	d := draftPool.Get().(*Draft)
+	d.DB = db
+	d.M = m
+	d.Opt = opt
+	d.Seq = m.Seq
+	d.H = m.H
+	d.Newer = m.Newer
+	d.Now, d.badNow = db.timeOfRecords(m, read)
+	d.Snaps.before = m.snaps
+	d.Back = m.Kind.Rollback.Load()
+	d.Made.step = stepPool.Get().(*step)
+	d.Made.events = d.Made.step.events
+	d.H.Gaps = slices.Clip(m.H.Gaps) // An append must not write to the machine's array.
+	return d
+}
+
+// takeStep detaches the draft's step and returns it. The step holds the memory of the draft's
+// records, and now belongs to the caller.
+func (d *Draft) takeStep() *step {
+	s := d.Made.step
+	s.events = d.Made.events
+	d.Made.step = nil
+	return s
+}
+
+// free returns d to the pool. There must be no remaining references to it.
+func (d *Draft) free() {
+	if d.Made.step != nil {
+		d.takeStep().free()
+	}
+	records := d.Made.Records
+	payload := d.Made.payload
+	clear(records)
+	if cap(payload) > maxScratch || cap(records) > maxScratch/256 {
+		records = nil
+		payload = nil
+	}
+	*d = Draft{draws: d.draws, copies: d.copies, Made: draftRecords{Records: records[:0], payload: payload[:0]}}
+	draftPool.Put(d)
+}
+
+// Value returns the live *S.
+func (d *Draft) Value() any { return d.M.Kind.Value(d.M.Live) }
+
+// ValueForCallback returns the *S that a callback sees. For a deleted machine, that is the state
+// that the next event starts from.
+func (d *Draft) ValueForCallback() any {
+	if !d.H.Deleted {
+		return d.Value()
+	}
+	if d.state.blank == nil {
+		k := d.M.Kind
+		enc, err := k.First()
+		if err == nil {
+			d.state.blank, err = k.Decode(enc)
+		}
+		if err != nil { // The next event will fail with this error.
+			d.state.blank = k.Fresh()
+		}
+	}
+	return d.M.Kind.Value(d.state.blank)
+}
+
+// Head returns the machine's public head, including the draft's records.
+func (d *Draft) Head() savepoint.Head {
+	h := PublicHead(d.M.Kind, d.M.ID, d.Seq, &d.H)
+	if h.Upcast {
+		d.M.Kind.setUpcastPhase(&h, d.ValueForCallback())
+	}
+	return h
+}
+
+// errorf wraps err with the operation and the machine.
+func (d *Draft) errorf(what string, err error) error {
+	return fmt.Errorf("%s %s %q: %w", what, d.M.Kind.Name, d.M.ID, err)
+}
+
+// SetOptions sets the actor, the cause and the other options of the draft's next records, and
+// returns the previous options.
+func (d *Draft) SetOptions(o *savepoint.WriteOptions) (previous *savepoint.WriteOptions) {
+	previous = d.Opt
+	d.Opt = o
+	return previous
+}
+
+// Empty reports whether the draft changes nothing.
+func (d *Draft) Empty() bool {
+	if d.Seq != d.M.Seq {
+		return false
+	}
+	sameSnapshots := len(d.Snaps.made) == 0 && len(d.Snaps.drop) == 0
+	sameDigest := d.H.StateSeq == d.M.H.StateSeq
+	return sameSnapshots && sameDigest
+}
+
+// Replace adds a record that contains the full encoded state enc, with the given reason.
+func (d *Draft) Replace(reason string, enc []byte) error {
+	k := d.M.Kind
+	enc, err := k.Adopt(enc)
+	if err == nil {
+		err = d.CheckStateSize(enc)
+	}
+	if err != nil {
+		return err
+	}
+	saved := reason == ReasonSaved
+	recreates := d.H.Deleted && (saved || reason == ReasonCreated)
+	if recreates && k.Upcasts(d.H.Version) {
+		d.KeepOlder() // A rollback has to find the machine deleted, even after a compaction.
+	}
+	if saved {
+		if err := d.Migrate(); err != nil {
+			return err
+		}
+	}
+	st, err := k.Decode(enc)
+	if err != nil {
+		return err
+	}
+	env := d.Envelope(ReplacedName)
+	env.Reason = reason
+	env.Payload = enc
+	env.Joint = env.Joint && reason != ReasonMigrated // A migration is stored in a step of its own.
+	if saved && k.Strategy == savepoint.Versioned {
+		if env.RevisionName, err = revisionName(k, d.H.RevisionName, d.Now, d.Value(), enc); err != nil {
+			return err
+		}
+		d.H.Revision++
+		env.Revision = d.H.Revision
+		d.H.RevisionName = env.RevisionName
+		d.Snaps.revised = true
+	}
+	if !saved || !d.H.Deleted {
+		return d.AddState(&env, st, enc, saved)
+	}
+	first, err := k.PhaseOf(d.ValueForCallback()) // A recreated machine starts from New.
+	if err == nil {
+		err = d.AddState(&env, st, enc, false)
+	}
+	if err != nil {
+		return err
+	}
+	return d.checkLegal(env.Name, first, env.To)
+}
+
+// checkLegal returns a *RefusedError if Kind.Legal does not allow the transition between the phases
+// from and to.
+func (d *Draft) checkLegal(event, from, to string) error {
+	if d.M.Kind.Allowed(from, to) {
+		return nil
+	}
+	return d.refusal(event, errors.New(savepoint.NotPossible), fmt.Errorf("%w: %q changes the phase from %q to %q, which Legal does not list", savepoint.ErrIllegal, event, from, to))
+}
+
+// AddState adds a record that replaces the state. st is the decoded state and enc is its encoding,
+// both for the kind's current version.
+func (d *Draft) AddState(env *record.Envelope, st any, enc []byte, legal bool) error {
+	d.state.loan = nil
+	d.state.appended = false
+	d.state.compared = d.M.Kind.Mutations.due(sampling.FullStates, &d.M.Kind.Mutations.updates)
+	d.SetLive(st)
+	d.noteFullState(len(enc))
+	d.H.FollowLife(env)
+	if err := d.AddRecord(env, legal); err != nil {
+		return err
+	}
+	d.SetEncoded(enc)
+	return nil
+}
+
+// SetLive replaces the live state, until the draft is rolled back.
+func (d *Draft) SetLive(st any) {
+	d.state.touched = true
+	d.M.Live = st
+}
+
+// SetEncoded records the encoded state after the draft's latest record. Replays in memory then
+// start from it.
+func (d *Draft) SetEncoded(enc []byte) { d.state.setEncoded(len(d.Made.Records), enc) }
+
+// setEncoded records the encoded state after the first n records of the draft.
+func (s *draftState) setEncoded(n int, enc []byte) {
+	s.encodedUpTo = n
+	s.encoded = enc
+	s.later = 0
+}
+
+// growthFactor is the most that a state is expected to grow, in bytes, per byte of a record.
+const growthFactor = 8
+
+// checkGrowth rejects the event just added if the state has become larger than Options.MaxState,
+// or has more elements than can be decoded. The check needs the encoded state, which is expensive.
+// So unless the state was already encoded for a digest, it is checked in only two cases:
+//   - sizeCheckDue or elementCheckDue returns true.
+//   - Judging by growthFactor, the records since the last encoding may have both pushed the state
+//     past the limit and enlarged it by more than 1/64.
+func (d *Draft) checkGrowth() error {
+	m := d.M
+	s := &d.state
+	s.grows = true
+	size := len(s.encoded)
+	later := s.later
+	if s.encodedUpTo == 0 {
+		size = len(m.Encoded.State)
+		later += len(m.Encoded.Tail.bytes)
+	}
+	if s.encodedUpTo != len(d.Made.Records) {
+		room := d.DB.Opt.MaxState - size
+		mayHaveOutgrown := growthFactor*later > max(room, size/64)
+		if !mayHaveOutgrown && !d.sizeCheckDue() && !d.elementCheckDue(size+later) {
+			return nil
+		}
+		enc, err := EncodeProven(d.DB, m, d, nil)
+		if err != nil {
+			return err
+		}
+		if !m.resumable() {
+			return d.CheckStateSize(enc)
+		}
+		d.SetEncoded(enc)
+	}
+	d.planSizeCheck(s.encoded)
+	return d.CheckStateSize(s.encoded)
+}
+
+func (d *Draft) CheckStateSize(enc []byte) error {
+	if len(enc) > d.DB.Opt.MaxState {
+		return fmt.Errorf("%w: the state has %d bytes, more than Options.MaxState %d", savepoint.ErrTooLarge, len(enc), d.DB.Opt.MaxState)
+	}
+	return nil
+}
+
+// delete deletes the machine. It returns an error if the machine does not exist, taking the draft's
+// records into account.
+func (d *Draft) delete() error {
+	d.M.Kind.TellKeepRemoving(d.M.ID)
+	switch {
+	case d.H.Deleted:
+		return fmt.Errorf("%w: %s %q", savepoint.ErrDeleted, d.M.Kind.Name, d.M.ID)
+	case d.Seq == 0:
+		return NotFoundError(d.M)
+	}
+	if err := d.storeResultBeforeDeletion(); err != nil {
+		return err
+	}
+	return d.remove()
+}
+
+// remove adds the record that marks the machine as deleted, after migrating the machine if
+// necessary.
+func (d *Draft) remove() error {
+	if err := d.Migrate(); err != nil {
+		return err
+	}
+	return d.Tombstone(d.M.Kind.Packed, nil)
+}
+
+// Tombstone adds the record that marks the machine as deleted, and labels it with the given version
+// of the kind.
+func (d *Draft) Tombstone(version uint64, newer *record.Newer) error {
+	env := d.Envelope(DeletedName)
+	env.Version = version
+	env.Newer = newer
+	d.H.FollowLife(&env)
+	return d.AddRecord(&env, false)
+}
+
+// Mark adds the record of a Store.Mark call, which marks record seq as an error.
+func (d *Draft) Mark(seq uint64, problem string) error {
+	if err := d.Migrate(); err != nil {
+		return err
+	}
+	env := d.Envelope(MarkedName)
+	env.Mark = seq
+	env.Error = problem
+	d.SetErrorMark(seq)
+	return d.AddRecord(&env, false)
+}
+
+// SetErrorMark makes record seq the one that [BeforeError] refers to.
+func (d *Draft) SetErrorMark(seq uint64) { d.H.Mark = seq }
+
+// BeginRestore is called before a restored record is added. It returns the seq of the first such
+// record in the draft.
+func (d *Draft) BeginRestore() (first uint64) {
+	if d.restored == 0 {
+		d.restored = d.Seq + 1
+	}
+	return d.restored
+}
+
+// Migrate upgrades the machine to the kind's version before this version adds its first record. The
+// record with the full migrated state is stored in its own step, before the rest of the write. The
+// write's conditions have already been checked by then. During a rollback the record stays in the
+// write's step, so that the machine is never stored in this version. The same record stores the loss
+// of fields that this release lacks.
+func (d *Draft) Migrate() error {
+	if d.H.Deleted {
+		return nil
+	}
+	k := d.M.Kind
+	needsUpcast := d.H.Version != k.Packed && k.Upcasts(d.H.Version)
+	if !needsUpcast && !k.restates(&d.H) {
+		return d.checkUntypedWrite()
+	}
+	if err := d.MigrateHere(); err != nil {
+		return err
+	}
+	if d.Back != nil {
+		return nil
+	}
+	var first engine.Write
+	d.H.Labels = nil // They were computed by the older version.
+	d.engineWrite(&first)
+	if err := d.DB.Fits(&first, d.Made.size); err != nil {
+		return err
+	}
+	d.first = &first
+	d.Made.events = nil
+	d.Snaps.made = nil
+	d.Snaps.drop = nil
+	d.Snaps.Encoded = nil
+	d.Snaps.Current = false
+	return nil
+}
+
+// MigrateHere adds a record with the full state in the kind's version to the current step. opts
+// specify who requested the migration and why.
+func (d *Draft) MigrateHere(opts ...savepoint.WriteOption) error {
+	k := d.M.Kind
+	if d.Back == nil || d.H.Version < savepoint.PackVersion(d.Back.To) { // Otherwise the write ends with a later state of that version.
+		d.KeepOlder()
+	}
+	enc, err := EncodeProven(d.DB, d.M, d, nil)
+	if err != nil {
+		return err
+	}
+	cause := fmt.Sprintf(record.CauseMigrated, savepoint.UnpackVersion(d.H.Version), k.Version)
+	opts = append(opts, savepoint.OriginSystem, savepoint.Cause(cause))
+	previous := d.SetOptions(savepoint.NewWriteOptions(opts))
+	defer d.SetOptions(previous)
+	if err := d.Replace(ReasonMigrated, enc); err != nil {
+		return err
+	}
+	if k.Strategy == savepoint.EventSourced { // Only Snapshot stores snapshots here, and the record holds the state.
+		return nil
+	}
+	if d.Back != nil { // Snapshots of alternating versions would never be pruned.
+		return nil
+	}
+	return d.Snapshot(ReasonMigrated, nil)
+}
+
+// Envelope returns the envelope of a new record, without a payload.
+func (d *Draft) Envelope(name string) record.Envelope {
+	o := d.Opt
+	followsOtherWrite := d.Seq == d.M.Seq && d.Seq > 0
+	return record.Envelope{
+		Time:        d.Now,
+		Version:     d.M.Kind.Packed,
+		Name:        name,
+		From:        d.H.Phase,
+		To:          d.H.Phase,
+		Actor:       o.Actor,
+		Origin:      uint8(o.Origin),
+		Because:     o.Because,
+		Cause:       o.Cause,
+		Correlation: o.Correlation,
+		Tags:        o.Tags,
+		Key:         o.Key,
+		Joint:       d.joint,
+		Assigned:    o.Assigned,
+		Separate:    followsOtherWrite && d.Now == d.H.Updated,
+	}
+}
+
+// AddRecord validates the live state, to which the record env has already been applied. It then
+// encodes the record and adds it to the write. If legal is set, it also checks the phase transition
+// against Kind.Legal.
+func (d *Draft) AddRecord(env *record.Envelope, legal bool) error {
+	k := d.M.Kind
+	if d.badNow != nil {
+		return d.badNow
+	}
+	if err := d.SumRecord(env); err != nil {
+		return err
+	}
+	var phase string
+	var err error
+	state := d.lend()
+	state.To(Borrower{Function: "Phase"}, func() { phase, err = k.PhaseOf(d.Value()) })
+	if err != nil {
+		return err
+	}
+	if legal {
+		if err := d.checkLegal(env.Name, d.H.Phase, phase); err != nil {
+			return err
+		}
+	}
+	state.To(Borrower{Function: "Validate"}, func() { err = k.Valid(d.Value()) })
+	if err != nil && env.Name != DeletedName && env.Name != MarkedName {
+		invalid := fmt.Errorf("the state after %q is not valid: %w", env.Name, err)
+		if env.Reason != "" && env.Reason != ReasonSaved { // The library created this state, so it is not a refusal.
+			return invalid
+		}
+		return d.refusal(env.Name, err, invalid)
+	}
+	env.To = cmp.Or(d.olderPhase, phase)
+	return d.EncodeRecord(env)
+}
+
+// EncodeRecord adds a record to the write as it is, without calling the kind's functions.
+func (d *Draft) EncodeRecord(env *record.Envelope) error {
+	k := d.M.Kind
+	if env.Key != "" {
+		d.key.stamp(env)
+	}
+	if env.Because != "" && !savepoint.KeepsEvents(k.Strategy) {
+		d.Snaps.because = env.Because
+	}
+	if followsRollback := d.Newer != nil && d.Newer.TakenBack != 0; followsRollback {
+		inheritsNewer := env.Newer == nil && env.IsMaintenance() && !Reinstates(env)
+		if inheritsNewer {
+			env.Newer = d.Newer // Canceling the rollback needs it until the machine is played.
+		}
+	}
+	if k.Erasable {
+		env.Salt = NewSalt()
+	}
+	b := d.appendScratch(env.Append)
+	metaSize := len(b) - len(env.Payload) - len(env.Report) - env.Newer.Size()
+	if metaSize > maxMeta && metaSize-env.AssignedSize() > maxMeta { // Assigned paths do not count.
+		return fmt.Errorf("%w: actor, reason, key, cause, correlation, tags and error text total %d bytes, more than the limit of %d", savepoint.ErrTooLarge, metaSize, maxMeta)
+	}
+	d.Seq++
+	d.Newer = env.Newer
+	d.Snaps.Current = false // These two belonged to the previous record.
+	d.Snaps.Encoded = nil
+	d.H.Digest = d.H.Digest.Next(b)
+	d.H.FollowTime(env)
+	d.H.Phase = env.To
+	d.H.Version = env.Version
+	d.H.HandedBack = env.HandsBack()
+	if d.H.Created == 0 {
+		d.H.Created = env.Time
+	}
+	d.H.Bytes += uint64(len(b))
+	d.Made.Records = append(d.Made.Records, b)
+	if d.state.encodedUpTo < len(d.Made.Records) {
+		d.state.later += len(b)
+	}
+	d.Made.events = append(d.Made.events, engine.Event{Bytes: b, Terms: env.Terms()})
+	d.Made.size += int64(len(b)) + 32
+	return nil
+}
+
+// appendScratch lets fn append to the step's scratch buffer, and returns the bytes that fn added.
+// Slices returned earlier remain valid when the buffer grows.
+func (d *Draft) appendScratch(fn func(dst []byte) []byte) []byte {
+	s := d.Made.step
+	from := len(s.bytes)
+	s.bytes = fn(s.bytes)
+	return s.bytes[from:len(s.bytes):len(s.bytes)]
+}
+
+// Append checks, encodes and applies one event.
+func (d *Draft) Append(ev any) error {
+	k := d.M.Kind
+	t, err := k.TypeOf(ev)
+	if err != nil {
+		return err
+	}
+	d.reclaimFromCallback()
+	if err := d.prepareForEvent(); err != nil {
+		return err
+	}
+	env := d.Envelope(t.Name)
+	d.setMeta(&env)
+	if err := d.checkEvent(t, ev); err != nil {
+		return d.refusal(t.Name, err, err)
+	}
+	if env.Payload, err = d.EncodeEvent(t, ev); err != nil {
+		return err
+	}
+	var before []byte
+	if t.audited || t.again.pending() {
+		before, err = d.addExamined(t, ev, &env)
+	} else {
+		err = d.addEvent(t, ev, &env, 0)
+	}
+	if err != nil {
+		return err
+	}
+	if t.again.unsteady.Load() { // The digest in this very record may have revealed it.
+		d.storeOutcome(before)
+	}
+	return d.checkGrowth()
+}
+
+// setMeta sets the Meta that Check and Apply get for env, the draft's next record.
+func (d *Draft) setMeta(env *record.Envelope) {
+	k := d.M.Kind
+	setMeta(&d.meta, k.Name, d.M.ID, d.Seq+1, env)
+	d.meta.Upcast = k.Upcasts(env.Version)
+	d.meta.Tags = slices.Clone(env.Tags) // The event may keep them in the state.
+	savepoint.SetDraws(&d.meta, nil)     // Check gets different random numbers.
+}
+
+// addEvent applies a new event, and adds its record env to the write. scope is as in apply.
+func (d *Draft) addEvent(t *EventType, ev any, env *record.Envelope, scope codec.Scope) error {
+	env.Unwalked = d.skipsWalk()
+	if err := d.applyEvent(t, ev, env, scope); err != nil {
+		return err
+	}
+	if err := d.AddRecord(env, true); err != nil {
+		return err
+	}
+	d.state.appended = d.state.appended || !env.Unwalked
+	return nil
+}
+
+// applyEvent calls apply with the random numbers and the normalization that the event's record env
+// specifies. If Apply draws random numbers and env has no seed, it gets one.
+func (d *Draft) applyEvent(t *EventType, ev any, env *record.Envelope, scope codec.Scope) error {
+	reusable := d.draws != nil && d.draws.Seed == nil // No Apply has drawn from it.
+	if !reusable || env.Seed != nil {
+		d.draws = &savepoint.Draws{Seed: env.Seed}
+	}
+	savepoint.SetDraws(&d.meta, d.draws)
+	d.state.skipsWalk = env.Unwalked
+	d.draws.State.Store(savepoint.DrawsOpen)
+	err := d.apply(t, ev, env.Payload, scope)
+	d.state.skipsWalk = false
+	d.draws.State.Store(savepoint.DrawsEnded)
+	if err != nil {
+		return d.refusal(t.Name, err, err)
+	}
+	env.Seed = d.draws.Seed
+	return nil
+}
+
+// addExamined calls addEvent within the checks that most events do not need: the audit for data
+// that encoding would lose, and the second run of Apply. It returns the result of stateBefore.
+func (d *Draft) addExamined(t *EventType, ev any, env *record.Envelope) (before []byte, err error) {
+	scope, err := d.auditEvent(t, ev)
+	if err != nil {
+		return nil, err
+	}
+	before = d.stateBefore(t)
+	if err := d.addEvent(t, ev, env, scope); err != nil {
+		return nil, err
+	}
+	d.runAgain(t, before)
+	return before, nil
+}
+
+// apply applies an event to the live state. ev is the value that the application passed, and
+// payload is its encoding. Apply gets a copy decoded from payload, as in a replay, unless ev itself
+// or a plain copy is known to be equivalent. scope selects what to audit in the resulting state;
+// see core_audit_encoding.go.
+func (d *Draft) apply(t *EventType, ev any, payload []byte, scope codec.Scope) error {
+	k := d.M.Kind
+	if t.direct {
+		return d.applyLive(t, ev, len(payload), scope)
+	}
+	if t.copier != nil {
+		err := d.applyLive(t, d.copyFlat(t, ev), len(payload), scope)
+		d.returnCopies()
+		return err
+	}
+	decoder, _ := k.decoders.Get().(*eventDecoder)
+	if decoder == nil {
+		decoder = new(eventDecoder)
+	}
+	decoded, err := decoder.decode(t, payload)
+	if err != nil {
+		return fmt.Errorf("%w: %w", savepoint.ErrBadEvent, err)
+	}
+	if err := d.applyLive(t, decoded, len(payload), scope); err != nil {
+		return err
+	}
+	k.decoders.Put(decoder)
+	return nil
+}
+
+// flatCopies is the memory in which draft.copyFlat copies events.
+type flatCopies struct {
+	recent codec.RecentStrings
+	events [32]struct { // by eventType.place
+		copier *codec.FlatCopier
+		target any
+	}
+}
+
+var flatCopiesPool = sync.Pool{New: func() any { return new(flatCopies) }}
+
+// returnCopies gives d.copies back if the draft belongs to an Update, and so will not be reused.
+func (d *Draft) returnCopies() {
+	if d.state.callback != nil {
+		flatCopiesPool.Put(d.copies)
+		d.copies = nil
+	}
+}
+
+// copyFlat returns a pointer to a copy of an event that has a copier. The next call may overwrite
+// it.
+func (d *Draft) copyFlat(t *EventType, ev any) any {
+	if d.copies == nil {
+		d.copies = flatCopiesPool.Get().(*flatCopies)
+	}
+	e := &d.copies.events[uint(t.place)%uint(len(d.copies.events))]
+	if e.copier != t.copier {
+		e.copier = t.copier
+		e.target = reflect.New(t.Typ).Interface()
+	}
+	t.copier.Copy(e.target, ev, &d.copies.recent)
+	return e.target
+}
+
+// EncodeEvent encodes an event. The next call overwrites the bytes.
+func (d *Draft) EncodeEvent(t *EventType, ev any) (b []byte, err error) {
+	defer savepoint.Guard(t.encoding, &err)
+	if t.copier != nil {
+		d.Made.payload, err = t.copier.Append(d.Made.payload[:0], ev)
+	} else {
+		d.Made.payload, err = codec.Append(d.Made.payload[:0], ev)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: encode event %q: %w", savepoint.ErrBadEvent, t.Name, err)
+	}
+	if n := len(d.Made.payload); n > d.DB.Opt.MaxEvent {
+		return nil, fmt.Errorf("%w: event %q has %d bytes, more than Options.MaxEvent %d", savepoint.ErrTooLarge, t.Name, n, d.DB.Opt.MaxEvent)
+	}
+	return d.Made.payload, nil
+}
+
+// prepareForEvent prepares the machine for a new event. A machine of an older version is migrated,
+// and a deleted one restarts from New.
+func (d *Draft) prepareForEvent() error {
+	if err := d.Migrate(); err != nil {
+		return err
+	}
+	if !d.H.Deleted {
+		return nil
+	}
+	enc, err := d.M.Kind.First()
+	if err != nil {
+		return err
+	}
+	return d.Replace(ReasonCreated, enc)
+}
+
+// timeOfRecords returns the timestamp for a write's records, in microseconds since 1970. It
+// normally calls Options.Now. If Options.Now is time.Now, it saves that call by using read, a
+// recent clock reading. It does not use read if the machine already has a record with a later time,
+// because the machine's timestamps would go backward.
+func (db *DB) timeOfRecords(m *Machine, read time.Time) (int64, error) {
+	if db.Opt.WallClock && !read.IsZero() {
+		if now, err := storedNow(read); err == nil && now >= m.H.Updated {
+			return now, nil
+		}
+	}
+	return storedNow(db.Opt.Now())
+}
+
+// storedNow converts a result of Options.Now to its stored form. It returns an error if the time is
+// out of range.
+func storedNow(t time.Time) (int64, error) {
+	us := t.UnixMicro()
+	if time.UnixMicro(us).Unix() != t.Unix() {
+		return 0, fmt.Errorf("the time %v from Options.Now cannot be stored: use one within 290,000 years of 1970", t)
+	}
+	return us, nil
+}
+
+// A DraftTimer is the timer that a machine will have once a draft is accepted.
+type DraftTimer struct {
+	timers.Timer
+	Outcome uint8
+}
+
+// The results of calling Kind.Timer on a draft's new state; see askTimer.
+const (
+	timerUnchanged = iota
+	TimerUnknown
+	TimerNone
+	TimerSet
+)
+
+// askTimer calls Kind.Timer on the draft's new state, and saves the result in d.timer for
+// noteTimer.
+func (d *Draft) askTimer() {
+	k := d.M.Kind
+	if k.Timer == nil || !k.Timers.Running() || d.Seq == d.M.Seq {
+		return
+	}
+	d.timer = d.DB.Above.NextTimer(d)
+}
+
+// noteTimer passes the result of askTimer to the kind's timer queue. It is called once the draft is
+// accepted.
+func (d *Draft) noteTimer() {
+	switch q := &d.M.Kind.Timers; d.timer.Outcome {
+	case TimerUnknown:
+		q.Recheck(d.M.ID)
+	case TimerNone:
+		q.Clear(d.M.ID, d.timer.State)
+	case TimerSet:
+		q.Set(d.M.ID, d.timer.Timer)
+	}
+}

@@ -1,0 +1,169 @@
+package core
+
+import (
+	"context"
+
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// An ordinary write derives its records from the machine's latest state. The methods in this file
+// give a draft a past that was decided elsewhere: by another database in an import, by another
+// machine in a fork, or by what a recovery could still read.
+
+// Backdate sets the time of the draft's next records and snapshots, in microseconds since 1970.
+func (d *Draft) Backdate(t int64) {
+	d.Now = t
+	d.badNow = nil
+}
+
+// SetKeySum sets the hash of the write's content. Unlike begin, it does not look for an earlier
+// write with the same key.
+func (d *Draft) SetKeySum(sum uint64) { d.key.sum = sum }
+
+// StartLogAt makes the machine's log start after record h.Base, at which its head is h.
+func (d *Draft) StartLogAt(h record.Head) {
+	d.Seq = h.Base
+	d.H = h
+}
+
+// SetBaseState sets the state from which the draft's records start, and the idempotency keys that
+// the machine remembers there. enc is the encoding of st. draft.rollback does not undo this, so the
+// caller must make the machine reload if the write fails.
+func (d *Draft) SetBaseState(st any, enc []byte, keys []record.Key) {
+	m := d.M
+	d.SetLive(st)
+	m.Encoded = encodedState{State: enc, Seq: d.Seq}
+	m.Keys = nil
+	for _, key := range keys {
+		m.Keys = appendKey(m.Keys, KnownKey{Key: key})
+	}
+}
+
+// SetSnapshotState replaces the state at the draft's seq with the state of a snapshot, from which a
+// load would start. enc is the encoding of st. It removes the replaced state's digest from the head.
+func (d *Draft) SetSnapshotState(st any, enc []byte) {
+	d.SetLive(st)
+	d.Snaps.Encoded = enc
+	if d.H.StateSeq == d.Seq {
+		d.H.State = record.StateSum{}
+		d.H.StateSeq = 0
+	}
+}
+
+// DropSnapshotsBetween removes the untagged snapshots in (after, before), and makes the head refer to
+// the latest one that remains.
+func (d *Draft) DropSnapshotsBetween(ctx context.Context, after, before uint64) error {
+	if err := d.loadSnapshotIndex(ctx); err != nil {
+		return err
+	}
+	var drop []uint64
+	var latest uint64
+	for _, e := range d.M.snaps.All {
+		if e.Seq > after && e.Seq < before && len(e.Tags) == 0 {
+			drop = append(drop, e.Seq)
+		} else {
+			latest = max(latest, e.Seq)
+		}
+	}
+	d.SetLatestSnapshot(latest)
+	d.DropSnapshots(drop...)
+	d.M.snaps = d.M.snaps.Without(drop...)
+	return nil
+}
+
+// SetLatestState replaces the machine's state with r, which was rebuilt at the draft's seq. The
+// draft must have no records yet.
+func (d *Draft) SetLatestState(r *RebuiltState) {
+	m := d.M
+	m.Live = r.St
+	m.Encoded = encodedState{State: r.Enc, Seq: r.encSeq, Tail: r.Tail}
+	m.Newer = r.newer
+	d.Newer = r.newer
+}
+
+// SetPhase sets the phase in the draft's head, without a record.
+func (d *Draft) SetPhase(phase string) { d.H.Phase = phase }
+
+// SkipTo leaves a gap, so that the draft's next record has the given seq. If recreated is set, the
+// machine exists after the gap even if it was deleted before it.
+func (d *Draft) SkipTo(seq uint64, recreated bool) {
+	d.AddGap(d.Seq+1, seq-1)
+	d.Seq = seq - 1
+	if recreated {
+		d.H.Deleted = false
+	}
+}
+
+// AddGap declares the records in [from, to] lost.
+func (d *Draft) AddGap(from, to uint64) {
+	d.H.Gaps = append(d.H.Gaps, record.Gap{From: from, To: to})
+}
+
+// NarrowGaps is called after a replay has read and applied the records in (from, to]. If the last
+// of them lies in a gap, it removes them from that gap.
+func (d *Draft) NarrowGaps(from, to uint64) {
+	var gaps []record.Gap
+	for _, g := range d.H.Gaps {
+		if to < g.From || to > g.To {
+			gaps = append(gaps, g)
+			continue
+		}
+		if from >= g.From {
+			gaps = append(gaps, record.Gap{From: g.From, To: from})
+		}
+		if to < g.To {
+			gaps = append(gaps, record.Gap{From: to + 1, To: g.To})
+		}
+	}
+	d.H.Gaps = gaps
+}
+
+// AppendPast is like append, for an event that has already happened, and whose record env is
+// complete except for its result. Kind.Legal does not apply to it. If the kind has accepted the
+// event before, Check and the audit of the result are skipped too.
+func (d *Draft) AppendPast(t *EventType, ev any, env *record.Envelope, accepted bool) error {
+	d.setMeta(env)
+	if !accepted {
+		if err := d.checkEvent(t, ev); err != nil {
+			return d.refusal(t.Name, err, err)
+		}
+	}
+	if err := d.applyEvent(t, ev, env, 0); err != nil {
+		return err
+	}
+	d.state.appended = !accepted
+	d.followUnwalked(env)
+	if err := d.AddRecord(env, false); err != nil {
+		return err
+	}
+	return d.checkGrowth()
+}
+
+// ReplayEvent applies the event in env, the draft's next record, as a load would. The event may
+// belong to another version. The caller adds the record.
+func (d *Draft) ReplayEvent(env *record.Envelope) error {
+	m := d.M
+	r := Replay{Kind: m.Kind, ID: m.ID, St: m.Live, Seq: d.Seq, Unwalked: m.unwalked}
+	d.state.touched = true
+	err := r.Apply(d.Seq+1, env)
+	m.Live = r.St
+	m.unwalked = r.Unwalked
+	m.Walked = true
+	return err
+}
+
+// Follow updates the draft with what env, its next record, implies for the head, the idempotency
+// keys and the next snapshot. An ordinary write decides these first, and derives the record.
+func (d *Draft) Follow(env *record.Envelope) {
+	d.H.Follow(env, 0)
+	d.key.ends = env.Name == ReplacedName && EndsWrite(env)
+	d.Snaps.revised = env.Revision != 0 && d.M.Kind.Strategy == savepoint.Versioned
+	d.followUnwalked(env)
+}
+
+// followUnwalked makes the policy's snapshot optional if the state was not normalized after the
+// event in env. A snapshot would normalize it, and later events could then replay differently.
+func (d *Draft) followUnwalked(env *record.Envelope) {
+	d.Snaps.optional = env.Unwalked && savepoint.KeepsEvents(d.M.Kind.Strategy)
+}

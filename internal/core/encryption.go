@@ -1,0 +1,131 @@
+package core
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"io/fs"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/keystore"
+)
+
+// Keys calls call, and adds the keys that only the backup needs to its result.
+func (db *DB) Keys(ctx context.Context, doing string, call func(engine.Rekeyer) ([]engine.KeyUse, error)) ([]engine.KeyUse, error) {
+	if db.Closed.Load() {
+		return nil, savepoint.ErrClosed
+	}
+	r, ok := contract.As[engine.Rekeyer](db.Eng)
+	if !ok {
+		return nil, savepoint.Outwardf("%s %s: %w: the engine does not support encryption", doing, db.Path, savepoint.ErrUnsupported)
+	}
+	use, err := call(r)
+	if err == nil {
+		use, err = db.Backup.AddRetiredKeys(ctx, db.Notes, use)
+	}
+	if err != nil {
+		return nil, savepoint.Outwardf("%s %s: %w", doing, db.Path, err)
+	}
+	return use, nil
+}
+
+// NewSalt returns random bytes to include in a record of an erasable machine. The digest of a
+// machine's records is part of its record.HeadToken. Without the salt, anyone who sees a token
+// could use that digest to confirm a guess at the contents of a short record.
+func NewSalt() []byte {
+	b := make([]byte, 16)
+	rand.Read(b)
+	return b
+}
+
+// SealSnapshot encrypts a snapshot, as configured, for storage outside the file.
+func (db *DB) SealSnapshot(ctx context.Context, machine string, b []byte) ([]byte, error) {
+	secret, err := db.SecretOf(ctx, machine)
+	if err != nil {
+		return nil, err
+	}
+	if secret != nil {
+		b = secret.SealSnapshot(machine, b)
+	}
+	return db.Outside.SealSnapshot(machine, b), nil
+}
+
+// SecretOf returns the key of an erasable machine, or nil if the machine has none.
+func (db *DB) SecretOf(ctx context.Context, machine string) (*record.Secret, error) {
+	if db.Erasure == nil {
+		return nil, nil
+	}
+	return db.Erasure.Secret(ctx, machine)
+}
+
+// OpenSnapshot reverses sealSnapshot.
+func (db *DB) OpenSnapshot(ctx context.Context, machine string, b []byte) ([]byte, error) {
+	b, err := db.Outside.OpenSnapshot(machine, b)
+	if err != nil || db.Erasure == nil {
+		return b, err
+	}
+	return db.Erasure.OpenSnapshot(ctx, machine, b)
+}
+
+// SealSegment encrypts a segment, as configured, for the archive.
+func (db *DB) SealSegment(ctx context.Context, s *archive.Segment) (*archive.Segment, error) {
+	secret, err := db.SecretOf(ctx, KeyOf(s.Kind, s.ID))
+	if err != nil {
+		return nil, err
+	}
+	if secret != nil {
+		s = sealRecords(s, secret)
+	}
+	if db.Opt.PlainArchive {
+		return s, nil
+	}
+	return db.Outside.SealSegment(s), nil
+}
+
+// sealRecords encrypts the records of an erasable machine.
+func sealRecords(s *archive.Segment, secret *record.Secret) *archive.Segment {
+	sealed := *s
+	key := KeyOf(s.Kind, s.ID)
+	sealed.Base = secret.SealSnapshot(key, s.Base)
+	sealed.Records = make([]archive.Record, len(s.Records))
+	for i, r := range s.Records {
+		r.Bytes = secret.SealEvent(key, r.Seq, r.Bytes)
+		sealed.Records[i] = r
+	}
+	return &sealed
+}
+
+// OpenSegment decrypts a segment from the archive.
+func (db *DB) OpenSegment(ctx context.Context, s *archive.Segment) (err error) {
+	if err := db.Outside.OpenSegment(s); err != nil {
+		return err
+	}
+	if db.Erasure == nil {
+		return nil
+	}
+	key := KeyOf(s.Kind, s.ID)
+	s.Base, err = db.Erasure.OpenSnapshot(ctx, key, s.Base)
+	if err != nil {
+		return err
+	}
+	for i := range s.Records {
+		r := &s.Records[i]
+		r.Bytes, err = db.Erasure.OpenEvent(ctx, key, r.Seq, r.Bytes)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// KeyMissing reports whether the key store has no key for a machine.
+func KeyMissing(err error) bool {
+	return errors.Is(err, keystore.ErrNoKey) && errors.Is(err, fs.ErrNotExist)
+}
+
+// KeyStoreFailed reports whether a key that may exist could not be read.
+func KeyStoreFailed(err error) bool { return errors.Is(err, keystore.ErrNoKey) && !KeyMissing(err) }

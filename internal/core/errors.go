@@ -1,0 +1,87 @@
+package core
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/outdated"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// ProgramFault marks an error that an application function returned for stored data.
+type ProgramFault struct{ error }
+
+func (f ProgramFault) Unwrap() error { return f.error }
+
+// isProgramFault reports whether err, which occurred while using a stored value, is the
+// application's fault rather than corruption.
+func isProgramFault(err error) bool {
+	var f ProgramFault
+	var p *savepoint.PanicError
+	_, shape := savepoint.ShapeError(err)
+	return shape || errors.As(err, &f) || errors.As(err, &p)
+}
+
+// IsProgramError reports whether err means that the stored data is intact, but this application
+// cannot read it.
+func IsProgramError(err error) bool {
+	return errors.Is(err, savepoint.ErrNewer) || errors.Is(err, savepoint.ErrNoMigration) || errors.Is(err, savepoint.ErrProgram)
+}
+
+// CannotRebuild records that a machine's latest state cannot be rebuilt. It returns the error for
+// callers: a *QuarantineError if stored bytes are corrupt, otherwise err.
+func (db *DB) CannotRebuild(k *Kind, id string, err error) error {
+	id = strings.Clone(id)
+	known := db.Quarantine.has(k, id)
+	defer func() {
+		if !known && db.Quarantine.has(k, id) {
+			db.Hooks.quarantined(k.Name, id, err)
+		}
+	}()
+	switch {
+	case Damaged(err):
+		err = db.Quarantine.add(k, id, err)
+		db.Log.Error("machine quarantined: its stored data is corrupt, so it cannot be used until Store.Recover repairs it; other machines keep working", "kind", k.Name, "id", id, "error", err)
+	case errors.Is(err, savepoint.ErrProgram) && !outdated.Is(err):
+		db.Quarantine.addFault(k, id, err)
+		db.Log.Error("the application cannot rebuild a machine: the stored data is intact, but the machine cannot be used until the application's code is fixed", "kind", k.Name, "id", id, "error", err)
+	}
+	return err
+}
+
+// WrapEngineError converts an engine error about a machine to the library's error type.
+func WrapEngineError(k *Kind, id string, err error) error {
+	var d *engine.Damage
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, record.ErrNewer):
+		return fmt.Errorf("%w: %s %q: %w", savepoint.ErrNewer, k.Name, id, err)
+	case errors.As(err, &d):
+		return &savepoint.CorruptError{Kind: k.Name, ID: id, Part: d.Part, Seq: d.Seq, Why: d.Why}
+	}
+	return err
+}
+
+// NotFoundError returns the error for a machine that does not exist or is deleted.
+func NotFoundError(m *Machine) error {
+	if m.Seq > 0 && m.H.Deleted {
+		return fmt.Errorf("%w: %s %q", savepoint.ErrDeleted, m.Kind.Name, m.ID)
+	}
+	return fmt.Errorf("%w: %s %q", savepoint.ErrNotFound, m.Kind.Name, m.ID)
+}
+
+// UnknownVersion reports whether err means that this build does not know the version of the stored
+// data.
+func UnknownVersion(err error) bool {
+	return errors.Is(err, savepoint.ErrNewer) || errors.Is(err, savepoint.ErrNoMigration)
+}
+
+// DamagedHead reports whether err says that a machine's head is corrupt.
+func DamagedHead(err error) bool {
+	var c *savepoint.CorruptError
+	return errors.As(err, &c) && c.Part == "head"
+}

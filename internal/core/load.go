@@ -1,0 +1,359 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/remote/mirrors"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// RebuildTarget specifies the state to rebuild, and the limits for doing so.
+type RebuildTarget struct {
+	Kind       *Kind
+	ID         string
+	To         uint64       // rebuild the state after this record; engine.All = the latest
+	Limit      int          // how many records may be replayed; 0 = no limit
+	AssumedSeq uint64       // the seq to assume if the head is corrupt; 0 = a corrupt head is an error
+	prefix     *validPrefix // tracks the last valid state; or nil
+	unchecked  bool         // the caller expects that the latest state may differ from its digest
+}
+
+// RebuiltState is a machine's state at one point, rebuilt from stored data.
+type RebuiltState struct {
+	Stored engine.Head // as the engine returned it; Number 0 = there is no such machine
+	Latest record.Head // parsed from stored
+
+	Seq  uint64
+	Pos  uint64
+	Head record.Head // at seq
+	Keys []KnownKey
+
+	migrated bool          // a migration or a rollback wrote record seq, or its snapshot
+	newer    *record.Newer // of record seq
+
+	Applied  uint64      // as in replay
+	TailEnd  uint64      // the last event of the record.StateTail that it started from, or 0; applied does not count those
+	Unwalked bool        // as in replay
+	Branch   OlderBranch // as in replay
+
+	StandIn bool // the machine is deleted, and st is the result of New because its state is unreadable
+
+	St     any    // *State[S]; nil until there is a state to start at
+	Enc    []byte // the encoded state at encSeq
+	encSeq uint64
+	Tail   Tail // the records after encSeq
+
+	Source   string // where the replay started: "snapshot", "new", "replaced", or the name of a source
+	From     uint64 // the seq of that snapshot or record
+	shape    uint32 // of the state in that snapshot; 0 if unknown
+	Replayed int    // records
+
+	damaged []uint64 // the snapshots that the next write to the machine repairs
+}
+
+// Version returns the version of the log that the state was rebuilt from. It is zero if the head
+// could not be read.
+func (r *RebuiltState) Version() LogVersion {
+	if r.Stored.Err != nil || !record.IsHeadToken(r.Stored.Token, r.Latest.Digest) {
+		return LogVersion{}
+	}
+	return VersionOf(&r.Stored, &r.Latest)
+}
+
+// ExternalSource returns the name of the external source that the state was rebuilt from, or "" if
+// the file sufficed.
+func (r *RebuiltState) ExternalSource() string {
+	if r.Source == record.SourceSnapshot || r.Source == record.SourceNew || r.Source == record.SourceReplaced {
+		return ""
+	}
+	return r.Source
+}
+
+// RebuildResult is the combined result of all attempts to rebuild one state; see attempt.
+type RebuildResult struct {
+	State *RebuiltState    // nil if no attempt reached the target
+	Best  *RebuiltState    // the furthest good state of all attempts; nil if no attempt had one
+	Tried []report.Attempt // the attempts that failed, in order
+	start LogVersion       // as the first failed attempt saw it
+
+	damaged     []uint64 // the seqs of corrupt or missing snapshots
+	ReplacedErr error    // why the attempt from a replaced record failed; nil if there was none
+}
+
+// Rebuild returns the state right after record to, or the latest state if to is engine.All. Every
+// read of a point uses it. It replays from the latest good snapshot at or before the point. If that
+// fails, it tries these starting points in order:
+//   - each older snapshot;
+//   - the latest record that holds a full state (a "replaced record"; see Replaced);
+//   - the result of New;
+//   - the mirrors and, for Recover, the continuous backup.
+//
+// rebuild never skips an unreadable record, and it starts over if the log is rewritten while it
+// reads. best is the good state with the highest seq that any attempt reached, and tried lists the
+// attempts that failed.
+func (db *DB) Rebuild(ctx context.Context, k *Kind, id string, to uint64, limit int) (r, best *RebuiltState, tried []report.Attempt, err error) {
+	res, err := db.rebuildFor(ctx, RebuildTarget{Kind: k, ID: id, To: to, Limit: limit})
+	return res.State, res.Best, res.Tried, err
+}
+
+// RebuildUnchecked is like rebuild, but does not report a state that differs from its digest.
+func (db *DB) RebuildUnchecked(ctx context.Context, k *Kind, id string, to uint64) (*RebuiltState, error) {
+	res, err := db.rebuildFor(ctx, RebuildTarget{Kind: k, ID: id, To: to, unchecked: true})
+	return res.State, err
+}
+
+func (db *DB) rebuildFor(ctx context.Context, t RebuildTarget) (res RebuildResult, err error) {
+	err = RetryRewritten(ctx, func() (err error) {
+		res, err = db.RebuildOnce(ctx, t)
+		return err
+	})
+	return res, err
+}
+
+// RebuildOnce is like rebuild, but returns errRewritten instead of starting again.
+func (db *DB) RebuildOnce(ctx context.Context, t RebuildTarget) (RebuildResult, error) {
+	res, err := db.TryInOrder(ctx, t)
+	if err != nil {
+		err = db.LogOf(t.Kind, t.ID).Explain(ctx, res.start, err)
+		state, err := db.fromSources(ctx, t, &res, err)
+		if err != nil {
+			return res, db.MarkOutdated(ctx, t.Kind, t.ID, t.To == engine.All, err)
+		}
+		res.State, res.Best = state, state
+	}
+	if !t.unchecked {
+		db.checkLatest(ctx, t.Kind, t.ID, res.State)
+	}
+	return res, nil
+}
+
+// TryInOrder makes attempts until one reaches the target: from each snapshot, latest first, then
+// from the latest record that holds a full state, then from the result of New. If all attempts
+// fail, it returns the first of these errors that applies:
+//   - an outage, which ends the attempts;
+//   - the cause of ctx, if ctx is done;
+//   - the application's error, if its code failed during a replay from a snapshot;
+//   - the error of the first attempt.
+func (db *DB) TryInOrder(ctx context.Context, t RebuildTarget) (res RebuildResult, err error) {
+	a := NewAttempt(db, t)
+	defer a.Free()
+	var first, fault error // the first error overall, and the first from the application
+	snapTo := t.To
+	for {
+		state, err := a.FromSnapshotOf(ctx, snapTo)
+		if err == nil {
+			return res.withState(state), nil
+		}
+		if !Rebuildable(err) {
+			return res, err
+		}
+		res.addFailure(a, err)
+		if fault == nil && !Damaged(err) {
+			fault = err
+		}
+		if first == nil {
+			first = err
+			res.start = a.out.Version()
+		}
+		if a.out.From == 0 { // there is no older snapshot
+			break
+		}
+		snapTo = a.out.From - 1
+	}
+	found, err := a.latestReplaced(ctx)
+	if err == nil {
+		var state *RebuiltState
+		if state, err = a.fromReplaced(ctx, found); err == nil {
+			return res.withState(state), nil
+		}
+		res.addFailure(a, err)
+	}
+	res.ReplacedErr = err
+	if IsOutage(err) {
+		return res, err
+	}
+	if ctx.Err() == nil && savepoint.KeepsEvents(t.Kind.Strategy) && !DamagedHead(first) {
+		state, err := a.fromNew(ctx)
+		if err == nil {
+			return res.withState(state), nil
+		}
+		res.addFailure(a, err)
+		if IsOutage(err) {
+			return res, err
+		}
+	}
+	if ctx.Err() != nil { // The attempt was interrupted, so it is unknown whether the state can be rebuilt.
+		return res, context.Cause(ctx)
+	}
+	if fault != nil { // Without this fault, an older snapshot might have worked.
+		return res, fault
+	}
+	return res, first
+}
+
+// IsOutage reports whether err means that the engine or the key store did not respond. That says
+// nothing about the machine that was being read.
+func IsOutage(err error) bool {
+	noResponse := errors.Is(err, savepoint.ErrUnavailable) || KeyStoreFailed(err)
+	return noResponse && !Rebuildable(err)
+}
+
+// FromSnapshotOf makes an attempt from the latest snapshot at or before snapTo. If the application
+// cannot read that snapshot or a record after it, fromSnapshotOf tries again. The second attempt
+// skips ahead from the snapshot to the latest record that holds a full state.
+func (a *attempt) FromSnapshotOf(ctx context.Context, snapTo uint64) (*RebuiltState, error) {
+	state, err := a.fromSnapshot(ctx, snapTo, attemptOptions{})
+	if err == nil || !IsProgramError(err) {
+		return state, err
+	}
+	s := &a.snap
+	atLatestRecord := s.Seq > 0 && s.Seq == a.stored.Seq
+	newerThanHead := s.Version > a.out.Latest.Version
+	if atLatestRecord && newerThanHead && errors.Is(err, savepoint.ErrNewer) {
+		return a.FromSnapshotOf(ctx, s.Seq-1) // Up to 0.2.0, a Rebuild by a newer version left such a snapshot.
+	}
+	failed := a.out
+	state, secondErr := a.fromSnapshot(ctx, snapTo, attemptOptions{skipToFullState: true})
+	if secondErr == nil || IsOutage(secondErr) {
+		return state, secondErr
+	}
+	a.out = failed // The first attempt got further.
+	return nil, err
+}
+
+// fromSources rebuilds a state with the help of a mirror or the backup, after the rebuild from the
+// file has failed with err. It uses the first source that has the missing data, and returns err if
+// none does, or an outage if one interrupts it. Sources are consulted only for corruption; if the
+// application cannot apply a record, the application must be fixed.
+func (db *DB) fromSources(ctx context.Context, t RebuildTarget, res *RebuildResult, err error) (*RebuiltState, error) {
+	sourceMayHelp := len(db.Sources) > 0 && Damaged(err) && !DamagedHead(err)
+	if !sourceMayHelp || ctx.Err() != nil {
+		return nil, err
+	}
+	a := NewAttempt(db, t)
+	defer a.Free()
+	for _, s := range db.Sources {
+		state, err := fromSource(ctx, a, s)
+		if err == nil {
+			if m, ok := s.(mirrors.Source); ok {
+				m.CountRebuilt()
+			}
+			db.Log.Warn("a machine cannot be rebuilt from the file, so it was rebuilt from a "+s.Name()+": call Store.Recover to store the result", "kind", t.Kind.Name, "id", t.ID, "seq", state.Seq)
+			return state, nil
+		}
+		if IsOutage(err) {
+			return nil, err
+		}
+		res.Tried = append(res.Tried, report.Attempt{Source: s.Name(), From: a.out.From, Good: a.out.From, Err: err.Error()})
+	}
+	return nil, err
+}
+
+// fromSource rebuilds a state from a mirror or the backup. It starts at the source's snapshot,
+// applies the source's later records, and then the remaining records from the file. The digest of
+// all records must match the machine's head. That proves that the snapshot belongs to this machine,
+// and not to an earlier one with the same ID.
+func fromSource(ctx context.Context, a *attempt, s Source) (*RebuiltState, error) {
+	a.start(s.Name())
+	head, err := a.log.Walk(ctx, machinelog.Range{}.DespiteHead(), nil)
+	if err == nil {
+		err = a.setStored(head)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c, err := s.Find(ctx, a.Kind.Stored, a.ID, a.lastSeq())
+	if errors.Is(err, fs.ErrNotExist) {
+		err = errors.New("it has no snapshot of the machine")
+	}
+	if err == nil {
+		c.Snapshot, err = a.db.OpenSnapshot(ctx, a.log.Key, c.Snapshot)
+	}
+	if err != nil { // Not wrapped: a source that fails is no outage of the database.
+		return nil, fmt.Errorf("%v", err)
+	}
+	if err = a.fromCopy(ctx, c); err == nil {
+		err = proveChain(ctx, a)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return a.result()
+}
+
+// fromCopy replays the snapshot and the records in c, which come from a source, and then the file's
+// later records up to the attempt's target.
+func (a *attempt) fromCopy(ctx context.Context, c *machinelog.Copy) error {
+	got, err := a.read(ctx, a.log.In(c), machinelog.NewestSnapshot(a.lastSeq()), attemptOptions{})
+	switch {
+	case err != nil:
+	case got.stop == stopFailed:
+		err = got.err
+	case got.stop == stopOlder && len(c.Records) == 0:
+		return a.fromOlder(ctx)
+	case got.stop == stopOlder:
+		err = a.startAtSnapshot()
+	}
+	if err == nil {
+		err = a.replayRest(ctx, a.log.In(c), attemptOptions{})
+	}
+	if err != nil {
+		return err
+	}
+	return a.replayRest(ctx, a.log, attemptOptions{keepTail: true})
+}
+
+// proveChain verifies an attempt that has stopped at an earlier point than the latest record. It
+// extends the attempt's digest over the remaining records, and compares the result with the digest
+// in the head. If the attempt has reached the latest record, attempt.result makes that comparison
+// instead.
+func proveChain(ctx context.Context, a *attempt) error {
+	if a.out.Seq >= a.stored.Seq {
+		return nil
+	}
+	var r Replay
+	r.ChainFrom(a.out.Seq, a.out.Head.Digest)
+	err := r.Run(ctx, a.log, r.UpTo(a.stored.Seq).Raw(), r.Pass)
+	switch {
+	case Damaged(err):
+		return fmt.Errorf("%w: because of this corruption, the snapshot from the mirror or backup cannot be verified to belong to this machine", err)
+	case err == nil && r.Chain.At() != a.out.Latest.Digest:
+		return a.corrupt("chain", r.Seq, errors.New("the snapshot belongs to a different machine, or to an earlier one with the same ID"))
+	}
+	return err
+}
+
+// withState returns r with the state of the attempt that reached the target.
+func (r RebuildResult) withState(state *RebuiltState) RebuildResult {
+	r.State, r.Best = state, state
+	if state != nil {
+		state.damaged = r.damaged
+	}
+	return r
+}
+
+// addFailure records an attempt that did not reach the target.
+func (r *RebuildResult) addFailure(a *attempt, err error) {
+	r.damaged = append(r.damaged, a.out.damaged...)
+	r.Best = Furthest(r.Best, a.out)
+	r.Tried = append(r.Tried, report.Attempt{Source: a.out.Source, From: a.out.From, Good: a.out.Seq, Err: err.Error()})
+}
+
+// Furthest returns whichever of a and b has the greater seq. It ignores a nil argument, and b if it
+// has no state.
+func Furthest(a, b *RebuiltState) *RebuiltState {
+	if b == nil || b.St == nil {
+		return a
+	}
+	if a != nil && a.Seq >= b.Seq {
+		return a
+	}
+	return b
+}

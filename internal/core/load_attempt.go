@@ -1,0 +1,805 @@
+package core
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/plural"
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+// An attempt rebuilds a state from one starting point: a snapshot, a record that holds a full
+// state, or the result of New. One value is reused for successive attempts, so that they share
+// memory. Its invariants are:
+//
+//   - out shows how far the attempt got, even if it fails.
+//   - No record is skipped: a corrupt or missing one ends the attempt. Records before a full state
+//     at which the replay starts are not applied, but they are checked and included in the digest.
+//   - stored is the head as the attempt first read it. Records appended later are not read.
+type attempt struct {
+	RebuildTarget
+	db  *DB
+	log StoredLog
+
+	out     *RebuiltState
+	stored  engine.Head
+	snap    record.Snapshot // where the attempt starts; its state is in out.enc
+	replay  Replay
+	tail    Tail // the records after out.encSeq
+	reading reading
+}
+
+// attemptOptions control how an attempt reads the log.
+type attemptOptions struct {
+	// keepTail adds the records to those of the previous read, instead of replacing them.
+	keepTail bool
+	// skipToFullState starts the attempt at the latest record after the snapshot that holds a full
+	// state, because the application cannot read the data before that record.
+	skipToFullState bool
+	// fullSeq is the seq of the record with that state. Earlier records are checked but not
+	// applied. If it is 0, every record is applied.
+	fullSeq uint64
+	// compare makes the replay check the phases and the state digest in each record; see
+	// compareRecord.
+	compare bool
+}
+
+// reading describes one call of attempt.read: its options, and how it ended. It is a field of the
+// attempt so that the engine's callback can fill it in without an allocation.
+type reading struct {
+	attemptOptions
+	head engine.Head
+	stop stopReason
+	err  error // why stop is stopFailed
+}
+
+// stopReason is why a reading ended.
+type stopReason uint8
+
+const (
+	stopEnd        stopReason = iota // all items were read
+	stopNoSnapshot                   // there is no snapshot to start at
+	stopOlder                        // the snapshot is of an older version, or skipToFullState is set: the replay has not started yet
+	stopFailed                       // an item could not be used
+)
+
+// attemptPool recycles attempts and their buffers.
+var attemptPool = sync.Pool{New: func() any { return new(attempt) }}
+
+// NewAttempt returns an attempt that has not been started. The caller must release it with free.
+func NewAttempt(db *DB, t RebuildTarget) *attempt {
+	a := attemptPool.Get().(*attempt)
+	a.db = db
+	a.RebuildTarget = t
+	a.log = db.LogOf(t.Kind, t.ID)
+	return a
+}
+
+// start resets a for one more attempt.
+func (a *attempt) start(source string) {
+	*a = attempt{RebuildTarget: a.RebuildTarget, db: a.db, log: a.log,
+		tail: a.tail, replay: Replay{Chain: a.replay.Chain, Kind: a.Kind, ID: a.ID, events: a.replay.events}}
+	a.out = &RebuiltState{Source: source}
+}
+
+// Free returns a to the pool. The states that it produced do not share its memory.
+func (a *attempt) Free() {
+	*a = attempt{tail: a.tail, replay: Replay{Chain: a.replay.Chain, events: eventDecoder{Decoder: a.replay.events.Decoder}}}
+	a.tail.reset()
+	if a.tail.Size() > int64(maxTail) {
+		a.tail = Tail{}
+	}
+	attemptPool.Put(a)
+}
+
+// fromSnapshot rebuilds the state from the latest snapshot at or before snapTo.
+func (a *attempt) fromSnapshot(ctx context.Context, snapTo uint64, o attemptOptions) (*RebuiltState, error) {
+	a.start(record.SourceSnapshot)
+	got, err := a.read(ctx, a.log, machinelog.NewestSnapshot(snapTo).AndRecords(a.To), o)
+	if err != nil {
+		return nil, err
+	}
+	if got.head.Number == 0 && got.head.Err == nil {
+		return a.absentState()
+	}
+	if err := a.setStored(got.head); err != nil {
+		a.out = &RebuiltState{Source: a.out.Source, From: a.out.From, Stored: a.stored} // without the head its state cannot be trusted
+		return nil, err
+	}
+	if a.deletedByNewer(nil) {
+		return a.deletedState(ctx)
+	}
+	switch got.stop {
+	case stopFailed:
+		return nil, got.err
+	case stopNoSnapshot:
+		a.out.Source = record.SourceNew
+		a.out.damaged = []uint64{a.out.Latest.Base}
+		return nil, a.corrupt("snapshot", a.out.Latest.Base, errors.New("no snapshot is left to replay from"))
+	case stopOlder:
+		if err := a.fromOlder(ctx); err != nil {
+			if a.deletedByNewer(err) {
+				return a.deletedState(ctx)
+			}
+			return nil, err
+		}
+	}
+	return a.result()
+}
+
+// read reads a range of a log and replays it. Entries are valid only during the engine's callback,
+// so they are decoded and applied as they arrive. Each record is copied once, into a.tail. The
+// returned error comes from the engine. Problems with an entry or the head are reported in the
+// returned reading.
+func (a *attempt) read(ctx context.Context, log StoredLog, want machinelog.Range, o attemptOptions) (reading, error) {
+	if !o.keepTail {
+		a.tail.reset()
+	}
+	a.reading = reading{attemptOptions: o}
+	started := a.out.St != nil || a.replay.Chained
+	if !started {
+		a.reading.stop = stopNoSnapshot
+	}
+	a.replay.older.deferred = a.prefix == nil && !o.compare
+	head, err := log.Walk(ctx, want.Consecutive().DespiteHead(), a.take)
+	failed := a.catchUp()
+	if failed != nil && a.reading.stop == stopEnd {
+		a.reading.stop, a.reading.err = stopFailed, failed
+	}
+	a.reading.head = head
+	a.out.Tail = a.tail.clone()
+	return a.reading, err
+}
+
+// take is the callback of read. It processes one snapshot or record, and returns engine.Stop if the
+// reading must end.
+func (a *attempt) take(e *machinelog.Entry) error {
+	r := &a.reading
+	switch {
+	case e.IsSnapshot:
+		r.stop, r.err = a.takeSnapshot(e, r.skipToFullState)
+	case r.stop == stopEnd:
+		if err := a.takeRecord(e, r.fullSeq); err != nil {
+			r.stop, r.err = stopFailed, err
+		}
+	}
+	if r.stop == stopFailed || r.stop == stopOlder {
+		return engine.Stop
+	}
+	return nil
+}
+
+// takeSnapshot starts the attempt at a snapshot.
+func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToFullState bool) (stopReason, error) {
+	a.out.From = e.Seq
+	if e.Err != nil {
+		a.out.damaged = []uint64{e.Seq}
+		return stopFailed, a.log.Lost(e)
+	}
+	a.snap = *e.Snapshot
+	a.out.Enc = append([]byte(nil), a.snap.State...)
+	a.snap.State = nil
+	a.out.Seq = e.Seq
+	a.out.Head = HeadOf(&a.snap)
+	a.out.newer = a.snap.Newer
+	a.out.shape = a.snap.Shape
+	a.out.TailEnd = record.StateTailEnd(a.out.Enc)
+	reason := a.snap.OwnReason()
+	a.out.migrated = reason == ReasonMigrated || reason == record.SnapshotBeforeMigration
+	a.replay.ChainFrom(e.Seq, a.snap.Digest)
+	for _, key := range a.snap.Keys {
+		a.out.Keys = appendKey(a.out.Keys, KnownKey{Key: key})
+	}
+	if skipToFullState || a.Kind.Upcasts(a.snap.Version) {
+		return stopOlder, nil
+	}
+	if err := a.startAtSnapshot(); err != nil {
+		return stopFailed, err
+	}
+	return stopEnd, nil
+}
+
+// HeadOf returns the head that a machine had at a snapshot.
+func HeadOf(s *record.Snapshot) record.Head {
+	h := record.Head{Deleted: s.Deleted, Version: s.Version, Phase: s.Phase, Created: s.Created, Updated: s.Updated,
+		Bytes: s.Bytes, Digest: s.Digest, Revision: s.Revision, RevisionName: s.RevisionName, Mark: s.Mark, Snapshot: s.Seq, SnapshotTime: s.Time, Life: s.Life,
+		Timing: s.Timing}
+	if s.Deleted && s.Life == 0 { // Format 1 did not count lives.
+		h.Life = 1
+	}
+	return h
+}
+
+// startAtSnapshot starts the replay at the snapshot's state, upcast if need be.
+func (a *attempt) startAtSnapshot() (err error) {
+	s := &a.snap
+	a.out.Enc, err = a.replay.UpcasterFor().State(s.Seq, s.Version, a.out.Enc)
+	if err == nil {
+		err = a.replay.Begin(s.Seq, a.out.Enc)
+	}
+	if err == nil {
+		err = a.replay.preferNewer(s.Seq, s.Newer)
+	}
+	if err != nil {
+		return a.corrupt("snapshot", s.Seq, err)
+	}
+	a.out.St = a.replay.St
+	a.out.encSeq = s.Seq
+	a.prefix.extend(a, s.Seq)
+	return nil
+}
+
+// takeRecord applies one record, or only checks it if its seq is less than fullSeq.
+func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
+	out := a.out
+	env := e.Record
+	switch {
+	case e.Last <= out.Seq: // the snapshot includes it
+		return nil
+	case e.Err != nil:
+		return a.log.Lost(e)
+	case a.Limit > 0 && out.Replayed >= a.Limit:
+		return fmt.Errorf("%s %q: more than %s would have to be replayed: raise the limit (RecoverOptions.MaxReplay) or take a snapshot", a.Kind.Name, a.ID, plural.Count(a.Limit, "record"))
+	case e.Seq < fullSeq:
+		err = a.replay.Pass(e)
+	default:
+		b := a.tail.Add(e.Bytes)
+		env.Payload = b[len(b)-len(env.Payload):] // Application decoders must never see the engine's memory.
+		err = a.replay.Next(e)
+	}
+	if err != nil {
+		return err
+	}
+	if e.Seq == fullSeq {
+		err = a.startAtFullState(e.Seq, env)
+	}
+	if err == nil && a.reading.compare {
+		err = a.compareRecord(env, out.Head.Phase)
+	}
+	if err != nil {
+		return a.corrupt("event", e.Seq, err)
+	}
+	out.Seq = e.Seq
+	out.Pos = e.Pos
+	out.migrated = env.Reason == ReasonMigrated
+	out.newer = env.Newer
+	if env.Name == ReplacedName {
+		out.TailEnd = record.StateTailEnd(env.Payload)
+	}
+	a.updateHead(e.Seq, env, e.Bytes)
+	if a.prefix != nil && e.Seq >= fullSeq {
+		a.prefix.extend(a, e.Seq)
+	}
+	if e.Seq <= fullSeq {
+		return nil
+	}
+	out.St = a.replay.St
+	out.Unwalked = a.replay.Unwalked
+	out.Replayed++
+	tailTooLong := len(a.tail.bytes) > max(maxTail, longestTail(out.Enc))
+	if tailTooLong && a.replay.Converted == nil {
+		return a.shortenTail()
+	}
+	return nil
+}
+
+// startAtFullState makes the full state in record seq, which the replay has just applied, the
+// attempt's starting point.
+func (a *attempt) startAtFullState(seq uint64, e *record.Envelope) error {
+	enc, err := a.replay.UpcasterFor().State(seq, e.Version, e.Payload)
+	if err != nil {
+		return err
+	}
+	a.out.St = a.replay.St
+	a.out.encSeq = seq
+	a.out.Enc = append([]byte(nil), enc...)
+	a.tail.reset()
+	return nil
+}
+
+// updateHead advances out.head past record seq, whose bytes are b.
+func (a *attempt) updateHead(seq uint64, e *record.Envelope, b []byte) {
+	h := &a.out.Head
+	life := h.Life
+	h.Follow(e, len(b))
+	if e.KeySum != DeletionSum { // see newKey
+		life = h.Life
+	}
+	if a.replay.Chained {
+		h.Digest = a.replay.Chain.At()
+	}
+	if e.Key != "" {
+		a.out.Keys = appendKey(a.out.Keys, keyOfRecord(seq, life, e))
+		a.out.Keys[len(a.out.Keys)-1].Time = h.Active()
+	} else if EndsWrite(e) {
+		extendKey(a.out.Keys, seq)
+	}
+}
+
+// maxTail is how many bytes of replayed records a rebuild keeps in its tail before it calls
+// shortenTail. For a large state, the limit is longestTail if that is higher.
+var maxTail = threshold.New("savepoint.maxTail", 1<<20, 64)
+
+// shortenTail frees the records that the attempt has kept in its tail. It encodes the current
+// state, which replaces both those records and the earlier encoded state. It does nothing if the
+// next records could not be replayed from that encoding; see machine.resumable.
+func (a *attempt) shortenTail() error {
+	if err := a.catchUp(); err != nil {
+		return err
+	}
+	value := a.Kind.Value(a.out.St)
+	normalized := true
+	if a.out.Unwalked {
+		normalized = a.Kind.CheckDeclaration(a.ID, nil, value)
+	}
+	if !normalized || a.Kind.Undecodable(value) != nil {
+		return nil
+	}
+	enc, err := a.Kind.Encode(value)
+	if err != nil {
+		return a.corrupt("state", a.out.Seq, ProgramFault{err})
+	}
+	a.out.Enc = enc
+	a.out.encSeq = a.out.Seq
+	a.out.Tail = Tail{}
+	a.tail.reset()
+	return nil
+}
+
+// setStored validates the machine's stored head and saves it in a. The head determines the latest
+// record that the attempt may read, and the digest that the records must match.
+func (a *attempt) setStored(head engine.Head) error {
+	damage := head.Err
+	a.stored = head
+	a.out.Stored = head
+	if damage != nil && a.AssumedSeq > 0 && !errors.Is(damage, record.ErrNewer) {
+		a.stored = engine.Head{Seq: a.AssumedSeq}
+		a.out.Stored = a.stored
+		return nil
+	}
+	if damage != nil {
+		return a.corrupt("head", head.Seq, damage)
+	}
+	if head.Number == 0 {
+		return fmt.Errorf("%w: %s %q", savepoint.ErrNotFound, a.Kind.Name, a.ID)
+	}
+	err := a.out.Latest.Parse(head.Bytes, a.log.Key)
+	if err == nil && !record.IsHeadToken(head.Token, a.out.Latest.Digest) {
+		err = fmt.Errorf("the head is inconsistent: its token %x (a value derived from the digest) does not match the digest of the machine's records, %x", head.Token, a.out.Latest.Digest)
+	}
+	if err != nil {
+		return a.corrupt("head", head.Seq, err)
+	}
+	return nil
+}
+
+// lastSeq returns the seq that the attempt has to reach.
+func (a *attempt) lastSeq() uint64 { return min(a.To, a.stored.Seq) }
+
+// deletedByNewer reports whether the attempt is for the latest state of a machine that a newer
+// release has deleted, and whose state this application cannot read. failed is nil, or the error of
+// a replay from the latest full state, which is all that shows a release with the same version.
+func (a *attempt) deletedByNewer(failed error) bool {
+	h := &a.out.Latest
+	if !h.Deleted || a.lastSeq() != a.stored.Seq {
+		return false
+	}
+	_, err := a.Kind.Path(savepoint.UnpackVersion(h.Version))
+	if newerVersion := errors.Is(err, savepoint.ErrNewer); newerVersion {
+		return true
+	}
+	return IsProgramError(failed) && !a.Kind.Upcasts(h.Version)
+}
+
+// deletedState returns the result for a deleted machine without reading its stored state, and uses
+// the result of New in its place. That is enough for a later write to recreate the machine.
+func (a *attempt) deletedState(ctx context.Context) (*RebuiltState, error) {
+	if err := a.readKeys(ctx); err != nil {
+		return nil, err
+	}
+	r, err := a.absentState()
+	if err != nil {
+		return nil, err
+	}
+	r.Head = r.Latest
+	r.Tail = Tail{}
+	r.StandIn = true
+	r.Seq = a.stored.Seq
+	r.encSeq = a.stored.Seq
+	r.Pos = a.stored.Pos
+	r.Replayed = 0
+	return r, nil
+}
+
+// readKeys collects the idempotency keys of the records after the attempt's snapshot, without
+// applying the records. It replaces those that an incomplete replay has collected.
+func (a *attempt) readKeys(ctx context.Context) error {
+	out := a.out
+	out.Head = HeadOf(&a.snap)
+	out.Keys = nil
+	for _, key := range a.snap.Keys {
+		out.Keys = append(out.Keys, KnownKey{Key: key})
+	}
+	_, err := a.log.Walk(ctx, machinelog.Records(out.From, a.stored.Seq), func(e *machinelog.Entry) error {
+		if e.Record != nil {
+			a.updateHead(e.Seq, e.Record, e.Bytes)
+		}
+		return nil
+	})
+	return err
+}
+
+// absentState returns the state of a machine that does not exist yet.
+func (a *attempt) absentState() (*RebuiltState, error) {
+	enc, err := a.Kind.First()
+	if err != nil {
+		return nil, err
+	}
+	if err := a.replay.Begin(0, enc); err != nil {
+		return nil, err
+	}
+	phase, err := a.db.PhaseOfRebuilt(a.Kind, a.ID, &a.replay.St)
+	if err != nil {
+		return nil, err
+	}
+	a.out.Source = record.SourceNew
+	a.out.Enc = enc
+	a.out.St = a.replay.St
+	a.out.Head = record.Head{Phase: phase, Version: a.Kind.Packed}
+	return a.out, nil
+}
+
+// fromOlder continues an attempt whose snapshot was written by an older version. If a record
+// between the snapshot and the target holds a full state, the replay starts at the latest such
+// record, and the records before it are only checked. Otherwise the snapshot's state is upcast, and
+// the replay starts there.
+func (a *attempt) fromOlder(ctx context.Context) error {
+	fullSeq, err := a.log.Last(ctx, machinelog.Records(a.snap.Seq, a.lastSeq()).DespiteHead(), (*machinelog.Entry).Whole)
+	if err != nil {
+		return err
+	}
+	if fullSeq == 0 {
+		if err := a.startAtSnapshot(); err != nil {
+			return err
+		}
+	}
+	return a.replayRest(ctx, a.log, attemptOptions{fullSeq: fullSeq})
+}
+
+// replayRest continues the replay with the records after a.out.seq, up to the attempt's target.
+func (a *attempt) replayRest(ctx context.Context, log StoredLog, o attemptOptions) error {
+	if a.out.Seq >= a.lastSeq() {
+		return nil
+	}
+	got, err := a.read(ctx, log, machinelog.Records(a.out.Seq, a.lastSeq()), o)
+	if err != nil {
+		return err
+	}
+	seen := a.out.Version()
+	if seen.Number == 0 { // A corrupt head has no version.
+		return got.err
+	}
+	var h record.Head
+	if err := h.Parse(got.head.Bytes, log.Key); err != nil { // A copy has no head.
+		return got.err
+	}
+	if err := seen.Check(&got.head, &h); err != nil {
+		return err
+	}
+	return got.err
+}
+
+// result returns the rebuilt state, after checking that the attempt reached the point, that the
+// digest of the records matches the head, and that the state is valid.
+func (a *attempt) result() (*RebuiltState, error) {
+	out := a.out
+	end := a.lastSeq()
+	if out.Seq+1 == end && a.lacksTombstone() {
+		life := out.Head.Life
+		out.Seq = end
+		out.encSeq = end
+		out.Pos = a.stored.Pos
+		out.Head = out.Latest
+		out.Head.Life = life
+		return out, nil
+	}
+	if out.Seq != end {
+		return nil, a.log.Missing(out.Seq+1, end)
+	}
+	if end == a.stored.Seq && a.AssumedSeq == 0 {
+		if sum := a.replay.Chain.At(); a.replay.Chained && sum != out.Latest.Digest {
+			return nil, a.corrupt("chain", end, fmt.Errorf("the digest of the records is %x, but the head has %x", sum, out.Latest.Digest))
+		}
+		created := out.Head.Created
+		life := out.Head.Life
+		out.Head = out.Latest
+		out.Head.Life = life // In format 1, the head's Life is 0.
+		if out.Head.Created == 0 {
+			out.Head.Created = created
+		}
+		out.Pos = a.stored.Pos
+	} else {
+		out.Head.Base = out.Latest.Base
+		out.Head.Gaps = out.Latest.Gaps
+	}
+	if out.Head.Deleted {
+		return out, nil
+	}
+	out.Branch = a.replay.OlderBranch
+	out.Applied = a.replay.Applied
+	usesNewerState := out.Branch.Converted != nil
+	mayHaveDroppedFields := a.Kind.LacksFields() && out.encSeq == out.Seq
+	if usesNewerState || mayHaveDroppedFields { // The state may differ from its stored form.
+		enc, err := a.Kind.Encode(a.Kind.Value(out.St))
+		if err != nil {
+			return nil, a.corrupt("state", out.Seq, ProgramFault{err})
+		}
+		out.Enc = enc
+		out.encSeq = out.Seq
+		out.Tail = Tail{}
+	}
+	upcast := a.Kind.Upcasts(out.Head.Version)
+	err := a.db.validRebuilt(a.Kind, a.ID, &out.St)
+	if err != nil {
+		err = fmt.Errorf("the state is not valid: %w", err)
+	} else if upcast && end == a.stored.Seq { // A past state may be in a phase that cannot be left.
+		err = a.Kind.checkUpcastPhase(a.Kind.Value(out.St))
+	}
+	switch {
+	case err == nil:
+		// A rollback may have stored the newer version's name for the phase.
+		mayHaveNewerPhase := out.migrated || a.Kind.RolledBack
+		if mayHaveNewerPhase && !upcast {
+			if phase, err := a.db.PhaseOfRebuilt(a.Kind, a.ID, &out.St); err == nil {
+				out.Head.Phase = phase
+			}
+		}
+		if a.To == engine.All && a.AssumedSeq == 0 {
+			a.db.Above.CheckRebuilt(a.db, a.Kind, a.ID, out)
+		}
+		return out, nil
+	case upcast:
+		return nil, a.replay.UpcasterFor().Failed(out.Seq, out.Head.Version, "", err)
+	}
+	return nil, a.corrupt("state", out.Seq, ProgramFault{err})
+}
+
+// lacksTombstone reports whether the only record that the attempt lacks is a deletion that was
+// never stored. In releases up to 0.2.0, Migrate left deleted machines like that under
+// SnapshotOnly.
+func (a *attempt) lacksTombstone() bool {
+	s := &a.snap
+	h := &a.out.Latest
+	baseIsMigration := s.Reason == ReasonMigrated && !s.Pinned && s.Seq == h.Base
+	oneRecordShort := s.Seq == a.out.Seq && s.Seq+1 == a.stored.Seq
+	return h.Deleted && baseIsMigration && oneRecordShort
+}
+
+func (a *attempt) corrupt(part string, seq uint64, why error) error {
+	return Corrupt(a.Kind, a.ID, part, seq, why)
+}
+
+// replacedRecord is a machine's latest readable record that holds a full state (see Replaced), with
+// the data from earlier records that a replay from there needs.
+type replacedRecord struct {
+	machinelog.Entry
+	keys []KnownKey // from the records before it, latest first
+
+	revision     uint64 // the latest revision saved before the record, or 0
+	revisionName string
+	ends         []uint64 // the earlier records for which endsWrite is true
+}
+
+// latestReplaced starts a new attempt, and finds the latest readable record up to the target that
+// holds a full state. fromReplaced continues the attempt from there.
+func (a *attempt) latestReplaced(ctx context.Context) (found replacedRecord, err error) {
+	a.start(record.SourceReplaced)
+	ended := false // The backward walk has passed a deletion, so only the keys of Delete calls count.
+	head, err := a.log.Walk(ctx, machinelog.Records(0, a.To).Backward(true).DespiteHead(), func(e *machinelog.Entry) error {
+		switch env := e.Record; {
+		case found.Record == nil && e.Whole():
+			found.Entry = *e
+			found.Bytes = bytes.Clone(e.Bytes)
+			found.Record = new(e.KeepRecord())
+		case found.Record != nil && env != nil:
+			keyCounts := !ended || env.KeySum == DeletionSum
+			if env.Key != "" && keyCounts {
+				found.keys = append(found.keys, keyOfRecord(e.Seq, 0, env))
+			} else if EndsWrite(env) {
+				found.ends = append(found.ends, e.Seq)
+			}
+			if found.revision == 0 && env.Revision != 0 {
+				found.revision, found.revisionName = env.Revision, strings.Clone(env.RevisionName)
+			}
+			ended = ended || env.Name == DeletedName
+		}
+		return nil
+	})
+	if err == nil {
+		err = a.setStored(head)
+	}
+	if err != nil {
+		return found, err
+	}
+	if found.Record == nil || a.To < a.out.Latest.Base { // Records before the base are leftovers.
+		return found, a.corrupt("event", 0, errors.New("no record with a full state is readable"))
+	}
+	if found.revision == 0 && a.out.Latest.Base > 0 && a.out.Latest.Revision > 0 {
+		err = a.findRevision(ctx, &found)
+	}
+	return found, err
+}
+
+// findRevision sets found.revision, the latest revision saved before the record in found. It is
+// needed when compaction has removed the record that saved this revision. It infers the number from
+// the next revision in the log, or from the head if there is no later revision. The revision's name
+// is known only in the latter case.
+func (a *attempt) findRevision(ctx context.Context, found *replacedRecord) error {
+	found.revision, found.revisionName = a.out.Latest.Revision, a.out.Latest.RevisionName
+	_, err := a.log.Walk(ctx, machinelog.Records(found.Seq-1, a.stored.Seq), func(e *machinelog.Entry) error {
+		if e.Record == nil || e.Record.Revision == 0 {
+			return nil
+		}
+		found.revision, found.revisionName = e.Record.Revision-1, ""
+		return engine.Stop
+	})
+	return err
+}
+
+// fromReplaced rebuilds the state, starting at the record with a full state that latestReplaced has
+// found.
+func (a *attempt) fromReplaced(ctx context.Context, found replacedRecord) (*RebuiltState, error) {
+	a.out.From = found.Seq
+	a.out.Head = record.Head{Created: a.out.Latest.Created, Revision: found.revision, RevisionName: found.revisionName}
+	for _, k := range slices.Backward(found.keys) {
+		a.out.Keys = appendKey(a.out.Keys, k)
+		if slices.Contains(found.ends, k.Seq+1) {
+			extendKey(a.out.Keys, k.Seq+1)
+		}
+	}
+	if err := a.followTimes(ctx, found.Seq-1); err != nil {
+		return nil, err
+	}
+	if err := a.takeRecord(&found.Entry, found.Seq); err != nil {
+		return nil, err
+	}
+	if err := a.replayRest(ctx, a.log, attemptOptions{}); err != nil {
+		return nil, err
+	}
+	return a.result()
+}
+
+// followTimes reads the log up to record to, and sets the time fields in the attempt's head: when
+// the machine was last active, and by how much its timer is postponed. An attempt that starts at a
+// record with a full state needs this, because such a record contains neither value. Unreadable
+// entries are skipped.
+func (a *attempt) followTimes(ctx context.Context, to uint64) error {
+	h := &a.out.Head
+	base := a.out.Latest.Base
+	_, err := a.log.Walk(ctx, machinelog.NewestSnapshot(base).AndRecords(to).DespiteHead(), func(e *machinelog.Entry) error {
+		switch {
+		case e.Err != nil:
+		case e.IsSnapshot:
+			h.Updated = e.Snapshot.Updated
+			h.Timing = e.Snapshot.Timing
+		default:
+			h.FollowTime(e.Record)
+		}
+		return nil
+	})
+	return err
+}
+
+// fromNew rebuilds the state from the result of New and all records. It is the last resort if the
+// base of the log is corrupt. The application may have changed New since the first write, so the
+// result is used only if it agrees with everything stored: the phases in each record, the state
+// digests, and the digest of all records.
+func (a *attempt) fromNew(ctx context.Context) (*RebuiltState, error) {
+	to := a.To
+	defer func() { a.To = to }()
+	a.To = engine.All // the head has the digest of all records
+	state, err := a.replayFromNew(ctx)
+	if err != nil || to >= a.stored.Seq {
+		return state, err
+	}
+	a.To = to
+	return a.replayFromNew(ctx)
+}
+
+// replayFromNew replays the records from the result of New up to the attempt's target, and checks
+// each with compareRecord.
+func (a *attempt) replayFromNew(ctx context.Context) (*RebuiltState, error) {
+	a.start(record.SourceNew)
+	k := a.Kind
+	enc, err := k.First()
+	if err != nil {
+		return nil, a.corrupt("state", 0, err)
+	}
+	again, err := k.First()
+	if err != nil {
+		return nil, a.corrupt("state", 0, err)
+	}
+	if !bytes.Equal(enc, again) && len(k.StateDifferences(enc, again)) > 0 {
+		return nil, a.corrupt("snapshot", 0, errors.New("the initial state is lost, and Kind.New cannot recreate it because New returns a different state each time"))
+	}
+	if err := a.replay.Begin(0, enc); err != nil {
+		return nil, err
+	}
+	phase, err := a.db.PhaseOfRebuilt(k, a.ID, &a.replay.St)
+	if err != nil {
+		return nil, a.corrupt("state", 0, err)
+	}
+	a.out.Enc = enc
+	a.out.St = a.replay.St
+	a.out.Head = record.Head{Phase: phase, Version: k.Packed}
+	a.prefix.extend(a, 0)
+	a.replay.ChainFrom(0, record.Digest{})
+	got, err := a.read(ctx, a.log, machinelog.Records(0, a.To), attemptOptions{compare: true})
+	if err != nil {
+		return nil, err
+	}
+	if err := a.setStored(got.head); err != nil {
+		a.out = &RebuiltState{Source: a.out.Source, Stored: a.stored} // without the head its state cannot be trusted
+		return nil, err
+	}
+	h := &a.out.Latest
+	switch {
+	case h.Base > 0:
+		return nil, a.corrupt("snapshot", h.Base, fmt.Errorf("cannot replay from Kind.New, because the log has no records before seq %d", h.Base+1))
+	case got.stop == stopFailed:
+		return nil, got.err
+	case a.AssumedSeq > 0:
+		return nil, a.corrupt("chain", a.out.Seq, errors.New("cannot replay from the start of the log: without the head, there is no way to verify that New still returns the machine's original initial state"))
+	}
+	if h.StateSeq == a.out.Seq {
+		if err := a.compareState(h.State); err != nil {
+			return nil, a.corrupt("state", a.out.Seq, err)
+		}
+	}
+	a.out.Head.Created = h.Created
+	if a.out.Seq == 0 {
+		a.out.Head.Updated = h.Created
+	}
+	return a.result()
+}
+
+// compareRecord checks that the replay agrees with the phases and the state digest stored in e, the
+// record that was just applied. before is the replay's phase before that record.
+func (a *attempt) compareRecord(e *record.Envelope, before string) error {
+	if a.Kind.Upcasts(e.Version) {
+		return fmt.Errorf("the record was written by version %s of the kind, so there is no way to verify that New still returns the same initial state as in that version", savepoint.UnpackVersion(e.Version))
+	}
+	after, err := a.db.PhaseOfRebuilt(a.Kind, a.ID, &a.replay.St)
+	if err != nil {
+		return err
+	}
+	if e.From != before || e.To != after {
+		return fmt.Errorf("in a replay from the state that New returns, this event goes from phase %q to %q, but it originally went from %q to %q", before, after, e.From, e.To)
+	}
+	return a.compareState(e.State)
+}
+
+// compareState returns an error if the replay's state does not match a stored state digest. It does
+// nothing if the digest is zero, or was computed for a different shape of the state.
+func (a *attempt) compareState(stored record.StateSum) error {
+	if stored == (record.StateSum{}) || stored.Shape != a.Kind.Shape {
+		return nil
+	}
+	enc, err := a.Kind.Encode(a.Kind.Value(a.replay.St))
+	if err != nil {
+		return err
+	}
+	if sum, err := SumState(a.Kind, enc); err != nil || sum != stored {
+		return errors.Join(errors.New("a replay from the state that New returns does not match the stored state digest (a checksum of the original state)"), err)
+	}
+	return nil
+}

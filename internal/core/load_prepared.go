@@ -1,0 +1,93 @@
+package core
+
+import (
+	"context"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// A PreparedState is a machine's latest state at the time of the extract.
+type PreparedState struct {
+	*RebuiltState
+	Sum record.StateSum
+}
+
+// Preload loads a machine into the cache if it has a prepared state.
+func (db *DB) Preload(ctx context.Context, k *Kind, id string) {
+	if k.Prepared == nil {
+		return
+	}
+	if _, ok := k.Prepared.Load(id); !ok {
+		return
+	}
+	if m, err := db.Acquire(ctx, k.At(id), callback.Library); err == nil { // Its next use reports an error.
+		db.Release(m)
+	}
+}
+
+// fromPrepared returns a machine's latest state, rebuilt from its prepared state and the records
+// after it. It returns nil if there is no prepared state, or the stored head does not confirm it.
+// Each prepared state is used at most once.
+func (db *DB) fromPrepared(ctx context.Context, k *Kind, id string) *RebuiltState {
+	if k.Prepared == nil {
+		return nil
+	}
+	found, ok := k.Prepared.LoadAndDelete(id)
+	if !ok {
+		return nil
+	}
+	p := found.(PreparedState)
+	a := NewAttempt(db, RebuildTarget{Kind: k, ID: id, To: engine.All})
+	defer a.Free()
+	a.start(p.Source)
+	head, err := a.log.Head(ctx)
+	if err == nil {
+		err = a.setStored(head)
+	}
+	if err != nil || !p.canStartLoad(k, a.out) {
+		return nil
+	}
+	p.Stored = a.out.Stored
+	p.Latest = a.out.Latest
+	a.out = p.RebuiltState
+	a.replay.St = p.St
+	a.replay.Unwalked = p.Unwalked
+	a.replay.Applied = p.Applied
+	a.replay.ChainFrom(p.Seq, p.Head.Digest)
+	if p.Seq < head.Seq {
+		a.tail = p.Tail
+		if err := a.replayRest(ctx, a.log, attemptOptions{keepTail: true}); err != nil {
+			return nil
+		}
+	}
+	r, _ := a.result() // It compares the digest of the records with the head's.
+	if r != nil {
+		db.checkLatest(ctx, k, id, r)
+	}
+	return r
+}
+
+// canStartLoad reports whether a load may start at p. now holds the machine's stored head.
+func (p PreparedState) canStartLoad(k *Kind, now *RebuiltState) bool {
+	h := &now.Latest
+	rewritten := p.Version().Rewrites != now.Version().Rewrites
+	otherMachine := p.Latest.Created != h.Created || p.Seq > now.Stored.Seq // with the same ID
+	hasLaterRecords := p.Seq < now.Stored.Seq
+	otherVersion := h.Version != k.Packed || p.Head.Version != k.Packed
+	switch {
+	case rewritten || otherMachine:
+		return false
+	case h.Snapshot > p.Seq || h.Base > p.Seq:
+		return false // That snapshot is closer, and may be the outcome of a nondeterministic event.
+	case hasLaterRecords && otherVersion:
+		return false // Where a replay across versions starts depends on the later records.
+	case h.Snapshot == p.Latest.Snapshot && h.SnapshotTime == p.Latest.SnapshotTime:
+		return true // A load from the file would replay the same records from the same snapshot.
+	}
+	// A load would start at another snapshot, which holds what the old release has computed. The
+	// rehearsal does not prove that p is the same, because it cannot compare every move.
+	sameDigest := h.StateSeq == p.Seq && h.Version == k.Packed && h.State == p.Sum
+	return h.Snapshot == p.Seq && sameDigest
+}

@@ -1,0 +1,108 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// A LogVersion identifies the stored history of a machine. Appending records and storing snapshots
+// leave it unchanged. Compact, Unarchive, Redact and Purge, which remove or replace records,
+// change it.
+//
+// An operation that reads a log in several steps without holding the machine's lock notes the
+// version first. It compares the version again before it writes anything based on what it read,
+// and before it reports an error, because a concurrent rewrite looks like corruption.
+type LogVersion struct {
+	Number   uint64 // the engine's number for the machine; 0 if no head has been read
+	Rewrites uint32 // see record.HeadToken
+}
+
+// VersionOf returns the version of a log, given its head as stored and as parsed.
+func VersionOf(head *engine.Head, h *record.Head) LogVersion {
+	var t record.HeadToken
+	t.Set(head.Token, h.Digest)
+	return LogVersion{head.Number, t.Rewrites()}
+}
+
+// rewriteError reports that a log was rewritten while an operation was reading it. It matches
+// ErrConflict and engine.ErrChanged.
+type rewriteError struct{}
+
+var ErrRewritten error = rewriteError{}
+
+func (rewriteError) Error() string {
+	return savepoint.ErrConflict.Error() + ": the log was compacted, unarchived, redacted or purged concurrently; try again"
+}
+
+func (rewriteError) Is(target error) bool {
+	return target == savepoint.ErrConflict || target == engine.ErrChanged
+}
+
+// ErrPurged ends an operation on a machine that was purged after the operation began, even if a
+// new machine has taken its ID.
+var ErrPurged = fmt.Errorf("%w: it was purged", savepoint.ErrNotFound)
+
+// Check returns errRewritten unless the head belongs to version v of the log.
+func (v LogVersion) Check(head *engine.Head, h *record.Head) error {
+	if VersionOf(head, h) != v {
+		return ErrRewritten
+	}
+	return nil
+}
+
+// Explain returns the error to report for a read that began at version seen of the log and failed
+// with err. If the log has been rewritten since, the failure may be due to the rewrite, so explain
+// returns errRewritten. Otherwise it returns err.
+func (l StoredLog) Explain(ctx context.Context, seen LogVersion, err error) error {
+	if errors.Is(err, engine.ErrChanged) {
+		return ErrRewritten
+	}
+	if err == nil || seen.Number == 0 || ctx.Err() != nil {
+		return err
+	}
+	if errors.Is(l.Unchanged(ctx, seen), ErrRewritten) {
+		return ErrRewritten
+	}
+	return err
+}
+
+// Unchanged returns nil if the log is still at version seen, and errRewritten if it is not.
+func (l StoredLog) Unchanged(ctx context.Context, seen LogVersion) error {
+	head, h, err := l.ReadHead(ctx)
+	if errors.Is(err, savepoint.ErrNotFound) {
+		return ErrRewritten
+	}
+	if err != nil {
+		return err
+	}
+	return seen.Check(&head, &h)
+}
+
+// RetryRewritten calls op until it returns something other than errRewritten, at most
+// maxConflicts times. Errors of op must have passed through [storedLog.explain].
+func RetryRewritten(ctx context.Context, op func() error) error {
+	for n := 1; ; n++ {
+		err := op()
+		if err == nil || !errors.Is(err, ErrRewritten) || n >= MaxConflicts {
+			return err
+		}
+		if !WaitAfterConflict(ctx, n) {
+			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
+		}
+	}
+}
+
+// ExplainHeld is like explain for an operation that holds the machine's lock. Only another process
+// can have rewritten the log, so the caller has to load the machine again before it retries.
+func (l StoredLog) ExplainHeld(ctx context.Context, seen LogVersion, err error) error {
+	err = l.Explain(ctx, seen, err)
+	if errors.Is(err, ErrRewritten) {
+		return racedError{err}
+	}
+	return err
+}

@@ -1,0 +1,400 @@
+package core
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/storage/snapshots"
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+// Machine is the in-memory representation of one machine.
+//
+//  1. lock guards all fields except three: slot belongs to the cache, and commitState and counts
+//     are atomic.
+//  2. seq, h, live, encoded and keys all describe the latest record, including queued records.
+//     commitState describes what the engine has stored.
+//  3. The committer takes no lock: it writes commitState and resolves acks.
+//  4. live may be nil, because it can be rebuilt from encoded. Once known is set, encoded.state is
+//     never nil.
+type Machine struct {
+	Kind    *Kind
+	ID, Key string
+	lock    callback.Lock
+	slot    slot
+
+	machineFlags
+	decodedState
+	Seq     uint64
+	H       record.Head
+	Encoded encodedState // the second level of the cache
+	Keys    []KnownKey
+
+	queueState
+	commitState // starts a 64-byte cache line, as the machine itself does; see commitState
+
+	snaps *snapshots.Index // nil until pruning needs it
+	// dependsOn is set if a replay from the file could not reproduce the state in memory. It names
+	// the reason: the state came from a mirror, a backup or a nondeterministic Apply. The next
+	// write then stores a snapshot.
+	dependsOn string
+
+	// Loaded is the seq at which the machine was loaded. This process applied the later records
+	// when it wrote them.
+	Loaded uint64
+
+	closedAt uint64 // the seq of the snapshot that a round of Shutdown has stored, or 0
+
+	counts     machineCounts
+	foundEnded bool        // the holder of the lock has loaded a finished or deleted machine
+	unindexed  bool        // a queued write may store or remove snapshots that snaps does not know about
+	Origin     uint32      // identifies the rebuild from which the state in memory descends
+	reported   machineSize // the size that was last reported to the cache
+	damaged    []uint64    // the seqs of corrupt snapshots, which the next write repairs
+	spaced     *spacing    // nil unless the state has been large
+	marks      *WalkMarks  // of live; nil until an event needs them
+
+	Newer *record.Newer // of record seq
+}
+
+// machineFlags holds the status flags of a machine.
+type machineFlags struct {
+	Known    bool // the machine is loaded: its fields up to keys are set
+	compared bool // the state in memory is the latest, even if other processes write
+	Gone     bool // evicted: a caller that waited for the lock must look it up again
+	written  bool // this process has added records since the machine entered memory
+
+	confirmed bool // DB.confirm has succeeded since the machine was loaded
+	justEnded bool // the holder of the lock has finished or deleted the machine
+
+	// unproven is set if a rejected write passed the live state to an application function, and the
+	// state has not been checked for mutations since.
+	unproven bool
+
+	rescued uint8 // kindDeterminism.types when rescue last ran
+}
+
+// decodedState holds a machine's state as a Go value. It is the machine's part of the first level
+// of the cache; see CacheOptions.
+type decodedState struct {
+	epoch uint32 // the kindMutations epoch when live was created
+
+	Walked       bool // an event was applied to live since it was rebuilt or failed a check
+	unwalked     bool // normalization was skipped since live was last known to be normalized
+	replayedTail bool // live was rebuilt from encoded since the last write
+
+	Live any // the decoded state, a *State[S]; or nil
+	// liveBytes is the last measured size of live, or 0 if it has not been measured. grown is the
+	// size of what has been written since. Measuring is slow, so it is repeated only once grown
+	// reaches both minGrown and a quarter of liveBytes.
+	liveBytes, grown int64
+}
+
+// queueState tracks this process's writes to a machine.
+type queueState struct {
+	Queued  uint64           // seq after the latest queued step, or of the engine's head if there is none
+	token   record.HeadToken // the token of that head
+	Unsaved *unsavedWrites   // nil if there are none
+}
+
+// unsavedWrites holds the writes made by Go under SnapshotOnly that no queued step stores yet.
+type unsavedWrites struct {
+	acks  []*Ack
+	saver *time.Timer // queues a step for them when it fires; may be nil
+}
+
+func NewMachine(k *Kind, id string) *Machine {
+	key := k.KeyOf(id)
+	return &Machine{Kind: k, ID: key[len(key)-len(id):], Key: key}
+}
+
+// Acquire takes the lock, or returns an error as [callback.Lock.Acquire] does.
+func (m *Machine) Acquire(ctx context.Context, who *callback.Waiter) error {
+	if m.TryAcquire() {
+		return nil
+	}
+	if err := m.lock.Acquire(ctx, m.Kind.Callbacks, who); err != nil {
+		return fmt.Errorf("wait for %s %q: %w", m.Kind.Name, m.ID, err)
+	}
+	return nil
+}
+
+// use marks the machine as used at a time on the cache's clock.
+func (m *Machine) use(now int64) {
+	if now > m.slot.used.Load() {
+		m.slot.used.Store(now)
+	}
+}
+
+func (m *Machine) TryAcquire() bool { return m.lock.TryAcquire() }
+
+func (m *Machine) Release() { m.lock.Release() }
+
+// Exists reports whether the machine exists in the sense of IfSeq and Load.
+func (m *Machine) Exists() bool { return m.Seq > 0 && !m.H.Deleted }
+
+// Idle reports whether none of the machine's writes is queued or unsaved.
+func (m *Machine) Idle() bool { return m.pending.Load() == 0 && m.Unsaved == nil }
+
+// SnapshotAtClose reports whether Close has to store a snapshot of the machine.
+func (m *Machine) SnapshotAtClose() bool {
+	k := m.Kind
+	wanted := savepoint.ByPolicy(k.Strategy) && k.Policy.OnClose == savepoint.On
+	hasNewRecords := m.written && m.Seq > m.H.Snapshot
+	return wanted && hasNewRecords && k.CanSnapshot(&m.H) // An import writes records of other versions too.
+}
+
+// SumAtClose reports whether Close has to store a digest of the machine's state. That includes a
+// machine that this process has only loaded, whose digest a crash may have kept from being stored.
+// Such a machine is skipped if the application's type lacks some of the stored fields.
+func (m *Machine) SumAtClose() bool {
+	loadedWithLoss := !m.written && m.Kind.Fields.Lossy
+	return !loadedWithLoss && HeadNeedsSum(m.Kind, m.Seq, &m.H)
+}
+
+// head returns the public head at the latest record.
+func (m *Machine) head() savepoint.Head {
+	h := PublicHead(m.Kind, m.ID, m.Seq, &m.H)
+	if m.Durable.Load() == m.Seq {
+		h.Pos = m.pos.Load()
+	}
+	if h.Upcast && m.Live != nil {
+		m.Kind.setUpcastPhase(&h, m.Kind.Value(m.Live))
+	}
+	return h
+}
+
+func PublicHead(k *Kind, id string, seq uint64, h *record.Head) savepoint.Head {
+	p := savepoint.Head{Kind: k.Name, ID: id, Seq: seq, Phase: h.Phase, Version: savepoint.UnpackVersion(h.Version), Upcast: k.Upcasts(h.Version),
+		Revision: h.Revision, RevisionName: h.RevisionName, Deleted: h.Deleted}
+	if seq > 0 {
+		p.Created = Stored(h.Created)
+		p.Updated = Stored(h.Active())
+	}
+	return p
+}
+
+// awaited returns the Ack of a write that resolves once the state in memory is durable.
+func (m *Machine) awaited() *Ack {
+	latest := m.latest.Load()
+	if m.Unsaved != nil {
+		latest = m.Unsaved.acks[len(m.Unsaved.acks)-1]
+	} else if m.Durable.Load() == m.Seq && m.pending.Load() == 0 {
+		latest = nil
+	}
+	if latest == nil {
+		return resolvedAck(savepoint.Head{})
+	}
+	return latest
+}
+
+// setQueued records that a step with the machine's latest state is about to be queued. w is the
+// machine's write in that step, and ack is the step's Ack.
+func (m *Machine) setQueued(w *engine.Write, ack *Ack) {
+	m.Queued = m.Seq
+	m.token.Set(w.Token, m.H.Digest)
+	m.latest.Store(ack)
+}
+
+// addUnsaved adds the ack of a write that no step stores yet.
+func (m *Machine) addUnsaved(ack *Ack) {
+	if m.Unsaved == nil {
+		m.Unsaved = &unsavedWrites{}
+	}
+	m.Unsaved.acks = append(m.Unsaved.acks, ack)
+}
+
+// takeUnsaved returns the acks of the unsaved writes, for the step that stores
+// them, and stops the timer that would have saved them.
+func (m *Machine) takeUnsaved() []*Ack {
+	u := m.Unsaved
+	if u == nil {
+		return nil
+	}
+	m.Unsaved = nil
+	if u.saver != nil {
+		u.saver.Stop()
+	}
+	return u.acks
+}
+
+// Forget discards the cached state, so that the next use loads the machine from the engine.
+func (m *Machine) Forget() {
+	m.noteTail()
+	m.Known = false
+	m.Seq = 0
+	m.H = record.Head{}
+	m.closedAt = 0
+	m.Live = nil
+	m.Encoded = encodedState{}
+	m.Newer = nil
+	m.Keys = nil
+	m.snaps = nil
+	m.damaged = nil
+	m.dependsOn = ""
+	m.spaced = nil
+}
+
+// origins provides the values of machine.origin.
+var origins atomic.Uint32
+
+// SetRebuilt sets the machine to the latest state, as returned by a rebuild.
+func (m *Machine) SetRebuilt(db *DB, r *RebuiltState) {
+	m.Known = true
+	m.confirmed = false
+	m.Origin = origins.Add(1)
+	m.Seq = r.Seq
+	m.H = r.Head
+	m.Queued = r.Seq
+	m.Loaded = r.Seq
+	m.token.Set(r.Stored.Token, r.Latest.Digest)
+	m.setLive(r.St, r.Unwalked)
+	m.Encoded = encodedState{State: r.Enc, Seq: r.encSeq, Tail: r.Tail}
+	m.Keys = r.Keys
+	m.damaged = r.damaged
+	m.dependsOn = r.ExternalSource()
+	m.Newer = r.newer
+	m.pos.Store(r.Pos)
+	m.Durable.Store(r.Seq)
+	if r.Head.Version == m.Kind.Packed && !r.Head.Deleted && m.Seq > 0 {
+		if phase, err := db.PhaseOfRebuilt(m.Kind, m.ID, &m.Live); err == nil {
+			m.H.Phase = phase // The stored name may come from a newer version that was rolled back.
+		}
+	}
+	m.foundEnded = m.Kind.Ended(&m.H)
+}
+
+// SetRecovering gives the machine its stored head, but the state s, which may be an earlier one.
+// The caller must queue a record with a full state before it releases the lock, or call forget.
+func (m *Machine) SetRecovering(s *RebuiltState) {
+	m.Forget()
+	m.Known = true
+	m.Seq = s.Stored.Seq
+	m.H = s.Latest
+	m.Queued = s.Stored.Seq
+	m.Loaded = s.Stored.Seq
+	m.token.Set(s.Stored.Token, s.Latest.Digest)
+	m.Live = s.St
+	m.Encoded = encodedState{State: s.Enc, Seq: s.encSeq}
+	m.Keys = s.Keys
+	m.damaged = s.damaged
+	m.pos.Store(s.Stored.Pos)
+	m.Durable.Store(s.Stored.Seq)
+	m.foundEnded = m.Kind.Ended(&m.H)
+}
+
+// ForgetSnapshots discards the machine's snapshot index, so that its next use reads it again.
+func (m *Machine) ForgetSnapshots() { m.snaps = nil }
+
+// decodeLive rebuilds live from encoded.
+func (m *Machine) decodeLive() error {
+	_, err := m.replayLive()
+	return err
+}
+
+// replayLive is like decodeLive, and also returns replay.applied.
+func (m *Machine) replayLive() (applied uint64, err error) {
+	if m.Live != nil {
+		return 0, nil
+	}
+	r, err := m.Replayed()
+	if err != nil {
+		return 0, err
+	}
+	m.setLive(r.St, r.Unwalked)
+	m.replayedTail = true
+	return r.Applied, nil
+}
+
+// setLive sets the live state to the result of a replay.
+func (m *Machine) setLive(st any, unwalked bool) {
+	m.Live = st
+	m.liveBytes = 0
+	m.Walked = false
+	m.unwalked = unwalked
+	m.unproven = false
+}
+
+// Replayed returns a replay of encoded, which ends at the machine's latest record.
+func (m *Machine) Replayed() (*Replay, error) {
+	r := &Replay{Kind: m.Kind, ID: m.ID}
+	if err := r.Begin(m.Encoded.Seq, m.Encoded.State); err != nil {
+		return nil, err
+	}
+	if err := r.ApplyTail(len(m.Encoded.Tail.Ends), m.Encoded.Tail.Record); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// trim encodes the live state again when the records since the last encoding have become much
+// larger than the encoded state, or slow to replay.
+func (m *Machine) trim(db *DB) {
+	if m.Live == nil {
+		return
+	}
+	due := len(m.Encoded.Tail.bytes) > max(minTail, longestTail(m.Encoded.State))
+	if !due {
+		due = m.slowTail()
+	}
+	if !due {
+		return
+	}
+	state, err := EncodeProven(db, m, nil, nil)
+	if err != nil || !m.resumable() {
+		return // The records can still reproduce the state.
+	}
+	m.Encoded = encodedState{State: state, Seq: m.Seq}
+}
+
+// resumable reports whether a replay of later records may start from an encoding of the live state.
+// It may not if the state violates Kind.Normalized, because those records may depend on what
+// encoding changes, or if the encoding cannot be decoded, as is allowed in the middle of a write.
+func (m *Machine) resumable() bool {
+	return m.CheckSkipped() && m.Kind.Undecodable(m.Kind.Value(m.Live)) == nil
+}
+
+// longestTail returns how many bytes of records are worth keeping in memory after an encoded state.
+// Beyond that size, it is better to encode the state again and drop the records.
+func longestTail(state []byte) int { return min(2*len(state), maxLongTail) }
+
+// machineSize is an estimate of a machine's memory use, in bytes. It excludes the Acks of queued
+// writes, which the queue bounds.
+type machineSize struct{ live, encoded int64 }
+
+// The sizes of a machine's parts, in bytes.
+var (
+	MachineBytes  = codec.Allocated(int64(reflect.TypeFor[Machine]().Size())) + 64 // including its entry in kind.machines
+	liveHeadBytes = int64(reflect.TypeFor[savepoint.Head]().Size())                // the part of a State other than its value
+	ackBytes      = codec.Allocated(int64(reflect.TypeFor[Ack]().Size()))
+)
+
+// minGrown is how many bytes must be written to a small state before it is measured again.
+var minGrown = threshold.New[int64]("savepoint.minGrown", 1<<10, 0)
+
+// size returns the machine's estimated memory use. It measures the live state again only if much
+// has been written since the last measurement; see liveBytes.
+func (m *Machine) size() (s machineSize) {
+	s.encoded = MachineBytes + codec.Allocated(int64(len(m.Key))) +
+		codec.Allocated(int64(cap(m.Encoded.State))) + m.Encoded.Tail.Size()
+	if m.snaps != nil {
+		s.encoded += 24 + codec.Allocated(int64(cap(m.snaps.All))*int64(reflect.TypeFor[snapshots.Entry]().Size()))
+	}
+	s.encoded += SizeOfKeys(m.Keys) + int64(m.Newer.Size())
+	if m.Live != nil {
+		if m.liveBytes == 0 || m.grown >= max(m.liveBytes/4, minGrown) {
+			m.liveBytes = liveHeadBytes + codec.MemoryOf(m.Kind.Value(m.Live))
+			m.grown = 0
+		}
+		s.live = m.liveBytes
+	}
+	return s
+}

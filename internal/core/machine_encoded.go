@@ -1,0 +1,105 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+// encodedState is an encoded state and the records after it. Replaying them produces the machine's
+// latest state.
+type encodedState struct {
+	State []byte
+	Seq   uint64 // the seq of state
+	Tail  Tail
+}
+
+// Current reports whether e.state is the state at seq, with no records after it.
+func (e *encodedState) Current(seq uint64) bool { return e.Seq == seq && len(e.Tail.Ends) == 0 }
+
+// reset makes state, at seq, the encoded state and drops all records. It keeps
+// the tail's memory.
+func (e *encodedState) reset(state []byte, seq uint64) {
+	e.State, e.Seq = state, seq
+	e.Tail.reset()
+}
+
+// minTail is how many bytes of records an encodedState may always hold, however small its state is;
+// see machine.trim.
+var minTail = threshold.New("savepoint.minTail", 1<<10, 16)
+
+// maxLongTail is the most bytes of records that trim keeps, however large the state is, because
+// tail.ends holds 32-bit offsets.
+var maxLongTail = threshold.New("savepoint.maxLongTail", 1<<30, 64)
+
+// Tail holds consecutive records in one buffer, because a machine may have many and the garbage
+// collector should not have to trace each of them.
+type Tail struct {
+	bytes []byte
+	Ends  []uint32 // where each record ends in bytes
+}
+
+// The initial capacity of a tail, enough for a few events.
+const (
+	firstBytes = 256
+	firstEnds  = 8
+)
+
+// Add copies a record to the end and returns the copy.
+func (t *Tail) Add(b []byte) []byte {
+	from := len(t.bytes)
+	t.bytes = withRoom(t.bytes, len(b), firstBytes)
+	t.Ends = withRoom(t.Ends, 1, firstEnds)
+	t.bytes = append(t.bytes, b...)
+	t.Ends = append(t.Ends, uint32(len(t.bytes)))
+	return t.bytes[from:]
+}
+
+// withRoom returns b, or a copy of b, with room for n more elements. The parameter first is the
+// capacity of a new buffer. A full buffer doubles.
+func withRoom[T any](b []T, n, first int) []T {
+	switch c := cap(b); {
+	case c-len(b) >= n:
+		return b
+	case c == 0:
+		return make([]T, 0, max(first, n))
+	default:
+		grown := make([]T, len(b), max(len(b)+n, 2*c))
+		copy(grown, b)
+		return grown
+	}
+}
+
+// Record returns the record at index i. The result aliases the tail's memory.
+func (t *Tail) Record(i int) []byte {
+	var from uint32
+	end := t.Ends[i]
+	if i > 0 {
+		from = t.Ends[i-1]
+	}
+	return t.bytes[from:end:end]
+}
+
+// reset drops all records and keeps the memory.
+func (t *Tail) reset() {
+	t.bytes = t.bytes[:0]
+	t.Ends = t.Ends[:0]
+}
+
+// clone returns a copy with no spare capacity.
+func (t *Tail) clone() Tail {
+	return Tail{slices.Clip(slices.Clone(t.bytes)), slices.Clip(slices.Clone(t.Ends))}
+}
+
+// clip frees the spare capacity if that is more than half of the buffer.
+func (t *Tail) clip() {
+	if cap(t.bytes) > 2*len(t.bytes) {
+		*t = t.clone()
+	}
+}
+
+// Size is the number of bytes that the tail occupies.
+func (t *Tail) Size() int64 {
+	return codec.Allocated(int64(cap(t.bytes))) + codec.Allocated(4*int64(cap(t.Ends)))
+}

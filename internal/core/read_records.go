@@ -1,0 +1,135 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/storage/statedoc"
+)
+
+// ReadEvents yields the records of a machine, decoded with decode.
+func (db *DB) ReadEvents(ctx context.Context, at Address, r EventRange, decode func(*LogPages, *LogEntry) (savepoint.AnyRecord, error), yield func(savepoint.AnyRecord, error) bool) {
+	_, err := db.AwaitDurable(ctx, at.Kind, at.ID)
+	if err == nil {
+		log := db.PagesOf(at.Kind, at.ID, r)
+		log.asked = bridge.StoredOf(ctx)
+		err = log.Records(ctx, decode, yield)
+	}
+	if err != nil && !errors.Is(err, engine.Stop) {
+		yield(savepoint.AnyRecord{}, savepoint.Outwardf("events of %s %.60q: %w", at.Kind.Name, at.ID, err))
+	}
+}
+
+// Records yields each record, decoded with decode, and each gap as an error. It returns engine.Stop
+// if yield returns false.
+func (p *LogPages) Records(ctx context.Context, decode func(*LogPages, *LogEntry) (savepoint.AnyRecord, error), yield func(savepoint.AnyRecord, error) bool) error {
+	return p.Each(ctx, func(e *LogEntry) error {
+		if e.Gap != nil {
+			return StopUnless(yield(savepoint.AnyRecord{Meta: savepoint.Meta{Kind: p.Kind.Name, ID: p.ID, Seq: e.Gap.From}}, e.Gap))
+		}
+		rec, err := decode(p, e)
+		rec.Took = e.sincePrevious
+		return StopUnless(yield(rec, p.db.RecordError(ctx, p.Kind, p.ID, err)))
+	})
+}
+
+// Entry decodes a record with the types of its kind.
+func (p *LogPages) Entry(e *LogEntry) (savepoint.AnyRecord, error) {
+	return p.upcaster.Record(e.Seq, e.Pos, &e.Env)
+}
+
+// AnyEntry is like entry, but also works for a kind that is not registered; see DB.decodeRecord.
+func (p *LogPages) AnyEntry(e *LogEntry) (savepoint.AnyRecord, error) {
+	if p.asked != nil {
+		p.asked.Record = e.Env
+	}
+	return p.db.DecodeRecord(p.Kind.Name, p.ID, e.Seq, e.Pos, &e.Env)
+}
+
+// Record decodes an envelope into a record whose event has the kind's type, upcasting it if
+// necessary.
+func (u *Upcaster) Record(seq, pos uint64, env *record.Envelope) (rec savepoint.AnyRecord, err error) {
+	k, id := u.Kind, u.ID
+	rec.Meta = MetaOf(k, id, seq, pos, env)
+	defer savepoint.Guard("the decoding of a record", &err)
+	switch env.Name {
+	case ReplacedName:
+		b, err := u.State(seq, env.Version, env.Payload)
+		if err != nil {
+			return rec, Corrupt(k, id, "event", seq, err)
+		}
+		st, err := k.Decode(k.WithoutOrigin(b))
+		if err != nil {
+			return rec, Corrupt(k, id, "event", seq, err)
+		}
+		rec.Event = k.Replaced(st)
+	case DeletedName, MarkedName:
+		rec.Event = k.Unchanged()
+	default:
+		name, b, err := u.event(seq, env.Version, env.Name, env.Payload)
+		if err != nil {
+			return rec, Corrupt(k, id, "event", seq, err)
+		}
+		if name == "" {
+			rec.Event = k.Unchanged()
+			return rec, nil
+		}
+		rec.Name = name
+		t := k.Types[name]
+		if err := k.NewerEvent(name); err != nil {
+			return rec, err
+		}
+		if t == nil {
+			return rec, fmt.Errorf("%w: record %d: kind %q has no event %q", savepoint.ErrBadEvent, seq, k.Name, name)
+		}
+		ev, err := t.Decode(b)
+		if err != nil {
+			return rec, Corrupt(k, id, "event", seq, err)
+		}
+		rec.Event = ev
+	}
+	return rec, nil
+}
+
+// DecodeRecord returns the record in an envelope. Its event is typed if the kind is registered and
+// can decode it, and a document otherwise.
+func (db *DB) DecodeRecord(name, id string, seq, pos uint64, env *record.Envelope) (savepoint.AnyRecord, error) {
+	if k := db.Kinds.Find(name); k != nil {
+		if out, err := (&Upcaster{Kind: k, ID: id}).Record(seq, pos, env); err == nil {
+			return out, nil
+		}
+	}
+	return DocumentRecord(name, id, seq, pos, env)
+}
+
+// DocumentRecord returns the record in an envelope, with the stored document as its event.
+func DocumentRecord(name, id string, seq, pos uint64, env *record.Envelope) (out savepoint.AnyRecord, err error) {
+	k := &Kind{KindNames: KindNames{Name: name}, Packed: env.Version}
+	out.Meta = MetaOf(k, id, seq, pos, env)
+	if len(env.Payload) == 0 {
+		return out, nil
+	}
+	doc, err := statedoc.Document(env.Payload)
+	if err != nil {
+		return out, Corrupt(k, id, "event", seq, err)
+	}
+	if fields, ok := doc.(map[string]any); ok {
+		doc = savepoint.Doc(fields)
+	}
+	out.Event = doc
+	return out, nil
+}
+
+// EventRange is converted from the type of the root package, which documents it.
+type EventRange struct {
+	After   uint64
+	To      uint64
+	Newest  bool
+	Limit   int
+	GivenUp bool
+}

@@ -1,0 +1,315 @@
+package core
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// The names of the records that savepoint itself appends.
+const (
+	ReplacedName = record.Replaced // contains the full state; Envelope.Reason says why
+	DeletedName  = record.Deleted
+	MarkedName   = record.Marked
+)
+
+// The values of Envelope.Reason in a record that replaces the full state.
+const (
+	ReasonSaved    = record.Saved
+	ReasonRestored = record.Restored
+	ReasonForked   = record.Forked
+	ReasonMigrated = record.Migrated
+	ReasonCreated  = record.Created // recreated after a deletion
+	ReasonRebuilt  = record.Rebuilt
+)
+
+// A Replay applies records to a state in order. All code that builds a state from records uses it.
+// For each record, the caller calls either next, which applies the record, or pass, which advances
+// past it without applying it.
+type Replay struct {
+	Kind *Kind
+	ID   string
+
+	St   any            // *State[S], after record seq
+	Seq  uint64         // the latest record that was applied or passed
+	Name string         // of that record
+	meta savepoint.Meta // the Meta that its Apply received
+
+	Applied uint64 // the first event that was applied since the latest full state, or 0
+
+	OlderBranch
+
+	Unwalked bool // the latest event skipped its walk, so st may not be normalized
+	Marks    WalkMarks
+
+	Chain   record.Chain // the digest of the records up to seq, if chained
+	Chained bool
+
+	events   eventDecoder
+	Typ      *EventType // of the latest event
+	upcaster Upcaster
+	older    olderState // of a kind of package keep
+}
+
+// An OlderBranch is set while a replay's state is the newer state in a rollback's record.
+type OlderBranch struct {
+	// Converted is what Up makes of that record. It replaces the state if the older release has
+	// continued from there.
+	Converted any
+	Newer     uint64 // the version of the newer state
+}
+
+// Begin starts the replay from enc, the encoded state after record seq.
+func (r *Replay) Begin(seq uint64, enc []byte) error {
+	st, err := r.Kind.Decode(enc)
+	if err != nil {
+		return fmt.Errorf("decode the state at seq %d: %w", seq, err)
+	}
+	r.St = st
+	r.Seq = seq
+	r.Unwalked = false
+	r.Converted = nil
+	r.Applied = 0
+	return nil
+}
+
+// Start is like begin, for a snapshot of any version that this build can read.
+func (r *Replay) Start(s *record.Snapshot) error {
+	enc, err := r.UpcasterFor().State(s.Seq, s.Version, s.State)
+	if err == nil {
+		err = r.Begin(s.Seq, enc)
+	}
+	if err == nil {
+		err = r.preferNewer(s.Seq, s.Newer)
+	}
+	if err != nil {
+		return Corrupt(r.Kind, r.ID, "snapshot", s.Seq, err)
+	}
+	return nil
+}
+
+// preferNewer replaces the state after record seq by n, the state from which a rollback has made
+// it. n may be nil. If the rollback has lost nothing, the result of a corrected Up stays.
+func (r *Replay) preferNewer(seq uint64, n *record.Newer) error {
+	k := r.Kind
+	if n == nil || n.TakenBack != 0 {
+		return nil
+	}
+	if unreadableHere := n.Version > k.Packed || k.Untyped(); unreadableHere {
+		return nil
+	}
+	enc, st, err := r.UpcasterFor().Live(seq, n.Version, n.State)
+	rolledBack := savepoint.UnpackVersion(n.Version)
+	skipsThatVersion := UnknownVersion(err) || k.readsAs(rolledBack) != rolledBack
+	if skipsThatVersion {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if n.Differs || k.HasValues(r.St, enc) {
+		r.Converted = r.St
+		r.St = st
+		r.Newer = n.Version
+	}
+	return nil
+}
+
+// ContinueAs makes st the state from which a release with the given version has continued.
+func (r *Replay) ContinueAs(version uint64) {
+	if r.Converted != nil && version < r.Newer {
+		r.St = r.Converted
+	}
+	r.Converted = nil
+}
+
+// ChainFrom makes the replay track the digest of the records, starting from d after record seq.
+func (r *Replay) ChainFrom(seq uint64, d record.Digest) {
+	r.Seq = seq
+	r.Chained = true
+	r.Chain.Begin(d)
+}
+
+// UpcasterFor returns the upcaster of the replay's machine.
+func (r *Replay) UpcasterFor() *Upcaster {
+	r.upcaster.Kind, r.upcaster.ID = r.Kind, r.ID
+	return &r.upcaster
+}
+
+// UpTo returns the range of the records that follow the replay's current seq, up to and including
+// record to.
+func (r *Replay) UpTo(to uint64) machinelog.Range { return machinelog.Records(r.Seq, to) }
+
+// Run calls step for each record in the range want. step must call next or pass. Records in the
+// gaps that want lists are skipped; any other corrupt or missing record ends the replay with an
+// error.
+func (r *Replay) Run(ctx context.Context, log StoredLog, want machinelog.Range, step func(*machinelog.Entry) error) error {
+	var failed error // An application function may return engine.Stop, which would end the walk as if it were complete.
+	_, err := log.Walk(ctx, want.Complete(), func(e *machinelog.Entry) error {
+		switch {
+		case e.GivenUp:
+			r.Chained = false // their bytes may be lost
+			return nil
+		case e.Err != nil:
+			return log.Lost(e)
+		}
+		failed = step(e)
+		return failed
+	})
+	if err == nil {
+		return failed
+	}
+	return err
+}
+
+// Next applies a record.
+func (r *Replay) Next(e *machinelog.Entry) error {
+	if err := r.Apply(e.Seq, e.Record); err != nil {
+		return Corrupt(r.Kind, r.ID, "event", e.Seq, fmt.Errorf("record %d (%s): %w", e.Seq, e.Record.Name, err))
+	}
+	return r.Pass(e)
+}
+
+// Pass advances by one record without applying it. It never fails.
+func (r *Replay) Pass(e *machinelog.Entry) error {
+	r.Seq = e.Seq
+	if e.Record != nil && r.Name != e.Record.Name {
+		r.Name = e.Record.Name
+	}
+	if r.Chained {
+		r.Chain.Next(e.Bytes)
+	}
+	return nil
+}
+
+// ApplyTail applies the n records that follow the replay's state. They are held in memory, so none
+// can be missing. at(i) returns the encoded bytes of the i-th record.
+func (r *Replay) ApplyTail(n int, at func(int) []byte) error {
+	var env record.Envelope
+	r.older.deferred = true
+	defer func() { r.older.deferred = false }()
+	for i := range n {
+		r.Seq++
+		if err := env.Parse(at(i), &env); err != nil {
+			return fmt.Errorf("record %d: %w", r.Seq, err)
+		}
+		if err := r.Apply(r.Seq, &env); err != nil {
+			return fmt.Errorf("record %d (%s): %w", r.Seq, env.Name, err)
+		}
+	}
+	return r.upcastOlder()
+}
+
+// Apply applies the envelope of record seq.
+func (r *Replay) Apply(seq uint64, e *record.Envelope) error {
+	name, payload := e.Name, e.Payload
+	if r.Converted != nil {
+		r.ContinueAs(0) // The newer release would begin with a full state.
+	}
+	switch name {
+	case ReplacedName:
+		payload, err := r.UpcasterFor().State(seq, e.Version, payload)
+		if err != nil {
+			return err
+		}
+		st, err := r.Kind.Decode(payload)
+		if err != nil {
+			return err
+		}
+		r.St = st
+		r.older.doc = nil
+		r.Unwalked = false
+		r.Applied = 0
+		return r.preferNewer(seq, e.Newer)
+	case DeletedName, MarkedName:
+		return nil
+	}
+	if r.Applied == 0 {
+		r.Applied = seq
+	}
+	if k := r.Kind; k.Patched != nil {
+		// Without the types, a minor version that has no migration continues the older patches.
+		continuesOlder := k.Untyped() && r.older.seq > 0
+		if k.Upcasts(e.Version) || continuesOlder {
+			return r.applyOlderPatch(seq, e)
+		}
+	}
+	if e.Version != r.Kind.Packed {
+		var err error
+		name, payload, err = r.UpcasterFor().event(seq, e.Version, name, payload)
+		if err != nil {
+			return err
+		}
+		if name == "" { // A migration drops the event.
+			return nil
+		}
+	}
+	if r.Typ == nil || r.Typ.Name != name {
+		r.Typ = r.Kind.Types[name]
+		if r.Typ == nil {
+			if err := r.Kind.NewerEvent(name); err != nil {
+				return err
+			}
+			return ProgramFault{fmt.Errorf("kind %q has no event %q", r.Kind.Name, name)}
+		}
+	}
+	ev, err := r.events.decode(r.Typ, payload)
+	if err != nil {
+		return err
+	}
+	setMeta(&r.meta, r.Kind.Name, r.ID, seq, e)
+	r.meta.To = r.meta.From
+	r.meta.Name = name
+	r.meta.Upcast = r.Kind.Upcasts(e.Version)
+	if savepoint.DrawsOf(&r.meta) == nil {
+		savepoint.SetDraws(&r.meta, new(savepoint.Draws))
+	}
+	savepoint.DrawsOf(&r.meta).Again(e.Seed)
+	err = r.applyEvent(ev, e.Unwalked)
+	savepoint.DrawsOf(&r.meta).State.Store(savepoint.DrawsEnded)
+	switch {
+	case err == nil:
+		return nil
+	case r.meta.Upcast:
+		return r.upcaster.Failed(seq, e.Version, name, err)
+	}
+	return ProgramFault{err}
+}
+
+// An eventDecoder decodes the events of one kind for a replay. It reuses memory, because each event
+// is applied once and then no longer needed.
+type eventDecoder struct {
+	codec.Decoder
+	typ     *EventType // the type for which Drop is set
+	scratch []any      // decoding targets, indexed by eventType.place
+}
+
+// decode returns an event that is valid until the next call. If the event type is registered as a
+// value rather than a pointer, Apply gets a copy of the event, so one scratch value can be reused
+// for all events of that type. The decoder allocates new maps, slices and pointers for each event.
+func (d *eventDecoder) decode(t *EventType, payload []byte) (any, error) {
+	if t.Typ.Kind() == reflect.Pointer {
+		return t.Decode(payload)
+	}
+	if t.place >= len(d.scratch) {
+		d.scratch = append(d.scratch, make([]any, t.place+1-len(d.scratch))...)
+	}
+	ev := d.scratch[t.place]
+	if ev == nil {
+		ev = reflect.New(t.Typ).Interface()
+		d.scratch[t.place] = ev
+	}
+	if d.typ != t {
+		d.typ = t
+		d.Drop = t.Drop
+	}
+	if err := d.Unmarshal(payload, ev); err != nil {
+		return nil, fmt.Errorf("decode event %q: %w", t.Name, err)
+	}
+	return ev, nil
+}

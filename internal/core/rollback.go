@@ -1,0 +1,291 @@
+package core
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// A Rollback lets play continue between a Migrate to an older version and the start of the older
+// release. Each write migrates its machine up, adds its own records, and migrates the result back
+// down, all in one step. So the file never holds a head of the newer version, not even after a
+// crash, and the older release can rehearse and take over at any time.
+//
+// The converted record also holds the state that it was made from, and the newer release continues
+// from that state; see [record.Newer]. So nothing is lost until the older release writes to the
+// machine, and a rollback can simply end, as it does with the process.
+type Rollback struct {
+	To         savepoint.Version
+	StoredNote *kindnote.Rollback // nil if all writes are rejected
+	NoDown     bool               // Down is missing or is not used, so no write can be converted
+	AcceptLoss bool
+	Restore    bool
+	Previous   bool // the command rollback has begun it, so to may be the kind's version
+	Canceling  bool // to is the kind's version, and machines are being reinstated
+
+	Closing atomic.Bool  // only the handlers of projections may still write
+	Writes  atomic.Int64 // counts the writes that were admitted
+}
+
+// A SuspendedRollback is a Restore that Register has canceled. Close repeats it unless the process
+// has written to the kind, because the older release must still start after a tool has run.
+type SuspendedRollback struct {
+	Opt MigrateOptions
+	Pos uint64 // the database's last position after that
+}
+
+// goesBack reports whether the draft's rollback applies to its records.
+func (d *Draft) goesBack() bool {
+	addsRecords := d.Seq > d.M.Seq
+	if !addsRecords || d.M.Live == nil {
+		return false
+	}
+	newerThanTarget := d.H.Version > savepoint.PackVersion(d.Back.To)
+	notYetHandedBack := d.Back.Previous && !d.wentBack
+	return newerThanTarget || notYetHandedBack
+}
+
+// checkReinstated rejects a write to a machine that a canceled rollback has yet to reinstate.
+func (d *Draft) checkReinstated() error {
+	addsRecords := d.Seq > d.M.Seq
+	if !d.Back.Canceling || !addsRecords {
+		return nil
+	}
+	n := d.M.Newer
+	awaitsReinstatement := n != nil && n.TakenBack == d.Back.StoredNote.ID()
+	if awaitsReinstatement {
+		return fmt.Errorf("%w: a rollback is being canceled: retry the write, and if this lasts, call Migrate without To", savepoint.ErrUnavailable)
+	}
+	return nil
+}
+
+// BeginOlder declares that the draft's next records are in the form of the version to which the
+// kind is rolled back. phase is the machine's phase in that version, or "" if it is unknown.
+func (d *Draft) BeginOlder(phase string) {
+	d.wentBack = true
+	d.olderPhase = phase
+}
+
+// IgnoreRollback exempts the draft from its kind's rollback, which it is canceling.
+func (d *Draft) IgnoreRollback() { d.Back = nil }
+
+// EndWithOlder adds env, which holds the draft's state in an older version, as the last record of
+// the caller's write. The live state stays as it is, and encodeState must have encoded it.
+func (d *Draft) EndWithOlder(env *record.Envelope) error {
+	d.key.final = new(d.newKey(nil).Key)
+	d.key.final.Seq++ // See extendKey.
+	if err := d.AddState(env, d.M.Live, d.Snaps.Encoded, false); err != nil {
+		return err
+	}
+	if d.M.Kind.Strategy != savepoint.EventSourced {
+		d.Snaps.saved = false
+		d.StateSnapshot(env.Version, env.Payload, cmp.Or(d.Snaps.because, ReasonMigrated), nil)
+	}
+	return nil
+}
+
+// EndsWrite reports whether goBack has added e, so that it belongs to the same write as the record
+// before it.
+func EndsWrite(e *record.Envelope) bool {
+	return e.Reason == ReasonMigrated && strings.HasSuffix(e.Cause, record.CauseAfterWrite)
+}
+
+// Reinstates reports whether a canceled rollback wrote the record.
+func Reinstates(e *record.Envelope) bool {
+	return e.Reason == ReasonMigrated && strings.Contains(e.Cause, record.CauseCanceled)
+}
+
+// RestoredSeq examines whether env is the record of a rollback with the option Restore, or of a
+// canceled rollback. If so, it returns the seq of the record whose state was restored.
+func RestoredSeq(env *record.Envelope) (seq uint64, ok bool) {
+	if env.Name != ReplacedName || env.Reason != ReasonMigrated {
+		return 0, false
+	}
+	_, text, _ := strings.Cut(env.Cause, record.CauseRestored)
+	seq, err := strconv.ParseUint(text, 10, 64)
+	return seq, err == nil
+}
+
+// A migration also stores the machine's state from before the migration, so that the older release
+// can continue from that state after a rollback. The current release cannot compute that state,
+// because it no longer has the older Apply. It therefore stores an earlier state and the records
+// after it, which the older release can replay; see [record.StateTail].
+
+// KeepOlder adds a snapshot of the machine's state before its migration, in the older version's
+// form, unless the machine already has a snapshot at that seq. Pruning never removes the last
+// snapshot of a version, so this snapshot stays available for a rollback. If keepOlder fails, it
+// logs a warning and the migration continues. A rollback then returns to an older state, and
+// [Store.Migrate] reports that.
+func (d *Draft) KeepOlder() {
+	if d.Seq == d.M.Seq {
+		d.KeepStored(record.SnapshotBeforeMigration)
+	}
+}
+
+// KeepStored is like keepOlder, but the draft may already have records.
+func (d *Draft) KeepStored(reason string) {
+	m := d.M
+	k := m.Kind
+	if m.Seq == 0 || m.H.Snapshot == m.Seq {
+		return
+	}
+	ctx := context.Background() // one read of the engine
+	err := m.AwaitQueued(ctx)
+	var t *record.StateTail
+	if err == nil {
+		t, err = d.DB.StoredState(ctx, k, m.ID, m.Seq)
+	}
+	var enc []byte
+	if err == nil {
+		enc = EncodedStateTail(t)
+		if most := d.DB.Opt.MaxState; len(enc) > most {
+			err = fmt.Errorf("%w: the machine's latest snapshot and the events after it have %d bytes, more than Options.MaxState %d", savepoint.ErrTooLarge, len(enc), most)
+		}
+	}
+	if err != nil {
+		if !errors.Is(err, savepoint.ErrNotFound) {
+			d.DB.Log.Warn("cannot keep a machine's state from before its migration, so a rollback without Down may lose its last moves", "kind", k.Name, "id", m.ID, "version", savepoint.UnpackVersion(m.H.Version), "error", err)
+		}
+		return
+	}
+	s := NewSnapshot(m, m.Seq, m.H.Version, &m.H, enc)
+	s.Time = d.Now
+	s.Reason = reason
+	s.Newer = m.Newer
+	for i := range m.Keys {
+		s.Keys = append(s.Keys, m.Keys[i].Key)
+	}
+	d.H.Snapshot = m.Seq
+	d.H.SnapshotTime = d.Now
+	d.AddSnapshot(s)
+}
+
+// StoredState returns the state right after record to in stored form: a stored state and the
+// records that follow it. It calls no application functions.
+func (db *DB) StoredState(ctx context.Context, k *Kind, id string, to uint64) (*record.StateTail, error) {
+	snapTo := to
+	for {
+		t, from, err := db.StoredStateFrom(ctx, k, id, snapTo, to)
+		if err == nil || from == 0 || !Rebuildable(err) {
+			return t, err
+		}
+		snapTo = from - 1 // The snapshot or a record after it is corrupt.
+	}
+}
+
+// StoredStateFrom is like storedState, but starts from the latest snapshot at or before snapTo, or
+// from a full state after it. from is the seq of that snapshot.
+func (db *DB) StoredStateFrom(ctx context.Context, k *Kind, id string, snapTo, to uint64) (t *record.StateTail, from uint64, err error) {
+	log := db.LogOf(k, id)
+	var damage error // the first corruption found
+	_, err = log.Walk(ctx, machinelog.NewestSnapshot(snapTo).AndRecords(to).Complete(), func(e *machinelog.Entry) error {
+		if e.IsSnapshot {
+			from = e.Seq
+		}
+		switch {
+		case t != nil && e.Last <= t.Seq:
+		case e.Err != nil:
+			t = nil
+			if damage == nil {
+				damage = log.Lost(e)
+			}
+		case e.IsSnapshot:
+			t = &record.StateTail{Seq: e.Seq, Version: e.Snapshot.Version, State: bytes.Clone(e.Snapshot.State)}
+		case e.Whole():
+			t = &record.StateTail{Seq: e.Seq, Version: e.Record.Version, State: bytes.Clone(e.Record.Payload)}
+		case t != nil:
+			t.Records = append(t.Records, bytes.Clone(e.Bytes))
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, from, WrapEngineError(k, id, err)
+	}
+	if t == nil {
+		if damage == nil {
+			damage = Corrupt(k, id, "event", to, machinelog.ErrMissing)
+		}
+		return nil, from, damage
+	}
+	if k.Patched != nil {
+		if err := FoldPatches(t); err != nil {
+			return nil, from, Corrupt(k, id, "event", t.Seq, err)
+		}
+	}
+	return t, from, nil
+}
+
+// EncodedStateTail encodes t as the payload of a record or a snapshot. If t has no records, the
+// payload is just the state.
+func EncodedStateTail(t *record.StateTail) []byte {
+	if len(t.Records) == 0 {
+		return t.State
+	}
+	return t.Append(nil)
+}
+
+// LeftByRollback reports whether the operator has accepted that this release lacks a stored kind.
+func (db *DB) LeftByRollback(ctx context.Context, kind string) bool {
+	n, _, err := kindnote.Read(ctx, db.Eng, kind)
+	return err == nil && n.Consent() != nil && n.Consent().Kind
+}
+
+// NewerEvent returns an error that matches ErrNewer if only a release that was rolled back has the
+// event, and otherwise nil.
+func (k *Kind) NewerEvent(name string) error {
+	if !k.Fields.Waiver.LacksEvent(name) {
+		return nil
+	}
+	return fmt.Errorf("%w: only a release that was rolled back has the event %q", savepoint.ErrNewer, name)
+}
+
+// LacksFields reports whether the kind drops stored fields because of a rollback, in states that it
+// decodes and replays.
+func (k *Kind) LacksFields() bool {
+	lossAccepted := k.Fields.Lossy || k.Fields.Waiver.LacksFields()
+	return lossAccepted && k.Patched == nil
+}
+
+// DropsFieldsOf reports whether the latest stored state of a machine with the head h may have
+// fields that the kind drops.
+func (k *Kind) DropsFieldsOf(h *record.Head) bool {
+	switch {
+	case !k.LacksFields():
+		return false
+	case h.HandedBack:
+		return true
+	case !k.Fields.Lossy:
+		return false
+	}
+	newerVersion := h.Version > k.Packed
+	otherShape := h.StateSeq > 0 && h.State.Shape != k.Shape
+	return newerVersion || otherShape
+}
+
+// restates reports whether the next write to such a machine begins with the full state. That stores
+// the loss, so a release that has the fields again does not get them back from a replay.
+func (k *Kind) restates(h *record.Head) bool {
+	return k.DropsFieldsOf(h) && savepoint.KeepsEvents(k.Strategy)
+}
+
+// MigrateOptions is converted from the type of the root package, which documents it.
+type MigrateOptions struct {
+	To            savepoint.Version
+	AcceptLoss    bool
+	Restore       bool
+	TakeBack      bool
+	Workers       int
+	Progress      func(done, total int)
+	DryRun        bool
+	Reason, Actor string
+}

@@ -1,0 +1,97 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/service/outdated"
+)
+
+// This file recognizes the data of a newer release that shares the database in a rolling deploy.
+
+// MarkOutdated takes the error of reading a machine's state or record. It adds outdated.Err if a
+// server of a newer release can read the data. latest means that the data is the current state.
+func (db *DB) MarkOutdated(ctx context.Context, k *Kind, id string, latest bool, why error) error {
+	if why == nil || !db.Opt.Shared || outdated.Is(why) {
+		return why
+	}
+	var newer bool
+	var err error
+	var still outdated.Check
+	kept := strings.Clone(id)
+	_, inMigration := errors.AsType[*savepoint.MigrationError](why)
+	rejectedByApplication := errors.Is(why, savepoint.ErrProgram) || errors.Is(why, savepoint.ErrBadEvent)
+	switch {
+	case errors.Is(why, savepoint.ErrNewer):
+		still = func(ctx context.Context) (bool, error) { return db.hasNewerVersion(ctx, k, kept) }
+		newer = latest
+		if !newer { // Records of a newer version outlast its rollback.
+			newer, err = still(ctx)
+		}
+	case rejectedByApplication && !inMigration:
+		still = func(ctx context.Context) (bool, error) { // Without a new version, there is no rollback.
+			head, _, err := db.DurableHead(ctx, k, kept)
+			return head.Seq > 0 && !head.Deleted, err
+		}
+		newer, err = db.hasNewerTypes(ctx, k)
+	}
+	switch {
+	case err != nil && !Rebuildable(err):
+		return err
+	case newer:
+		return db.Outdated.Mark(k.Name, kept, why, still)
+	}
+	return why
+}
+
+// hasNewerVersion reports whether a machine's last write is from a newer version of its kind, which
+// has not been rolled back.
+func (db *DB) hasNewerVersion(ctx context.Context, k *Kind, id string) (bool, error) {
+	head, _, err := db.DurableHead(ctx, k, id)
+	if errors.Is(err, savepoint.ErrNewer) {
+		return true, nil
+	}
+	newer := err == nil && head.Version.Compare(k.Version) > 0
+	if !newer || !head.Deleted {
+		return newer, err
+	}
+	// A rollback leaves deleted machines as they are.
+	counts, err := engine.Versions(ctx, db.Eng, k.Number, k.Packed)
+	inUse := slices.ContainsFunc(InOrder(counts), func(v uint64) bool { return v > k.Packed })
+	if inUse || err != nil {
+		return inUse, err
+	}
+	releases, err := kindnote.ReadReleases(ctx, db.Notes, k.Stored)
+	if err != nil {
+		return false, err
+	}
+	return releases.Rollback == nil && releases.NewerRanAt(k.Packed, math.MaxInt64), nil
+}
+
+// hasNewerTypes reports whether another process has added types to the kind since this one
+// registered it, in a version that this one reads.
+func (db *DB) hasNewerTypes(ctx context.Context, k *Kind) (bool, error) {
+	n, _, err := kindnote.Read(ctx, db.Eng, k.Stored)
+	return slices.ContainsFunc(n.Shapes, func(s kindnote.Shape) bool {
+		known := func(own kindnote.Shape) bool { return own.Event == s.Event && own.Text == s.Text }
+		readable := func(version uint64) bool {
+			_, err := k.Path(savepoint.UnpackVersion(version))
+			return err == nil
+		}
+		return !slices.ContainsFunc(k.Fields.Stored, known) && slices.ContainsFunc(s.Versions, readable)
+	}), err
+}
+
+// RecordError is markOutdated for an error that the caller gets in place of a record.
+func (db *DB) RecordError(ctx context.Context, k *Kind, id string, err error) error {
+	if marked := db.MarkOutdated(ctx, k, id, false, err); outdated.Is(marked) {
+		return savepoint.Outward(marked)
+	}
+	return err
+}

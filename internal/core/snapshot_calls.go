@@ -1,0 +1,169 @@
+package core
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// SnapshotByHand stores a snapshot of a machine's latest state, for Store.Snapshot.
+func (db *DB) SnapshotByHand(ctx context.Context, k *Kind, id string, opts []savepoint.WriteOption) (savepoint.SnapshotInfo, error) {
+	var info savepoint.SnapshotInfo
+	o := savepoint.NewWriteOptions(opts)
+	_, err := WaitForWrite(ctx, func() *Ack {
+		return db.Write(ctx, Request{k.At(id), opSnapshot, o}, func(d *Draft) error {
+			if !d.M.Exists() {
+				return NotFoundError(d.M)
+			}
+			if err := d.prepareSnapshot(ctx); err != nil {
+				return err
+			}
+			if err := k.Undecodable(d.Value()); err != nil {
+				return fmt.Errorf("no snapshot was stored, because this state could not be loaded back from it: %w", err)
+			}
+			reason := o.Because
+			if reason == "" {
+				reason = record.SnapshotByHand
+			}
+			if err := d.ReplaceSnapshot(ctx, reason, o.Tags); err != nil {
+				return err
+			}
+			var r record.Snapshot
+			if err := r.Parse(d.Snaps.made[len(d.Snaps.made)-1].Bytes, d.M.Key); err != nil {
+				return err
+			}
+			info = snapshotInfo(k, id, &r, d.H.Base)
+			return nil
+		})
+	})
+	return info, err
+}
+
+// prepareSnapshot migrates the machine for Store.Snapshot. A snapshot is not a move, so it selects
+// the stored state in place of the live one in two cases: that state has fields that this release
+// lacks, or it is the last snapshot under other rules, which is never pruned.
+func (d *Draft) prepareSnapshot(ctx context.Context) error {
+	m := d.M
+	k := m.Kind
+	dropsFields := k.DropsFieldsOf(&d.H)
+	lastUnderOtherRules := d.H.Snapshot == d.Seq && !k.SameRules(d.H.Version)
+	prefersStored := dropsFields || lastUnderOtherRules
+	storedOrQueued := m.Unsaved == nil && m.dependsOn == ""
+	if !prefersStored || k.Upcasts(d.H.Version) || !storedOrQueued {
+		return d.Migrate()
+	}
+	if err := m.AwaitQueued(ctx); err != nil {
+		return err
+	}
+	t, err := d.DB.StoredState(ctx, k, m.ID, m.Seq)
+	if err != nil {
+		return err
+	}
+	if dropsFields || t.Version == d.H.Version {
+		d.Snaps.asStored = EncodedStateTail(t)
+	}
+	return nil
+}
+
+// DeleteSnapshot removes a machine's snapshot at seq, and reports whether there was one. It fails
+// for the base of the log.
+func (db *DB) DeleteSnapshot(ctx context.Context, k *Kind, id string, seq uint64) (bool, error) {
+	var found bool
+	_, err := WaitForWrite(ctx, func() *Ack {
+		return db.Write(ctx, Request{k.At(id), opSnapshot, savepoint.DefaultWriteOptions}, func(d *Draft) error {
+			found = false
+			if d.M.Seq == 0 {
+				return NotFoundError(d.M)
+			}
+			if err := d.loadSnapshotIndex(ctx); err != nil {
+				return err
+			}
+			if _, ok := d.M.snaps.Find(seq); !ok {
+				return nil
+			}
+			if seq == d.H.Base {
+				return fmt.Errorf("snapshot %d is the base of the log: the records after it need it", seq)
+			}
+			found = true
+			d.DropSnapshots(seq)
+			d.M.snaps = d.M.snaps.Without(seq)
+			if d.H.Snapshot == seq {
+				d.H.Snapshot = d.H.Base
+				for _, e := range d.M.snaps.All {
+					d.H.Snapshot = max(d.H.Snapshot, e.Seq)
+				}
+			}
+			return nil
+		})
+	})
+	if found && err == nil && savepoint.KeepsEvents(k.Strategy) {
+		err = db.ForgetLive(ctx, k, id)
+	}
+	if found && k.Tails != nil {
+		k.Tails.Reopen(ctx, id)
+	}
+	return found && err == nil, err
+}
+
+func (db *DB) ListSnapshots(ctx context.Context, k *Kind, id string, r SnapshotRange, yield func(savepoint.SnapshotInfo, error) bool) {
+	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
+		yield(savepoint.SnapshotInfo{}, savepoint.Outward(err))
+		return
+	}
+	var list []savepoint.SnapshotInfo
+	log := db.LogOf(k, id)
+	add := func(e *machinelog.Entry) error {
+		info := savepoint.SnapshotInfo{Kind: k.Name, ID: id, Seq: e.Seq}
+		if e.Err != nil {
+			info.Err = log.Lost(e)
+		} else {
+			info = snapshotInfo(k, id, e.Snapshot, engine.All)
+		}
+		if r.Tag == "" || slices.Contains(info.Tags, r.Tag) {
+			list = append(list, info)
+		}
+		if r.Limit > 0 && len(list) >= r.Limit {
+			return engine.Stop
+		}
+		return nil
+	}
+	var h record.Head
+	err := log.RetryPruned(ctx, func() (err error) {
+		list = nil
+		_, h, err = log.Read(ctx, machinelog.Snapshots(engine.All).Backward(r.Newest), add)
+		return err
+	})
+	for i := range list {
+		list[i].Base = err == nil && list[i].Seq == h.Base
+		if !yield(list[i], nil) {
+			return
+		}
+	}
+	if err != nil {
+		yield(savepoint.SnapshotInfo{}, savepoint.Outward(err))
+	}
+}
+
+// RetryPruned calls read, and calls it again if snapshots were pruned while it ran. That can happen
+// because an engine reads large snapshots in several transactions.
+func (l StoredLog) RetryPruned(ctx context.Context, read func() error) error {
+	return RetryRewritten(ctx, func() error { return l.Explain(ctx, LogVersion{}, read()) })
+}
+
+func snapshotInfo(k *Kind, id string, r *record.Snapshot, base uint64) savepoint.SnapshotInfo {
+	return savepoint.SnapshotInfo{Kind: k.Name, ID: id, Seq: r.Seq, Phase: r.Phase, Version: savepoint.UnpackVersion(r.Version),
+		Taken: Stored(r.Time), Updated: Stored(r.Updated), Size: len(r.State), Digest: fmt.Sprintf("%x", r.Digest),
+		Base: r.Seq == base, Revision: r.Revision, RevisionName: r.RevisionName, Reason: r.Reason, Tags: slices.Clone(r.Tags)}
+}
+
+// SnapshotRange is converted from the type of the root package, which documents it.
+type SnapshotRange struct {
+	Newest bool
+	Limit  int
+	Tag    string
+}

@@ -1,0 +1,166 @@
+package core
+
+import (
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/config"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// snapshotDue reports whether the policy calls for a snapshot with the draft's write, and why.
+func (d *Draft) snapshotDue() (reason string, due bool) {
+	k := d.M.Kind
+	p := &k.Policy
+	switch {
+	case k.Strategy == savepoint.SnapshotOnly:
+		return record.SnapshotEveryWrite, true
+	case d.Snaps.revised:
+		return record.SnapshotRevision, true
+	case d.M.dependsOn != "":
+		return d.M.dependsOn, true
+	case !savepoint.ByPolicy(k.Strategy) || d.Seq == d.M.Seq:
+		return "", false
+	}
+	switch reason := d.eventsSnapshotReason(); {
+	case reason != "":
+		return reason, true
+	case intervalOver(p, d):
+		return record.SnapshotInterval, true
+	case p.OnPhase == savepoint.On && d.changesPhase():
+		return record.SnapshotPhase, true
+	case p.OnError == savepoint.On && d.Made.has(func(t *engine.Terms) bool { return t.Name == MarkedName }):
+		return record.SnapshotError, true
+	}
+	if k.Snapshot != nil {
+		var when bool
+		var err error
+		d.lend().To(Borrower{Function: "SnapshotWhen"}, func() { when, err = k.wantsSnapshot(d.Value()) })
+		if err != nil {
+			d.DB.Log.Warn("SnapshotWhen panicked: the write continues without that snapshot; fix Kind.SnapshotWhen", "kind", k.Name, "id", d.M.ID, "error", err)
+		}
+		return record.SnapshotAsked, when
+	}
+	return "", false
+}
+
+// changesPhase reports whether any of the draft's records changes the phase.
+func (d *Draft) changesPhase() bool {
+	return d.Made.has(func(t *engine.Terms) bool { return t.From != t.To })
+}
+
+// StoresResults reports whether the kind stores a snapshot of each finished machine, so that its
+// result does not depend on a later Apply.
+func (k *Kind) StoresResults() bool {
+	p := &k.Policy
+	if !k.ReplaysApply() || !savepoint.ByPolicy(k.Strategy) {
+		return false
+	}
+	periodic := p.Events > 0 || p.Every > 0
+	triggered := p.OnPhase == savepoint.On || p.OnError == savepoint.On || p.OnClose == savepoint.On || k.Snapshot != nil
+	return periodic || triggered
+}
+
+// storeResult adds the state's digest to a write that finishes or deletes its machine, which then
+// needs no second write when it leaves the cache. It also adds the snapshot of a finished machine.
+func (d *Draft) storeResult() error {
+	m := d.M
+	k := m.Kind
+	lacksSnapshot := !d.H.Deleted && !d.Snaps.Current
+	wantsSnapshot := lacksSnapshot && d.CanSnapshot() && k.StoresResults()
+	if !wantsSnapshot && !HeadNeedsSum(k, d.Seq, &d.H) {
+		return nil
+	}
+	if m.Live == nil || !m.resumable() {
+		return nil
+	}
+	if err := d.EncodeState(); err != nil {
+		// A state that cannot be encoded could never be loaded or repaired. One that only exceeds
+		// MaxState can be loaded, and must not keep the game from ending.
+		leavesNewState := d.state.grows && !d.H.Deleted
+		if leavesNewState && !onlyTooManyBytes(err) {
+			return err
+		}
+		return nil
+	}
+	if !wantsSnapshot || !d.hasRoomForResult() {
+		return nil
+	}
+	return d.Snapshot(record.SnapshotPhase, nil)
+}
+
+// storeResultBeforeDeletion adds a snapshot of a finished machine whose latest record has none. A
+// deleted machine gets none later, so its result would depend on a later Apply.
+func (d *Draft) storeResultBeforeDeletion() error {
+	m := d.M
+	k := m.Kind
+	if !k.Final[d.H.Phase] || d.H.Snapshot == d.Seq || !k.StoresResults() {
+		return nil
+	}
+	ownState := d.H.Version == k.Packed && !k.DropsFieldsOf(&d.H)
+	if !ownState || m.Live == nil || !m.resumable() {
+		return nil
+	}
+	if err := d.EncodeState(); err != nil {
+		return nil // The deletion does not depend on the snapshot.
+	}
+	if !d.hasRoomForResult() {
+		return nil
+	}
+	d.ensureBase()
+	return d.Snapshot(record.SnapshotPhase, nil)
+}
+
+// A stepUsage is what the drafts of one step hold before they are completed.
+type stepUsage struct {
+	machines, items int
+	bytes           int64
+}
+
+func stepUsageOf(drafts ...*Draft) *stepUsage {
+	used := &stepUsage{machines: len(drafts)}
+	for _, d := range drafts {
+		used.items += 1 + len(d.Made.events) + len(d.Snaps.made)
+		used.bytes += d.Made.size
+	}
+	return used
+}
+
+// hasRoomForResult reports whether a snapshot takes at most half of the draft's share of the room
+// that the engine's limits leave in its step.
+func (d *Draft) hasRoomForResult() bool {
+	limits := d.DB.Eng.Limits()
+	used := d.Snaps.step
+	if used == nil {
+		used = stepUsageOf(d)
+	}
+	size := int64(len(d.Snaps.Encoded)) + SizeOfKeys(d.M.Keys) + WriteOverhead
+	bytesFit := limits.MaxStep == 0 || used.bytes+2*size*int64(used.machines) <= int64(limits.MaxStep)
+	itemsFit := limits.MaxItems == 0 || used.items+2*used.machines <= limits.MaxItems
+	return bytesFit && itemsFit
+}
+
+// flushDue reports whether a write by Store.Go under SnapshotOnly must store the state now, instead
+// of leaving the change in memory.
+func (d *Draft) flushDue() bool {
+	p := &d.M.Kind.Policy
+	unsavedRecords := d.Seq - d.M.Queued
+	if p.Events > 0 && unsavedRecords >= uint64(p.Events) {
+		return true
+	}
+	return d.M.Queued > 0 && intervalOver(p, d)
+}
+
+// intervalOver reports whether Every has elapsed since the latest snapshot. It also reports true if
+// the clock has been set back by as much; otherwise no snapshot would be stored until the clock had
+// caught up.
+func intervalOver(p *config.SnapshotPolicy, d *Draft) bool {
+	since := d.Now - d.lastSnapshot()
+	every := p.Every.Microseconds()
+	if every <= 0 {
+		return false
+	}
+	return since >= every || since <= -every
+}
+
+// WriteOverhead allows for the head, and for the metadata of a record and a snapshot.
+const WriteOverhead = 1 << 10

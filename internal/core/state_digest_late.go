@@ -1,0 +1,206 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/task"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+// lateBytes is the size of a late digest, including its key and map entry; see lateSums.
+const lateBytes = 256
+
+// Limits for the number of late digests.
+var (
+	lateBatch = threshold.New("savepoint.lateBatch", 1024, 1) // this many are stored without waiting for a sweep
+	lateStep  = threshold.New("savepoint.lateStep", 64, 1)    // per group; each occupies a cache entry while it is stored
+	maxLate   = threshold.New("savepoint.maxLate", 1<<16, 1)  // the maximum kept in memory
+)
+
+// lateSums holds "late digests": the state digests of machines that were written to and then
+// evicted, until those digests are stored in the machines' heads. Storing each one immediately
+// would double the number of writes if the cache is small. They are therefore stored in batches:
+// after a sweep of the cache, when lateBatch of them have accumulated, and at Close.
+//
+// If machines are evicted faster than their digests are stored, the digests beyond maxLate are
+// dropped. Such a machine has no digest of its latest state until its next write.
+type lateSums struct {
+	mu  sync.Mutex
+	all map[string]lateSum // by the machine's key
+}
+
+// lateSum is the digest of a machine's state at the time it was evicted.
+type lateSum struct {
+	kind   *Kind
+	id     string
+	seq    uint64
+	digest record.Digest // the digest of the records up to seq
+	sum    record.StateSum
+}
+
+// needsLateSum reports whether a machine that is being evicted needs an entry in lateSums: this
+// process has written to it, and its head lacks a digest of the latest state.
+func needsLateSum(m *Machine) bool {
+	writtenSinceLoad := m.Known && m.Seq > m.Loaded
+	if !writtenSinceLoad || !m.Exists() || m.Failed.Load() {
+		return false
+	}
+	return HeadNeedsSum(m.Kind, m.Seq, &m.H)
+}
+
+// KeepSums computes the state digests of the evicted machines in left, and adds them to db.late. It
+// starts storing the digests in the background if there are enough for a batch, or if swept is set,
+// which means that the cache has just been swept for expired machines.
+func (db *DB) KeepSums(left []*Machine, swept bool) {
+	s := &db.Late
+	for _, m := range left {
+		l, err := db.lateSumOf(m)
+		if err != nil {
+			db.Log.Warn("cannot compute the state digest of a machine, so none is stored: no data is lost, but Store.Verify has one checksum fewer to compare a replay with", "kind", m.Kind.Name, "id", m.ID, "error", err)
+			continue
+		}
+		s.add(m.Key, l)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	db.Cache.late.Store(int64(len(s.all)))
+	batchDue := len(s.all) >= lateBatch || swept
+	if len(s.all) == 0 || !batchDue {
+		return
+	}
+	db.Tasks.Start(task.Task{Name: "store state digests", Stage: task.BeforeWrites, Run: func(ctx context.Context) error {
+		// The task is not retried, because storeSums drops the digests that it fails to store.
+		if err := db.StoreSums(ctx); err != nil && ctx.Err() == nil {
+			db.Log.Warn("cannot store state digests (checksums that Store.Verify compares a replay with); no events or states are lost", "error", err)
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		db.Cache.late.Store(int64(len(s.all)))
+		return nil
+	}})
+}
+
+func (s *lateSums) add(key string, l lateSum) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.all == nil {
+		s.all = map[string]lateSum{}
+	}
+	if _, known := s.all[key]; known || len(s.all) < maxLate {
+		s.all[key] = l
+	}
+}
+
+func (s *lateSums) Count() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.all)
+}
+
+// lateSumOf returns the digest of an evicted machine's state.
+func (db *DB) lateSumOf(m *Machine) (l lateSum, err error) {
+	if err := m.Acquire(db.Background, callback.Library); err != nil {
+		return l, err
+	}
+	defer m.Release()
+	err = db.Callbacks.Run(func() error {
+		var err error
+		enc := m.Encoded.State
+		if !m.Encoded.Current(m.Seq) {
+			if err = m.decodeLive(); err == nil {
+				enc, err = EncodeProven(db, m, nil, nil)
+			}
+		}
+		if err == nil {
+			l = lateSum{kind: m.Kind, id: m.ID, seq: m.Seq, digest: m.H.Digest}
+			l.sum, err = SumState(m.Kind, enc)
+		}
+		return err
+	})
+	m.Forget() // A Ref may still point to it.
+	return l, err
+}
+
+// StoreSums stores the digests that db.late holds for evicted machines. It continues after an
+// error, unless writing has stopped or ctx is done, and returns all errors.
+func (db *DB) StoreSums(ctx context.Context) error {
+	s := &db.Late
+	s.mu.Lock()
+	all := slices.Collect(maps.Values(s.all))
+	s.mu.Unlock()
+	var errs []error
+	step := lateStep
+	if db.Closed.Load() { // The cache is no longer needed.
+		step = lateBatch
+	}
+	for some := range slices.Chunk(all, step) {
+		type queued struct {
+			machine *Machine
+			ack     *Ack
+		}
+		var writes []queued
+		for i := range some {
+			m, ack, err := db.storeSum(ctx, &some[i])
+			errs = append(errs, err)
+			if ack != nil {
+				writes = append(writes, queued{m, ack})
+			}
+		}
+		for _, w := range writes {
+			_, err := w.ack.Wait(ctx)
+			lostRace := err != nil && w.ack.Resolved() && w.ack.LostToOtherProcess()
+			if lostRace { // Another process wrote to the machine and is responsible for its digest.
+				err = nil
+			}
+			errs = append(errs, err, db.DropUnused(ctx, w.machine))
+		}
+		if ctx.Err() != nil || db.Writable() != nil {
+			break
+		}
+		s.remove(some)
+	}
+	return errors.Join(errs...)
+}
+
+// storeSum queues a write that adds the state digest l to the head of its machine. It returns a nil
+// Ack if there is nothing to write, because the machine has been written to since it was evicted.
+func (db *DB) storeSum(ctx context.Context, l *lateSum) (*Machine, *Ack, error) {
+	return db.AmendHead(ctx, l.kind.At(l.id), func(h *record.Head, seq uint64) bool {
+		belongs := l.belongsIn(h, seq)
+		h.State, h.StateSeq = l.sum, l.seq
+		return belongs
+	})
+}
+
+// remove removes digests after they have been stored or have failed to be stored.
+func (s *lateSums) remove(some []lateSum) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, l := range some {
+		if key := l.kind.KeyOf(l.id); s.all[key] == l {
+			delete(s.all, key)
+		}
+	}
+}
+
+// belongsIn reports whether l should be added to h, a machine's head at seq: h describes the same
+// records as l, and has no digest of the latest state yet.
+func (l *lateSum) belongsIn(h *record.Head, seq uint64) bool {
+	return l.seq == seq && l.digest == h.Digest && HeadNeedsSum(l.kind, seq, h)
+}
+
+// AddTo copies the state digest that s holds for a machine, if there is one and it still fits, into
+// h, the machine's head at seq.
+func (s *lateSums) AddTo(h *record.Head, key string, seq uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l, ok := s.all[key]; ok && l.belongsIn(h, seq) {
+		h.State, h.StateSeq = l.sum, l.seq
+	}
+}

@@ -1,0 +1,226 @@
+package core
+
+import (
+	"fmt"
+	"reflect"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/run/sampling"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+)
+
+// After each Apply the state is normalized: a walk gives it the form in which it comes back from
+// its encoding. Kind.Normalized lets most events on a large state skip the walk. The declaration
+// may be false, so the live state and its replays are kept equal without relying on it:
+//
+//  1. A record whose walk was skipped has the flag Envelope.Unwalked. Replays follow that flag,
+//     not the declaration, so they skip exactly the same walks in every process.
+//  2. An unmarked event that follows marked ones normalizes the state before Apply too. It
+//     therefore does not matter whether a replay starts from a snapshot between them.
+//  3. The first event after a state was rebuilt is never marked, since an earlier process may have
+//     stored a snapshot there and then stopped trusting the declaration.
+//  4. The declaration is checked by each walk that is not skipped, and before the state is encoded
+//     to be stored. After a failed check no more records are marked, and the state is replaced by
+//     a replay of its records before it is stored.
+//
+// With or without the declaration, a type needs no walk if it has no pointers, times, interfaces,
+// checked map keys or fields that a tag clears, and no two slices or maps of the same type.
+
+// normalization holds what a kind needs in order to decide whether the state must be normalized
+// after an Apply. Normalizing visits the entire state, which is called a walk.
+type normalization struct {
+	declared  bool        // Kind.Normalized
+	Disproved atomic.Bool // an Apply has broken that promise
+	Testing   atomic.Bool // savepointtest checks it after every event, also in replays
+
+	report func(id, by string, problem error) // set by Register
+	shared kindSharing
+}
+
+// trusted reports whether Kind.Normalized is set and no check has found it to be false.
+func (n *normalization) trusted() bool { return n.declared && !n.Disproved.Load() }
+
+// skipsWalk reports whether normalizing the state (the walk) can be skipped after the draft's next
+// event.
+func (d *Draft) skipsWalk() bool {
+	n := &d.M.Kind.Normal
+	if !n.trusted() || n.Testing.Load() {
+		return false
+	}
+	// The first event after a rebuild is always walked; see rule 3 above.
+	return d.M.Walked && !d.state.compared && d.stateSize() > sampling.SmallState
+}
+
+// normalize normalizes value, a *S, in place after an event of type t was applied to it. It fails
+// if encoding the state would lose data. marks and elements are as in codec.Settler.Count.
+func (k *Kind) normalize(id string, t *EventType, value any, marks *codec.Marks) (elements int64, err error) {
+	if k.settler == nil || t.settled {
+		return 0, nil
+	}
+	if k.Normal.trusted() {
+		if elements, err = k.checkNormalized(value, marks); err == nil {
+			return elements, nil
+		}
+		k.CheckDeclaration(id, t, value)
+	}
+	defer savepoint.Guard("a method of the state", &err)
+	if elements, err = k.settler.Count(value, false, marks); err != nil {
+		return 0, fmt.Errorf("%w: Apply leaves a state that cannot be stored as it is: %w", savepoint.ErrBadEvent, err)
+	}
+	return elements, nil
+}
+
+// checkNormalized returns an error if value, a *S, is not normalized. The rest is as in normalize.
+func (k *Kind) checkNormalized(value any, marks *codec.Marks) (elements int64, err error) {
+	if k.settler == nil {
+		return 0, nil
+	}
+	defer savepoint.Guard("a method of the state", &err)
+	return k.settler.Count(value, true, marks)
+}
+
+func (k *Kind) isNormalized(value any) bool {
+	_, err := k.checkNormalized(value, nil)
+	return err == nil
+}
+
+// CheckDeclaration reports whether value, a *S, is already normalized, as Kind.Normalized promises.
+// If it is not, the kind stops trusting that promise. t is the type of the event to blame, or nil
+// if that is unknown.
+func (k *Kind) CheckDeclaration(id string, t *EventType, value any) bool {
+	_, problem := k.checkNormalized(value, nil)
+	if problem == nil {
+		return true
+	}
+	if !k.Normal.declared {
+		return false
+	}
+	alreadyReported := k.Normal.Disproved.Swap(true)
+	if !alreadyReported {
+		by := "an Apply"
+		if t != nil {
+			by = "Apply of event " + t.Name
+		}
+		k.Normal.report(id, by, problem)
+	}
+	return false
+}
+
+// makeUpWalks normalizes value, a *S, belatedly, after events for which normalization was skipped.
+// It is too late to reject those events. So if the state refers to the same pointer or map twice,
+// each reference gets its own copy, as it would in a snapshot. A state that cannot be encoded is
+// left unchanged for the next event to repair.
+func (k *Kind) makeUpWalks(id string, value any) {
+	if k.CheckDeclaration(id, nil, value) {
+		return
+	}
+	enc, err := k.Encode(value)
+	if err != nil {
+		return
+	}
+	if st, err := k.Decode(enc); err == nil {
+		reflect.ValueOf(value).Elem().Set(reflect.ValueOf(k.Value(st)).Elem())
+	}
+}
+
+// CheckSkipped reports whether the live state is normalized, as Kind.Normalized promises. It
+// examines the state only if normalization was skipped for some events.
+func (m *Machine) CheckSkipped() bool {
+	if m.unwalked {
+		m.unwalked = !m.Kind.CheckDeclaration(m.ID, nil, m.Kind.Value(m.Live))
+		m.Walked = m.Walked && !m.unwalked
+	}
+	return !m.unwalked
+}
+
+// applyLive applies a decoded event to the live state. Unless the draft skips normalization, it
+// then audits the new state for data that encoding would lose, and normalizes it. scope selects
+// what the audit examines.
+func (d *Draft) applyLive(t *EventType, ev any, size int, scope codec.Scope) (err error) {
+	m := d.M
+	k := m.Kind
+	value := d.Value()
+	d.state.touched = true
+	if m.unwalked && !d.state.skipsWalk {
+		k.makeUpWalks(m.ID, value)
+	}
+	m.unwalked = d.state.skipsWalk
+	m.Walked = true
+	if m.marks == nil && k.settler != nil && t.sharing.surface != nil {
+		m.marks = new(WalkMarks)
+	}
+	var p probe
+	p.begin(k, t, value, m.marks, m.unwalked)
+	var start time.Time
+	large := d.stateSize() > sampling.SmallState
+	if large {
+		start = time.Now()
+	}
+	if err := k.apply(ev, value, &d.meta); err != nil {
+		return err
+	}
+	var apply, walk time.Duration
+	if large {
+		apply = time.Since(start)
+	}
+	var elements int64
+	needsWalk := k.settler != nil || scope != 0
+	if needsWalk && !m.unwalked {
+		if elements, err = d.normalizeAudited(t, scope, &p.nested); err != nil {
+			return err
+		}
+		if large {
+			walk = time.Since(start) - apply
+			d.noteWalk(t, apply, walk)
+		}
+	}
+	elements += p.end(k, m.ID, t, value, m.marks, m.unwalked)
+	d.noteElements(elements)
+	if large {
+		d.addReplayCost(apply, walk+time.Duration(size)*replayPerByte)
+	}
+	return nil
+}
+
+// applyEvent is the counterpart of draft.applyLive for a replay. ev has the type r.typ. unwalked
+// reports whether normalization was skipped when the event was first appended.
+func (r *Replay) applyEvent(ev any, unwalked bool) error {
+	k := r.Kind
+	value := k.Value(r.St)
+	if r.Unwalked && !unwalked {
+		k.makeUpWalks(r.ID, value)
+	}
+	r.Unwalked = unwalked
+	return k.ApplyToCopy(r.ID, r.Typ, ev, value, &r.meta, &r.Marks, unwalked)
+}
+
+// ApplyToCopy applies an event of type t to value, a *S that is not a live state, and normalizes
+// the result unless unwalked is set.
+func (k *Kind) ApplyToCopy(id string, t *EventType, ev, value any, meta *savepoint.Meta, last *WalkMarks, unwalked bool) error {
+	var p probe
+	p.begin(k, t, value, last, unwalked)
+	if err := k.apply(ev, value, meta); err != nil {
+		return err
+	}
+	if !unwalked {
+		if _, err := k.normalize(id, t, value, &p.nested); err != nil {
+			return err
+		}
+	} else if k.Normal.Testing.Load() && k.Normal.trusted() {
+		k.CheckDeclaration(id, t, value)
+	}
+	p.end(k, id, t, value, last, unwalked)
+	return nil
+}
+
+// reportNotNormalized logs and counts that a kind sets Kind.Normalized, but has a state that is not
+// normalized. by names the Apply that produced the state.
+func (db *DB) reportNotNormalized(k *Kind, id, by string, problem error) {
+	text := fmt.Sprintf("%s leaves a %s that is not normalized, so Kind.Normalized is ignored: %v; correct the Apply, or remove Kind.Normalized",
+		by, k.Name, problem)
+	db.Log.Error(text, "kind", k.Name, "id", id)
+	db.Metrics.losses.notNormalized.Add(1)
+	db.Metrics.losses.add(text)
+}

@@ -1,0 +1,157 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/histogram"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/health"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// Stats implements DB.Stats of the root package.
+func (db *DB) Stats() report.Stats {
+	m := db.Metrics
+	s := report.Stats{Operations: map[string]report.Latency{}, Errors: map[string]struct{ Refused, Failed int64 }{}, Uptime: time.Since(m.Start)}
+	var joined [ops]histogram.Histogram
+	byName := map[string]*histogram.Histogram{}
+	for o := range ops {
+		name := o.String()
+		h := byName[name]
+		if h == nil {
+			h = &joined[o]
+			byName[name] = h
+		}
+		h.Merge(&m.Latency[o])
+		errs := s.Errors[name]
+		errs.Refused += m.refused[o].Load()
+		errs.Failed += m.Failed[o].Load()
+		if errs.Refused+errs.Failed > 0 {
+			s.Errors[name] = errs
+		}
+		s.Refused += m.refused[o].Load()
+		if o >= opLoad {
+			s.FailedReads += m.Failed[o].Load()
+		} else {
+			s.FailedWrites += m.Failed[o].Load()
+		}
+	}
+	for name, h := range byName {
+		if l := report.Latency(h.Summary()); l.Count > 0 {
+			s.Operations[name] = l
+		}
+	}
+	for _, o := range []Op{OpAppend, OpUpdate, OpGo, OpGoUpdate, opSave, opAcross} {
+		s.Saves += m.Latency[o].Count()
+	}
+	s.Loads = m.Latency[opLoad].Count() + m.views.Load()
+	s.Snapshots, s.Recoveries = m.snapshots.Load(), m.Latency[OpRecover].Count()
+	s.Checked, s.Lost = m.Checked.Load(), m.Lost.Load()
+	s.Conflicts, s.Illegal = m.conflicts.Load(), m.illegal.Load()
+	s.Commit = report.Latency(m.commitTime.Summary())
+	s.Groups = m.groups.Load()
+	s.Steps = m.grouped.Load()
+	s.Rebuild, s.Fallbacks = report.Latency(m.rebuildTime.Summary()), m.fallbacks.Load()
+	if at := m.backup.Load(); at > 0 {
+		s.Backup = time.UnixMicro(at)
+	}
+	db.Backup.Count(&s)
+	s.Positions = m.position.Load()
+	s.Feeds = db.Projections.Stats(m.recorded.Load())
+	s.Mutations, s.Nondeterminism = m.Mutations.snapshot()
+	s.NotNormalized = m.losses.notNormalized.Load()
+	s.Verification, s.Scrub = db.Maintainer.Stats(), db.Scrub.Stats()
+
+	c := db.Cache
+	c.mu.Lock()
+	s.Cache = report.CacheStats{Hits: m.hits.Load(), SecondHits: m.secondHits.Load(), Misses: m.misses.Load(),
+		Live: len(c.live.all), Encoded: len(c.encoded.all), Bytes: c.size, LiveBytes: c.liveSize,
+		Evicted: c.evicted, Demoted: c.demoted, Expired: c.expired}
+	c.mu.Unlock()
+	if uses := s.Cache.Hits + s.Cache.SecondHits + s.Cache.Misses; uses > 0 {
+		s.Cache.Rate = float64(s.Cache.Hits+s.Cache.SecondHits) / float64(uses)
+	}
+	s.Queue.Steps, s.Queue.Bytes = db.Queue.Len()
+	s.Queue.Limit = db.Opt.Queue
+	if since := db.Committer.Since.Load(); since > 0 {
+		s.Queue.Committing = time.Since(m.Start) - time.Duration(since)
+	}
+	s.Log.Dropped, s.Log.Failed = db.Logs.Lost()
+	s.Hooks.Dropped, s.Hooks.Failed = db.Hooks.lost()
+	s.Timers = db.timerStats()
+	s.Retention = db.Retainer.Stats()
+	s.Mirrors = db.Mirrors.Stats()
+	s.StaleListed, _ = db.Catalog.StaleMachines()
+	s.Quarantined, s.Unusable = db.Quarantine.count()
+	if names := db.Kinds.Unregistered.Load(); names != nil {
+		s.Unregistered = slices.DeleteFunc(slices.Clone(*names), db.Kinds.Has)
+	}
+	size, silent := m.Size.Read(func(ctx context.Context) (engine.Size, error) {
+		db.stopWithFile() // Like Size, it can block on the disk, so it needs the gauge's timeout.
+		return db.Eng.Size(ctx)
+	}, db.slowness())
+	if why := db.Committer.Stopped.Load(); why != nil {
+		s.Stopped = *why
+	}
+	s.Copies, s.Unavailable = report.CopyStats(size.Copies), silent
+	s.Machines = size.Machines
+	s.FileBytes = size.FileBytes
+	s.FileFree = size.FileFree
+	s.DiskFree, s.DiskBytes = size.DiskFree, size.DiskBytes
+	return s
+}
+
+// CheckHealth implements DB.Health of the root package.
+func (db *DB) CheckHealth() report.Health {
+	c := &health.Counts{Stats: db.Stats(), NoCache: db.Opt.Cache.Off, CacheMachines: db.Opt.Cache.Machines}
+	if db.Owner != nil && !db.Closed.Load() {
+		if err := db.Owner.Held(); errors.Is(err, savepoint.ErrUnavailable) {
+			c.Unsure = err
+		} else if c.Stopped == nil {
+			c.Stopped = err
+		}
+	}
+	c.RunsTimers = !db.Opt.Shared && !db.Opt.ReadOnly
+	c.StrictLease = db.Opt.Backup.Strict
+	c.CommitFailed = db.Committer.failedAt.Load()
+	c.Commits.Merge(&db.Metrics.commitTime)
+	c.Losses = db.Metrics.losses.healthReasons()
+	c.Unsaved = db.unsavedGames()
+	_, c.Stale = db.Catalog.StaleMachines()
+	c.Unconfigured = db.Backup.Unconfigured()
+	c.Unmounted = db.Unmounted
+	c.RetentionFailing = db.Retainer.Failing()
+	c.Reasons = append(c.Reasons, db.Outdated.Reasons()...)
+	for _, h := range db.Opt.Hooks {
+		if h.Health != nil {
+			c.Reasons = append(c.Reasons, AskHook(db.Log, "Health", h.Health)...)
+		}
+	}
+	return db.Health.Health(c, time.Now())
+}
+
+// timerStats returns Stats.Timers.
+func (db *DB) timerStats() map[string]report.TimerStats {
+	all := map[string]report.TimerStats{}
+	kinds, _ := db.Kinds.Named(nil)
+	for _, k := range kinds {
+		if k.Timer != nil && !k.Untyped() {
+			all[k.Name] = k.Timers.Stats(db.Opt.Now(), db.Metrics.Start)
+		}
+	}
+	return all
+}
+
+// slowness returns how long the engine may take to report its size before it counts as
+// unreachable; see health.SizeGauge. A local file gets 10 seconds, because a disk under load can be
+// slow. For a database server the result is 0, so that only the gauge's own short timeout applies.
+func (db *DB) slowness() time.Duration {
+	if db.Owner != nil || db.Opt.Shared {
+		return 0
+	}
+	return 10 * time.Second
+}

@@ -1,0 +1,19 @@
+package core
+
+import "context"
+
+// Upcalls holds the only calls from the core to the features.
+type Upcalls interface {
+	// NextTimer returns the timer of a draft's new state. Each write calls it while RunTimers runs,
+	// with the machine's lock held.
+	NextTimer(d *Draft) DraftTimer
+	// StateAt returns the *State[S] that a machine had after record seq. A Save calls it without the
+	// lock, to find the common ancestor for a merge.
+	StateAt(ctx context.Context, db *DB, at Address, seq uint64) (any, error)
+	// CheckRebuilt compares what lists know about a machine with r. Each rebuild of a latest state
+	// calls it.
+	CheckRebuilt(db *DB, k *Kind, id string, r *RebuiltState)
+	// GoBack converts a draft's result to the older version, or rejects the write. Each write calls it
+	// while its kind is rolled back, with the machine's lock held.
+	GoBack(ctx context.Context, d *Draft) error
+}

@@ -1,0 +1,650 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/queue"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/plural"
+)
+
+// The first half of every write runs in the caller's goroutine: lock the machine, reserve a queue
+// slot, fill a draft, queue its step, and unlock. The second half is in core_commit.go.
+//
+// No call waits for a slot while it holds a machine's lock. Only DB.Update waits for a lock while
+// it holds a slot or other locks. It lets other writes use its slot while it waits, and releases
+// the locks after a second. A stuck callback therefore ties up its machines and at most one slot,
+// and the callers that wait for those machines tie up nothing.
+
+// Request describes the target, operation and options of a write.
+type Request struct {
+	Address
+	Op  Op
+	Opt *savepoint.WriteOptions
+}
+
+// Write is the common path of all writes to one machine. fn fills the draft, and rejects the write
+// by returning an error. write returns once the step is queued or rejected.
+func (db *DB) Write(ctx context.Context, r Request, fn func(*Draft) error) *Ack {
+	ack, err := db.DraftAndQueue(ctx, r, fn)
+	if err != nil {
+		db.Metrics.Refuse(r.Op, err)
+		return Refused(err)
+	}
+	return ack
+}
+
+func (db *DB) DraftAndQueue(ctx context.Context, r Request, fn func(*Draft) error) (result *Ack, failure error) {
+	start := time.Now()
+	m, read, err := db.acquireForWrite(ctx, r, start)
+	if err != nil {
+		return nil, err
+	}
+	var d *Draft
+	var ack *Ack
+	var premises []premise
+	queued := false
+	defer func() { // deferred because a callback may call runtime.Goexit
+		if !queued {
+			if d != nil {
+				d.rollback()
+			}
+			m.counts.refused.Add(1)
+			db.Queue.Release()
+		}
+		db.Release(m)
+		// A callback may have kept the draft of another op, in its Machine.
+		reusable := r.Op == OpAppend || r.Op == OpGo
+		if d != nil && reusable {
+			d.free()
+		}
+		if err := db.awaitPremises(ctx, premises); err != nil {
+			result, failure = Refused(fmt.Errorf("%s %s %q: %w", r.Op.phrase(), r.Kind.Name, r.ID, err)), nil
+		}
+	}()
+	err = db.Callbacks.Run(func() (err error) {
+		d = NewDraft(db, m, r.Opt, read)
+		if err := d.fill(r.Op, fn); err != nil {
+			return err
+		}
+		ack, err = d.queue(ctx, r.Op, start)
+		return err
+	})
+	if err == nil {
+		queued = true
+		return ack, nil
+	}
+	decided := !errors.Is(err, savepoint.ErrUnavailable) // Otherwise the call may have used up its timeout.
+	if decided && !m.compared {
+		if err := db.recheck(ctx, m); err != nil {
+			return undecidedAck(d.errorf(r.Op.phrase(), err)), nil
+		}
+	}
+	mayWait := r.Op != OpGo && r.Op != OpGoUpdate && r.Op != OpFlush
+	if decided && mayWait {
+		premises = db.premisesOf(m)
+	}
+	db.Hooks.refused(m, r.Op, start, err)
+	return nil, d.errorf(r.Op.phrase(), err)
+}
+
+// acquireForWrite returns the request's machine, loaded and locked, and reserves a queue slot. The
+// caller passes the current time as now, and usually gets it back, so that one clock reading serves
+// the entire write. If acquireForWrite had to wait or to load the machine, it returns a later time
+// or the zero time instead.
+func (db *DB) acquireForWrite(ctx context.Context, r Request, now time.Time) (*Machine, time.Time, error) {
+	who := callback.Call
+	if r.Op == OpFlush { // An internal write, which Close makes after the database is closed to other callers.
+		who = callback.Library
+	} else if db.Closed.Load() {
+		return nil, now, savepoint.ErrClosed
+	}
+	if err := db.Writable(); err != nil {
+		return nil, now, err
+	}
+	for {
+		if db.Owner != nil && r.Opt.NoWait {
+			if err := db.Owner.Held(); err != nil {
+				return nil, now, stoppedIfLost(err)
+			}
+		}
+		var err error
+		m := db.acquireLive(r.Address, now)
+		if m == nil {
+			if err = CheckID(r.ID); err == nil {
+				m, err = db.Acquire(ctx, r.Address, who)
+			}
+			now = time.Time{}
+		}
+		if err != nil {
+			return nil, now, err
+		}
+		if err = db.reserve(ctx); err == nil {
+			return m, now, nil
+		}
+		db.Release(m)
+		if r.Opt.NoWait || !errors.Is(err, savepoint.ErrBusy) {
+			return nil, now, err
+		}
+		if err := db.awaitSlot(ctx); err != nil {
+			return nil, now, err
+		}
+		now = time.Now()
+	}
+}
+
+// Writable returns the reason why nothing can be written, or nil.
+func (db *DB) Writable() error {
+	if err := db.Callbacks.CheckAlone(); err != nil {
+		return err
+	}
+	if db.Opt.ReadOnly {
+		return fmt.Errorf("%w: %s was opened with Options.ReadOnly", savepoint.ErrReadOnly, db.Path)
+	}
+	if why := db.Committer.Stopped.Load(); why != nil {
+		if errors.Is(*why, savepoint.ErrInDoubt) { // that was another write
+			return fmt.Errorf("%w: %v", savepoint.ErrStopped, *why)
+		}
+		return fmt.Errorf("%w: %w", savepoint.ErrStopped, *why)
+	}
+	return nil
+}
+
+// reserve reserves a queue slot without waiting. It returns ErrBusy if the queue is full.
+func (db *DB) reserve(ctx context.Context) error {
+	err := db.Queue.Reserve(ctx)
+	if errors.Is(err, queue.ErrFull) {
+		n, bytes := db.Queue.Len()
+		return fmt.Errorf("%w: the write queue is full: %s with %d bytes %s queued", savepoint.ErrBusy, plural.Count(n, "write"), bytes, plural.Pick(n, "is", "are"))
+	}
+	return queueError(err)
+}
+
+// awaitSlot waits until the queue has a free slot. Another goroutine may take it first.
+func (db *DB) awaitSlot(ctx context.Context) error {
+	start := db.Timeout.Now()
+	err := db.Timeout.limit(ctx, func(ctx context.Context) error { return db.Callbacks.Await(ctx, db.Queue.Await) })
+	if err == nil {
+		err = db.Timeout.since(start)
+	}
+	return queueError(err)
+}
+
+// queueError converts an error from the queue to one of this package.
+func queueError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, queue.ErrClosed):
+		return savepoint.ErrClosed
+	}
+	return fmt.Errorf("wait for a queue slot: %w", err)
+}
+
+// fill calls draft.begin, and then calls fn to fill the draft. It skips fn if the write repeats an
+// earlier idempotency key or a condition such as IfSeq fails.
+//
+// Append, Go and Save are exceptions, because begin needs a hash of their content. For them, fill
+// calls only fn, which must call begin itself.
+func (d *Draft) fill(op Op, fn func(*Draft) error) error {
+	d.state.unsaved = op == OpGo || op == OpGoUpdate
+	hashesContent := op == OpAppend || op == OpGo || op == opSave
+	if !hashesContent {
+		var sum uint64
+		if op == opDelete {
+			sum = DeletionSum
+		}
+		if done, err := d.begin(sum); done || err != nil {
+			return err
+		}
+	}
+	return fn(d)
+}
+
+// refusal converts the error of a game rule into a *RefusedError for the draft's machine; see the
+// function refusal. event is the name of the rejected record. For a Save, the error has no event
+// name.
+func (d *Draft) refusal(event string, why, err error) error {
+	if event == ReplacedName {
+		event = ""
+	}
+	return savepoint.Refusal(d.M.Kind.Name, d.M.ID, event, why, err)
+}
+
+// begin checks whether the write repeats an earlier one with the same idempotency key, and then
+// checks its conditions, such as IfSeq. sum is the hash of the write's content. done reports that
+// the write is a repeat; the draft then holds the earlier write's Ack.
+func (d *Draft) begin(sum uint64) (done bool, err error) {
+	d.key.sum = sum
+	d.key.actor = d.Opt.Actor
+	d.key.earlier, done, err = d.M.findKey(d.Opt.Key, d.Opt.Actor, sum)
+	if done || err != nil {
+		return done, err
+	}
+	return false, d.M.checkConditions(&d.Opt.Conditions)
+}
+
+// checkConditions returns an error if m does not satisfy MustExist or IfSeq.
+func (m *Machine) checkConditions(c *savepoint.Conditions) error {
+	if c.MustExist && !m.Exists() {
+		return NotFoundError(m)
+	}
+	if !c.HasIfSeq {
+		return nil
+	}
+	absentAsExpected := c.IfSeq == 0 && !m.Exists()
+	if c.IfSeq == m.Seq || absentAsExpected {
+		return nil
+	}
+	return &savepoint.ConflictError{Kind: m.Kind.Name, ID: m.ID, Want: c.IfSeq, Have: m.Seq}
+}
+
+// queue queues the step of a filled draft and returns the write's Ack. It consumes the reserved
+// queue slot unless it returns an error. If the draft changes nothing, the Ack resolves once the
+// state that the caller has seen is durable.
+func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error) {
+	d.reclaimFromCallback()
+	if err := d.auditResult(); err != nil {
+		return nil, err
+	}
+	db := d.DB
+	m := d.M
+	async := op == OpGo || op == OpGoUpdate
+	repeatsLoadedKey := d.key.earlier != nil && d.key.earlier.of == nil
+	if repeatsLoadedKey && db.unconfirmed(m) {
+		return db.confirm(ctx, m, d.key.earlier), nil
+	}
+	if d.Empty() && m.Unsaved != nil && !async {
+		if err := d.Snapshot(record.SnapshotInterval, nil); err != nil { // what the caller has seen must be durable on return
+			return nil, err
+		}
+	}
+	empty := d.Empty()
+	if empty && !d.needsEngineCheck(op) {
+		ack := d.key.earlier
+		if ack == nil {
+			ack = m.awaited().follow(m.head())
+			mayBeRetryWithoutKey := d.byKeep || op == opSave || op == opDelete
+			if mayBeRetryWithoutKey && m.Idle() && db.unconfirmed(m) {
+				return db.confirm(ctx, m, ack), nil
+			}
+		}
+		db.Queue.Release()
+		return ack, nil
+	}
+	ack := NewAck(op, start)
+	mayStayInMemory := async && !empty && m.Kind.Strategy == savepoint.SnapshotOnly
+	if mayStayInMemory && !d.mustStoreNow() {
+		d.publishUnsaved(ack)
+		db.Queue.Release()
+		return ack, nil
+	}
+	w := &d.Made.step.oneWrite[0]
+	if err := d.complete(ctx, w); err != nil {
+		return nil, err
+	}
+	if err := db.Fits(w, d.Made.size); err != nil {
+		return nil, err
+	}
+	migrated := d.first
+	d.publish(ack)
+	if d.key.earlier == nil && !empty {
+		db.Hooks.addWriteReport(ack, m, withFirst(migrated, d.Made.events))
+	}
+	m.setQueued(w, ack)
+	ack.head = PublicHead(m.Kind, m.ID, m.Seq, &m.H)
+	ack.kind = m.Kind
+	ack.digest = digestAfter(w, &m.H)
+	s := d.takeStep()
+	s.setWrite(ack, m)
+	s.acks = m.takeUnsaved()
+	d.addMigrationTo(s)
+	db.push(s, d.Made.size)
+	if d.key.earlier != nil { // the step only makes the earlier write durable
+		return d.key.earlier, nil
+	}
+	return ack, nil
+}
+
+// mustStoreNow reports whether a write by Go or GoUpdate under SnapshotOnly has to be queued,
+// instead of staying in memory.
+func (d *Draft) mustStoreNow() bool {
+	hasBecause := d.Snaps.because != "" // Only a snapshot can store it.
+	migratesOrRollsBack := d.first != nil || d.Back != nil
+	return hasBecause || migratesOrRollsBack || d.flushDue() || d.DB.Closed.Load()
+}
+
+// publishUnsaved accepts the draft as an unsaved write, which stays in memory. ack resolves once a
+// later step has stored the state.
+func (d *Draft) publishUnsaved(ack *Ack) {
+	db := d.DB
+	m := d.M
+	d.askTimer()
+	d.publish(ack)
+	db.Hooks.addWriteReport(ack, m, d.Made.events)
+	ack.head = m.head()
+	ack.kind = m.Kind
+	ack.digest = m.H.Digest
+	ack.unsaved = db.Callbacks
+	m.addUnsaved(ack)
+	db.saveLater(m)
+	db.wakeViews(m)
+}
+
+// needsEngineCheck reports whether an empty draft must be written anyway, so that the engine checks
+// that the caller has seen the latest state. Unsaved writes get that check when they are stored.
+func (d *Draft) needsEngineCheck(op Op) bool {
+	m := d.M
+	mayBeStale := !m.compared && m.Seq > 0
+	if !mayBeStale || m.Unsaved != nil {
+		return false
+	}
+	repeat := d.key.earlier != nil
+	maintenance := op == OpFlush || op == OpMigrate
+	return !repeat && !maintenance
+}
+
+// complete adds what every write needs, including any snapshot that the policy calls for and the
+// pruning of older ones. It then fills in w, which must be zero, with the engine's write.
+func (d *Draft) complete(ctx context.Context, w *engine.Write) error {
+	m := d.M
+	k := m.Kind
+	if k.Erasable {
+		if err := d.DB.Erasure.MakeKey(ctx, m.Key, m.Seq == 0); err != nil {
+			return err
+		}
+	}
+	d.ensureBase()
+	back := false
+	if d.Back != nil {
+		if err := d.checkReinstated(); err != nil {
+			return err
+		}
+		back = d.goesBack()
+	}
+	superseded := back && !d.H.Deleted && k.Strategy == savepoint.SnapshotOnly // goBack stores the state.
+	reason, due := d.snapshotDue()
+	if due && !superseded && d.acceptsDueSnapshot() {
+		if err := d.Snapshot(reason, tagsFor(reason)); err != nil {
+			return err
+		}
+	}
+	if back {
+		if err := d.DB.Above.GoBack(ctx, d); err != nil {
+			return err
+		}
+	} else if d.ends() {
+		if err := d.storeResult(); err != nil {
+			return err
+		}
+	}
+	if d.Snaps.Current && k.Policy.Prunes() {
+		if err := d.prune(ctx); err != nil {
+			return err
+		}
+	}
+	if !d.Empty() { // Otherwise the write only checks that the machine is unchanged.
+		if len(m.damaged) > 0 {
+			d.repairSnapshots(ctx)
+		}
+		d.sumLive()
+		d.H.Labels = nil
+		d.H.Derived = nil
+		for _, derive := range k.derive {
+			if err := derive(d); err != nil {
+				return err
+			}
+		}
+		if d.H.HandedBack {
+			d.H.Labels = nil // They may be the reason for the rollback. List computes them.
+		}
+	}
+	d.engineWrite(w)
+	return nil
+}
+
+// acceptsDueSnapshot reports whether a snapshot that the policy calls for should be added: the
+// draft has none at its seq yet, the state has changed, and it may be stored.
+func (d *Draft) acceptsDueSnapshot() bool {
+	m := d.M
+	stateChanged := d.Seq > m.Seq || m.Unsaved != nil
+	if d.Snaps.Current || !stateChanged || !d.CanSnapshot() {
+		return false
+	}
+	if d.Snaps.optional {
+		return m.CheckSkipped()
+	}
+	return true
+}
+
+// ends reports whether the draft adds records that finish or delete its machine.
+func (d *Draft) ends() bool {
+	m := d.M
+	moved := d.H.Phase != m.H.Phase || d.H.Deleted || m.Seq == 0
+	if !moved && len(d.Made.events) > 1 { // The records may leave the phase and return to it.
+		moved = d.changesPhase()
+	}
+	return moved && d.Seq > m.Seq && m.Kind.Ended(&d.H)
+}
+
+// completeInTx is like complete, for a draft that is part of a DB.Update. The draft may be empty,
+// if the Update has only read a state that is not durable yet. Its write then changes nothing, but
+// makes the entire step fail if that state is not stored.
+func (d *Draft) completeInTx(ctx context.Context) (w engine.Write, err error) {
+	if err := d.auditResult(); err != nil {
+		return w, err
+	}
+	if d.Empty() && d.M.Unsaved != nil {
+		if err := d.Snapshot(record.SnapshotInterval, nil); err != nil {
+			return w, err
+		}
+	}
+	err = d.complete(ctx, &w)
+	return w, err
+}
+
+// engineWrite fills in w, which must be zero, from the draft's contents so far.
+func (d *Draft) engineWrite(w *engine.Write) {
+	m := d.M
+	k := m.Kind
+	head := d.appendScratch(func(dst []byte) []byte { return d.H.Append(dst, m.Key) })
+	w.Machine = m.Key
+	w.Memo = &m.memo
+	w.Kind = k.Number
+	w.Schema = d.H.Version
+	w.Expect = m.Queued
+	w.Was = m.token.Token
+	w.Seq = d.Seq
+	w.Snapshots = d.Snaps.made
+	w.Drop = d.Snaps.drop
+	w.Head = head
+	w.Phase = d.H.Phase
+	w.Deleted = d.H.Deleted
+	if d.first != nil {
+		w.Expect, w.Was = d.first.Seq, d.first.Token
+	}
+	w.Token = m.token.After(d.H.Digest)
+	if w.Seq == w.Expect {
+		w.Token = m.token.InPlace(d.H.Digest)
+	}
+	if savepoint.KeepsEvents(k.Strategy) {
+		w.Events = d.Made.events
+	}
+}
+
+// Fits returns an error if a step exceeds the engine's limits. size is the step's size in bytes,
+// excluding w's head, and before lists the writes that precede w in the step.
+func (db *DB) Fits(w *engine.Write, size int64, before ...engine.Write) error {
+	limits := db.Eng.Limits()
+	size += int64(len(w.Head))
+	if limits.MaxStep > 0 && size > int64(limits.MaxStep) {
+		return fmt.Errorf("%w: the write has %d bytes, but the engine's limit is %d", savepoint.ErrTooLarge, size, limits.MaxStep)
+	}
+	if limits.MaxItems == 0 {
+		return nil
+	}
+	items := w.Items()
+	for i := range before {
+		items += before[i].Items()
+	}
+	if items > limits.MaxItems {
+		return fmt.Errorf("%w: the write has %d events, snapshots and heads, but the engine's limit is %d", savepoint.ErrTooLarge, items, limits.MaxItems)
+	}
+	return nil
+}
+
+// publish makes the draft's result the machine's latest state. ack is the write's Ack, which is
+// kept for a later write with the same key.
+func (d *Draft) publish(ack *Ack) {
+	m := d.M
+	rest := d.Made.Records // the records between the encoded state and the latest one
+	switch {
+	case d.Snaps.Encoded != nil:
+		rest = nil
+		m.Encoded.reset(d.Snaps.Encoded, d.Seq)
+	case d.state.encodedUpTo > 0:
+		rest = rest[d.state.encodedUpTo:]
+		m.Encoded.reset(d.state.encoded, d.Seq-uint64(len(rest)))
+	}
+	addsRecords := d.Seq > m.Seq
+	if d.Opt.Key != "" && addsRecords {
+		m.Keys = appendKey(m.Keys, d.newKey(ack))
+		shareAcks(m.Keys)
+	} else if d.key.ends {
+		extendKey(m.Keys, d.Seq)
+	}
+	m.written = m.written || addsRecords
+	if m.Kind.Patched != nil && !d.byKeep && addsRecords {
+		updateOrRecover := ack != nil && (ack.op == OpUpdate || ack.op == OpRecover)
+		repair := updateOrRecover && !d.H.Deleted
+		m.Kind.ChangedOutsideKeep(m.ID, repair)
+	}
+	m.justEnded = m.justEnded || d.ends()
+	m.Seq = d.Seq
+	m.H = d.H
+	m.Newer = d.Newer
+	d.noteTimer()
+	if d.Snaps.Current {
+		m.dependsOn = ""
+	}
+	mayChangeSnapshots := d.first != nil || len(d.Snaps.made)+len(d.Snaps.drop) > 0
+	if m.snaps == nil && mayChangeSnapshots {
+		m.unindexed = true
+	}
+	m.grown += d.Made.size
+	for _, b := range rest {
+		m.Encoded.Tail.Add(b)
+	}
+}
+
+// addMigrationTo makes the step s store the draft's migration of its machine (d.first), if there
+// is one, before the step's other writes.
+func (d *Draft) addMigrationTo(s *step) {
+	if d.first != nil {
+		s.first = append(s.first, *d.first)
+	}
+}
+
+// push queues a step of size bytes in a reserved slot. Its machines must be locked.
+func (db *DB) push(s *step, size int64) {
+	for _, p := range s.parts {
+		p.machine.pending.Add(1)
+	}
+	ack := s.ack // The committer owns s once it is queued.
+	ack.group = db.Queue.Push(s, size+256)
+}
+
+// pushWrite queues a step that is one write to a locked machine.
+func (db *DB) pushWrite(ack *Ack, m *Machine, w engine.Write, size int64) {
+	s := stepPool.Get().(*step)
+	s.oneWrite[0] = w
+	s.setWrite(ack, m)
+	db.push(s, size)
+}
+
+// rollback returns the machine to its state before the draft. If the draft has changed the live
+// state, rollback drops it, and it is rebuilt from its encoded form at the machine's next use.
+func (d *Draft) rollback() {
+	if d.state.touched {
+		d.M.Live = nil
+	} else if d.state.lent {
+		d.revertMutations()
+	}
+	d.M.snaps = d.Snaps.before
+}
+
+func (db *DB) Append(ctx context.Context, at Address, ev any, op Op, opts []savepoint.WriteOption) *Ack {
+	o := savepoint.NewWriteOptions(opts)
+	return db.Write(ctx, Request{at, op, o}, func(d *Draft) error {
+		var t *EventType
+		var payload []byte
+		if o.Key != "" {
+			var err error
+			if t, err = at.Kind.TypeOf(ev); err != nil {
+				return err
+			}
+			if payload, err = d.EncodeEvent(t, ev); err != nil {
+				return err
+			}
+		}
+		if done, err := d.beginRecord(ctx, t, payload); done || err != nil {
+			return err
+		}
+		return d.Append(ev)
+	})
+}
+
+// WaitForWrite calls write and waits for the Ack that it returns. If the engine reports that
+// another process wrote first, it retries after a short random delay.
+func WaitForWrite(ctx context.Context, write func() *Ack) (savepoint.Head, error) {
+	for n := 1; ; n++ {
+		a := write()
+		h, err := a.Wait(ctx)
+		lostRace := err != nil && a.Resolved() && a.LostToOtherProcess()
+		if !lostRace || n >= MaxConflicts {
+			return h, err
+		}
+		if !WaitAfterConflict(ctx, n) {
+			return h, err
+		}
+	}
+}
+
+// MaxConflicts is the maximum number of attempts at a write that keeps conflicting with other
+// processes.
+const MaxConflicts = 16
+
+// WaitAfterConflict sleeps for a random time that grows with the number of conflicts, so that
+// competing processes do not retry in lockstep. It returns false if ctx is done.
+func WaitAfterConflict(ctx context.Context, conflicts int) bool {
+	most := min(time.Duration(conflicts)*200*time.Microsecond, 2*time.Millisecond)
+	select {
+	case <-time.After(rand.N(most)):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (db *DB) Delete(ctx context.Context, k *Kind, id string, opts []savepoint.WriteOption) (savepoint.Head, error) {
+	return WaitForWrite(ctx, func() *Ack {
+		o := savepoint.NewWriteOptions(opts)
+		return db.Write(ctx, Request{k.At(id), opDelete, o}, (*Draft).delete)
+	})
+}
+
+// wakeViews wakes the views that watch a locked machine. It is called after a write that stays in
+// memory under SnapshotOnly, because the committer does not see such a write. When a view then
+// reads the machine, the write is stored, as it is by Load.
+func (db *DB) wakeViews(m *Machine) {
+	if m.Kind.Viewed.Load() > 0 {
+		db.Notifier.Wake(m.Key)
+	}
+}

@@ -1,0 +1,173 @@
+package closing
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/tails"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// The next release may have other rules, so it must not have to replay the moves of this one. Close
+// therefore stores a snapshot of each machine that has records after its latest one. The rehearsal
+// relies on that, and asks judgeTail which machines get none.
+
+// Closing implements [tails.Machines], which documents the methods.
+type Closing struct {
+	DB   *core.DB
+	Kind *core.Kind
+}
+
+// Writes is false until a release with a new schema has made a move. A snapshot would store that
+// schema, and could keep the previous release from starting again.
+func (c Closing) Writes() bool {
+	return c.DB.Writable() == nil && c.DB.Kinds.Unnoted.Encoded(c.Kind.Number) == nil
+}
+
+// MayStore selects a head that an outage has kept from being read, so that the search fails.
+func (c Closing) MayStore(h *heads.Stored) bool {
+	if h.Err != nil {
+		return core.IsOutage(h.Err)
+	}
+	return c.mayStore(&h.Raw, &h.Head)
+}
+
+// mayStore reports whether a machine's head allows a snapshot at Close. A finished machine gets one
+// only if its state can be confirmed.
+func (c Closing) mayStore(stored *engine.Head, h *record.Head) bool {
+	k := c.Kind
+	if !tails.Has(h, stored.Seq) || !k.CanSnapshot(h) || k.DropsFieldsOf(h) {
+		return false
+	}
+	confirmable := h.StateSeq == stored.Seq || c.ownMove(stored)
+	return confirmable || !k.Ended(h)
+}
+
+// ownMove reports whether this process has played or imported a machine's latest record.
+func (c Closing) ownMove(stored *engine.Head) bool { return stored.Pos > c.DB.LastPos }
+
+func (c Closing) OtherRules(version uint64) bool { return !c.Kind.SameRules(version) }
+
+func (c Closing) Judge(ctx context.Context, ids []string) (verdicts []tails.Verdict, first error) {
+	verdicts = make([]tails.Verdict, len(ids))
+	for i := 0; i < len(ids) && ctx.Err() == nil; i++ {
+		v, err := c.judgeTail(ctx, ids[i])
+		verdicts[i] = v
+		first = cmp.Or(first, err)
+	}
+	return verdicts, cmp.Or(first, context.Cause(ctx))
+}
+
+// judgeTail decides whether a machine gets a snapshot. It reports a replay that differs from the
+// machine's digest, as a load does.
+func (c Closing) judgeTail(ctx context.Context, id string) (v tails.Verdict, err error) {
+	stored, h, err := c.DB.LogOf(c.Kind, id).ReadHead(ctx)
+	switch {
+	case err != nil, !c.mayStore(&stored, &h):
+	case c.ownMove(&stored):
+		v = tails.Confirmed
+	default:
+		err = parallel.Contain(func() error {
+			return c.DB.Callbacks.Run(func() (err error) {
+				v, err = c.judgeReplay(ctx, id, stored.Seq)
+				return err
+			})
+		})
+	}
+	switch {
+	case core.IsOutage(err):
+	case core.IsProgramError(err), errors.Is(err, parallel.ErrEnded):
+		return tails.Foreign, nil
+	case core.Unreadable(err), errors.Is(err, savepoint.ErrNotFound):
+		return tails.Exempt, nil
+	}
+	return v, err
+}
+
+// judgeReplay is judgeTail for a machine that an earlier run has written up to seq.
+func (c Closing) judgeReplay(ctx context.Context, id string, seq uint64) (tails.Verdict, error) {
+	k := c.Kind
+	r, err := history.Reach(ctx, c.DB, k, id, history.Latest())
+	if err != nil || r.Seq != seq || k.Undecodable(k.Value(r.St)) != nil {
+		return tails.Exempt, err // A later move has made the machine this run's own.
+	}
+	h := &r.Latest
+	match := core.SumUnknown
+	if h.StateSeq == seq {
+		match = c.DB.LogOf(k, id).MatchSum(ctx, seq, r.St, h.Version, h.State)
+	}
+	switch {
+	case match == core.SumEqual || r.Applied == 0:
+		return tails.Confirmed, nil
+	case match == core.SumDiffers || !k.SameRules(h.Version):
+		return tails.Foreign, nil
+	case k.Ended(h): // Nobody would notice a wrong result.
+		return tails.Exempt, nil
+	}
+	return tails.Unconfirmed, nil
+}
+
+// Store leaves no machine in the cache that was not there before.
+func (c Closing) Store(ctx context.Context, ids []string) ([]tails.Verdict, error) {
+	db := c.DB
+	k := c.Kind
+	verdicts, unjudged := c.Judge(ctx, ids)
+	var due []*core.Machine
+	var uncached []string
+	for i, id := range ids {
+		if !verdicts[i].Stores() {
+			continue
+		}
+		due = append(due, core.NewMachine(k, id))
+		if k.Machines.Find(id) == nil {
+			uncached = append(uncached, id)
+		}
+	}
+	defer db.Cache.EvictUnwritten(k, uncached)
+	err := db.WriteAll(ctx, due, true, func(m *core.Machine) (*core.Ack, error) {
+		ack := db.Write(ctx, core.Request{Address: k.At(m.ID), Op: core.OpFlush, Opt: savepoint.DefaultWriteOptions}, func(d *core.Draft) error {
+			if !tails.Has(&d.H, d.Seq) || !d.CanSnapshot() {
+				return nil
+			}
+			if err := k.Undecodable(d.Value()); err != nil {
+				db.Log.Warn("a machine gets no snapshot, because its state could not be loaded from one: a changed rule would also apply to its last moves",
+					"kind", k.Name, "id", m.ID, "error", err)
+				return nil
+			}
+			return d.ClosingSnapshot(ctx)
+		})
+		if ack.Resolved() && core.Unreadable(ack.OwnError()) && !core.IsOutage(ack.OwnError()) { // The load has reported it.
+			return nil, nil
+		}
+		return ack, nil
+	})
+	return verdicts, cmp.Or(unjudged, err)
+}
+
+// EnsureNoTailAtClose reports whether a machine will have no tail once this server has closed, and
+// makes sure of that. stored and h are the machine's head.
+func (c Closing) EnsureNoTailAtClose(ctx context.Context, id string, stored *engine.Head, h *record.Head) (bool, error) {
+	switch {
+	case !tails.Has(h, stored.Seq), c.ownMove(stored) && c.mayStore(stored, h):
+		return true, nil
+	case !c.Writes():
+		return false, nil
+	}
+	v, err := c.judgeTail(ctx, id)
+	if err != nil {
+		return false, err
+	}
+	if v.Stores() {
+		c.Kind.Tails.Add(id) // It may have been exempt in an earlier run.
+		return true, nil
+	}
+	now, _, err := c.DB.LogOf(c.Kind, id).ReadHead(ctx)
+	return now.Token != stored.Token, err // It has just been played, or got its snapshot.
+}

@@ -1,0 +1,2 @@
+// Package closing stores the snapshots that Close takes.
+package closing

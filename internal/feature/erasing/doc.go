@@ -1,0 +1,2 @@
+// Package erasing purges and redacts.
+package erasing

@@ -1,0 +1,2 @@
+// Package feed serves feeds, watches, queries, lists and views.
+package feed

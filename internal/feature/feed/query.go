@@ -1,0 +1,393 @@
+package feed
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/config"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+// defaultQueryLimit is the Limit of a query that sets none.
+const defaultQueryLimit = 100
+
+// recordDecoder converts an envelope into the record that the caller gets.
+type recordDecoder func(kind, id string, seq, pos uint64, env *record.Envelope) (savepoint.AnyRecord, error)
+
+func Find(ctx context.Context, db *core.DB, q *Query, decode recordDecoder) (savepoint.Page[savepoint.AnyRecord], error) {
+	c := pageCollector{db: db, q: q, decode: decode}
+	if err := c.collect(ctx); err != nil {
+		return savepoint.Page[savepoint.AnyRecord]{}, savepoint.Outwardf("query: %w", err)
+	}
+	c.time(ctx)
+	return c.page, nil
+}
+
+// pageCollector collects one page of a query.
+type pageCollector struct {
+	db     *core.DB
+	q      *Query
+	decode recordDecoder
+
+	low, high int64  // bounds of the time, both inclusive
+	after     cursor // where the page starts; pos 0 = at the first record
+	last      cursor // the last record on the page
+	page      savepoint.Page[savepoint.AnyRecord]
+	found     []foundRecord // of page.Records
+}
+
+// foundRecord identifies a record on the page, so that its predecessor in the machine's log can be
+// looked up to compute Meta.Took.
+type foundRecord struct {
+	machine string
+	seq     uint64
+	at      int64
+}
+
+func (c *pageCollector) collect(ctx context.Context) error {
+	q := c.q
+	if c.db.Closed.Load() {
+		return savepoint.ErrClosed
+	}
+	switch {
+	case q.Limit < 0:
+		return fmt.Errorf("limit is %d: use a positive number, or 0 for the default of %d", q.Limit, defaultQueryLimit)
+	case q.ID != "" && q.Kind == "":
+		return errors.New("ID is set without Kind: set both")
+	}
+	config.OrDefault(&q.Limit, defaultQueryLimit)
+	c.low, c.high = math.MinInt64, math.MaxInt64
+	if !q.Since.IsZero() {
+		c.low = core.Micros(q.Since)
+		if core.Stored(c.low).Before(q.Since) && c.low < math.MaxInt64 { // Record times have microsecond resolution.
+			c.low++
+		}
+	}
+	if !q.Until.IsZero() {
+		c.high = core.Micros(q.Until)
+	}
+	if q.Cursor != "" {
+		if err := c.after.parse(ctx, c.db, q.Cursor, q.sum()); err != nil {
+			return err
+		}
+	}
+	c.last.query = q.sum()
+	if q.ID != "" {
+		return c.readMachine(ctx)
+	}
+	return c.queryEngine(ctx)
+}
+
+// queryEngine fills the page by querying the engine. It is used when the query does not name a
+// single machine.
+func (c *pageCollector) queryEngine(ctx context.Context) error {
+	q := c.q
+	e, ok := contract.As[engine.Querier](c.db.Eng)
+	if !ok {
+		return fmt.Errorf("%w: the engine does not support queries", savepoint.ErrUnsupported)
+	}
+	eq := engine.Query{Newest: q.Newest, MinTime: c.low, MaxTime: c.high, Name: q.Name, From: q.From, To: q.To,
+		Actor: q.Actor, Origin: uint8(q.Origin)}
+	if q.Newest {
+		eq.Before = c.after.pos
+	} else {
+		eq.After = c.after.pos
+	}
+	if q.Kind != "" {
+		n, err := kindNumber(ctx, c.db, q.Kind)
+		if err != nil || n == 0 {
+			return err
+		}
+		eq.Kind = n
+	}
+	for eq.Limit = q.Limit; ; eq.Limit = min(4*eq.Limit, maxQueryBatch) {
+		n := 0
+		err := e.Query(ctx, eq, func(r engine.Record) error {
+			n++
+			if q.Newest {
+				eq.Before = r.Pos
+			} else {
+				eq.After = r.Pos
+			}
+			return c.add(r)
+		})
+		if err != nil || n < eq.Limit || c.page.Next != "" {
+			return err
+		}
+	}
+}
+
+// maxQueryBatch is the maximum number of records that a query requests from the engine in one call,
+// when earlier calls have not filled the page.
+var maxQueryBatch = threshold.New("savepoint.maxQueryBatch", 4096, 1)
+
+// kindNumber returns the number of a kind, registered or not; 0 if the file does
+// not know the kind.
+func kindNumber(ctx context.Context, db *core.DB, name string) (uint32, error) {
+	if k := db.Kinds.Find(name); k != nil {
+		if !db.Opt.ReadOnly {
+			return k.Number, nil
+		}
+		name = k.Stored // Register could only guess the number of a kind that had never been registered.
+	}
+	n, _, err := kindnote.Read(ctx, db.Eng, name)
+	if err != nil {
+		return 0, fmt.Errorf("kind %.60q: %w", name, err)
+	}
+	return n.Number, nil
+}
+
+// readMachine fills the page by reading the log of the one machine that Query.ID names.
+func (c *pageCollector) readMachine(ctx context.Context) error {
+	q := c.q
+	if err := core.CheckID(q.ID); err != nil {
+		return err
+	}
+	key := core.KeyOf(q.Kind, q.ID)
+	if k := c.db.Kinds.Find(q.Kind); k != nil {
+		key = k.KeyOf(q.ID)
+	}
+	log := c.db.LogAt(key)
+	head, err := log.Head(ctx)
+	if err != nil && !errors.Is(err, engine.ErrDamaged) {
+		return err
+	}
+	after, to := uint64(0), engine.All
+	passed := func(seq, last uint64) {
+		if q.Newest {
+			to = seq - 1
+		} else {
+			after = last
+		}
+	}
+	if c.after.pos > 0 && c.after.number == head.Number {
+		passed(c.after.seq, c.after.seq)
+	}
+	c.last.number = head.Number
+	for limit := q.Limit; ; limit = min(4*limit, maxQueryBatch) {
+		n := 0
+		head, err := log.Walk(ctx, machinelog.Records(after, to).Backward(q.Newest).Limit(limit).Raw().DespiteHead(), func(e *machinelog.Entry) error {
+			n++
+			passed(e.Seq, e.Last)
+			if e.Err == nil && c.after.pos > 0 && (e.Pos > c.after.pos) == q.Newest {
+				return nil // The cursor belongs to an earlier machine with this ID, which has been purged.
+			}
+			return c.add(engine.Record{Machine: key, Seq: e.Seq, Pos: e.Pos, Bytes: e.Bytes, Err: e.Err})
+		})
+		switch {
+		case err != nil:
+			return err
+		case n == limit && c.page.Next == "":
+			continue
+		case head.Err != nil:
+			c.addDamaged(key, head.Err)
+		}
+		return nil
+	}
+}
+
+// add adds a record to the page if it matches. It is a callback of the engine and
+// returns engine.Stop when the page is full.
+func (c *pageCollector) add(r engine.Record) error {
+	if r.Err != nil {
+		c.addDamaged(r.Machine, r.Err)
+		return nil
+	}
+	kind, id, _ := c.db.Kinds.MachineOf(r.Machine)
+	var env record.Envelope
+	err := env.Parse(r.Bytes, nil)
+	if err == nil && !c.matches(kind, &env) {
+		return nil
+	}
+	var rec savepoint.AnyRecord
+	if err == nil {
+		env.Payload = append([]byte(nil), env.Payload...)
+		rec, err = c.decode(kind, id, r.Seq, r.Pos, &env)
+	}
+	if err != nil {
+		c.addDamaged(r.Machine, corruptRecord(kind, id, r.Seq, err))
+		return nil
+	}
+	if c.q.Action != "" && c.q.Action != actionOf(&rec) {
+		return nil
+	}
+	c.page.Records = append(c.page.Records, rec)
+	c.found = append(c.found, foundRecord{r.Machine, r.Seq, env.Time})
+	c.last.pos, c.last.seq = r.Pos, r.Seq
+	if len(c.page.Records) < c.q.Limit {
+		return nil
+	}
+	c.page.Next = c.last.text(c.db)
+	return engine.Stop
+}
+
+// actionOf returns the string in a record that Query.Action is compared with, usually the result of
+// the event's Label method. It returns "" if there is none, or if Label panics.
+func actionOf(rec *savepoint.AnyRecord) (action string) {
+	var ignored error
+	defer savepoint.Guard("Label", &ignored)
+	switch ev := rec.Event.(type) {
+	case interface{ Label() string }:
+		return ev.Label()
+	case savepoint.Doc: // The kind is not registered.
+		if rec.Name == record.DocumentTransition {
+			action, _ = ev["Action"].(string)
+		}
+	}
+	return action
+}
+
+// matches reports whether a record satisfies the query. It does not test Query.ID or Query.Action.
+func (c *pageCollector) matches(kind string, e *record.Envelope) bool {
+	q := c.q
+	switch {
+	case q.Kind != "" && q.Kind != kind,
+		e.Time < c.low || e.Time > c.high,
+		q.From != "" && q.From != e.From,
+		q.To != "" && q.To != e.To,
+		q.Name != "" && q.Name != e.Name,
+		q.Actor != "" && q.Actor != e.Actor,
+		q.Origin != 0 && q.Origin != savepoint.Origin(e.Origin),
+		q.Correlation != "" && q.Correlation != e.Correlation,
+		q.Tag != "" && !slices.Contains(e.Tags, q.Tag):
+		return false
+	}
+	return true
+}
+
+func (c *pageCollector) addDamaged(machine string, err error) {
+	name, id, _ := c.db.Kinds.MachineOf(machine)
+	c.page.Damaged = append(c.page.Damaged, core.WrapEngineError(&core.Kind{KindNames: core.KindNames{Name: name}}, id, err))
+}
+
+// corruptRecord converts an error from decoding a record into a corruption error, unless it already
+// matches ErrCorrupt or ErrBadEvent.
+func corruptRecord(kindName, id string, seq uint64, err error) error {
+	if errors.Is(err, savepoint.ErrCorrupt) || errors.Is(err, savepoint.ErrBadEvent) {
+		return err
+	}
+	return core.Corrupt(&core.Kind{KindNames: core.KindNames{Name: kindName}}, id, "event", seq, err)
+}
+
+// time sets Meta.Took, the time since the machine's previous record, in each record on the page.
+func (c *pageCollector) time(ctx context.Context) {
+	last := map[string]foundRecord{}
+	for n := range c.found {
+		i := n
+		if c.q.Newest { // A record's predecessor comes after it on the page.
+			i = len(c.found) - 1 - n
+		}
+		var took time.Duration
+		f := c.found[i]
+		if before, ok := last[f.machine]; ok && before.seq+1 == f.seq {
+			took = core.MicrosBetween(before.at, f.at)
+		} else {
+			took = c.db.SincePrevious(ctx, f.machine, f.seq, f.at)
+		}
+		last[f.machine] = f
+		c.page.Records[i].Took = took
+	}
+}
+
+// A cursor marks where a page of a Query ended. Its string form is Page.Next. Callers may store it,
+// so later releases must be able to read it.
+type cursor struct {
+	query  uint32 // Query.sum of the query
+	pos    uint64 // of the last record of the page
+	seq    uint64 // of that record
+	number uint64 // of the machine, if the query is about one
+}
+
+// The first byte of a cursor identifies its layout. The old layout has a bare position. The current
+// one also identifies the database's timeline; see DB.appendPosition.
+const (
+	cursorShapeOld = 1
+	cursorShape    = 2
+)
+
+func (c *cursor) text(db *core.DB) string {
+	b := binary.BigEndian.AppendUint32([]byte{cursorShape}, c.query)
+	b = appendPosition(db, b, c.pos)
+	b = binary.AppendUvarint(binary.AppendUvarint(b, c.seq), c.number)
+	return base64.RawURLEncoding.EncodeToString(b)
+}
+
+func (c *cursor) parse(ctx context.Context, db *core.DB, text string, query uint32) error {
+	b, err := base64.RawURLEncoding.DecodeString(text)
+	knownShape := len(b) >= 8 && (b[0] == cursorShape || b[0] == cursorShapeOld)
+	if err != nil || !knownShape {
+		return fmt.Errorf("%w: %.40q: pass Page.Next unchanged", savepoint.ErrBadCursor, text)
+	}
+	old := b[0] == cursorShapeOld
+	c.query = binary.BigEndian.Uint32(b[1:])
+	if c.query != query {
+		return fmt.Errorf("%w: the cursor belongs to another query: only Limit may change between two pages", savepoint.ErrBadCursor)
+	}
+	b = b[5:]
+	fields := []*uint64{&c.pos, &c.seq, &c.number}
+	if !old {
+		if c.pos, b, err = cutPosition(ctx, db, b); isBadPosition(err) {
+			return fmt.Errorf("%w: %w", savepoint.ErrBadCursor, err)
+		} else if err != nil {
+			return err
+		}
+		fields = fields[1:]
+	}
+	for _, field := range fields {
+		v, n := binary.Uvarint(b)
+		if n <= 0 {
+			return fmt.Errorf("%w: %.40q is truncated", savepoint.ErrBadCursor, text)
+		}
+		*field, b = v, b[n:]
+	}
+	if len(b) > 0 {
+		return fmt.Errorf("%w: %.40q has trailing bytes", savepoint.ErrBadCursor, text)
+	}
+	if old {
+		return checkPosition(ctx, db, c.pos, nil)
+	}
+	return nil
+}
+
+// sum returns a checksum of the query, excluding Limit and Cursor.
+func (q *Query) sum() uint32 {
+	asked := fmt.Appendf(nil, "%q %q %d %d %q %q %q %q %d %q %t", q.Kind, q.ID, q.Since.UnixNano(), q.Until.UnixNano(),
+		q.From, q.To, q.Name, q.Actor, q.Origin, q.Correlation, q.Newest)
+	if q.Tag != "" { // This keeps cursors valid that were created before Tag existed.
+		asked = fmt.Appendf(asked, " %q", q.Tag)
+	}
+	if q.Action != "" {
+		asked = fmt.Appendf(asked, " action %q", q.Action)
+	}
+	return crc32.Checksum(asked, crc32.MakeTable(crc32.Castagnoli))
+}
+
+// Query is converted from the type of the root package, which documents it.
+type Query struct {
+	Kind             string
+	ID               string
+	Since, Until     time.Time
+	From, To         string
+	Name             string
+	Actor            string
+	Origin           savepoint.Origin
+	Correlation, Tag string
+	Action           string
+	Newest           bool
+	Limit            int
+	Cursor           string
+}

@@ -1,0 +1,102 @@
+package feed
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/outdated"
+)
+
+// This file supports package view. See [bridge.Views].
+
+// SubscribeView subscribes a view to a machine.
+func SubscribeView(db *core.DB, k *core.Kind, id string) bridge.Subscription {
+	key := k.KeyOf(id)
+	k.Viewed.Add(1)
+	sub := db.Notifier.Subscribe(key)
+	s := bridge.Subscription{Changed: sub.Signal, Closed: db.Background.Done(), Stop: func() {
+		db.Notifier.Unsubscribe(key, sub)
+		k.Viewed.Add(-1)
+	}}
+	if stopped := db.Committer.Stopped.Load(); stopped != nil {
+		s.Ended = savepoint.Outwardf("watch %s %.60q: %w: %w", k.Name, id, savepoint.ErrStopped, *stopped)
+	}
+	return s
+}
+
+// ReadThroughOutage is like readForView, but continues after the engine's timeout.
+func ReadThroughOutage(ctx context.Context, db *core.DB, at core.Address, changes *bridge.Changes) (bridge.Latest, error) {
+	for {
+		latest, err := readForView(ctx, db, at, changes)
+		outage := (errors.Is(err, savepoint.ErrUnavailable) && !outdated.Is(err)) || errors.Is(err, savepoint.ErrInDoubt)
+		if db.Timeout == nil || !outage || db.Committer.Stopped.Load() != nil {
+			return latest, err
+		}
+		if pace.Rest(ctx, 100*time.Millisecond) != nil {
+			return latest, fmt.Errorf("%w: %w", err, context.Cause(ctx))
+		}
+	}
+}
+
+// readForView returns the latest durable state of a machine. A read waits for the queued
+// writes that it has seen, and fails if one of them is rolled back. Such a failure must not end a
+// watch, so readForView then tries again.
+func readForView(ctx context.Context, db *core.DB, at core.Address, changes *bridge.Changes) (latest bridge.Latest, err error) {
+	read := func() error {
+		return db.ReadDurable(ctx, at, func(m *core.Machine) (err error) {
+			latest, err = latestForView(db, m, changes)
+			return err
+		}, func(head savepoint.Head) error {
+			latest.Head = head
+			return nil
+		})
+	}
+	if err = read(); errors.Is(err, savepoint.ErrDeleted) { // Load reports a deletion without waiting for it to be stored.
+		_, _ = db.AwaitDurable(ctx, at.Kind, at.ID) // The next read reports the outcome.
+		err = read()
+	}
+	for n := 1; n < core.MaxConflicts && sawFailedWrite(err); n++ {
+		err = read()
+	}
+	return latest, err
+}
+
+// sawFailedWrite reports whether a read failed because a write that it waited for was rolled back.
+func sawFailedWrite(err error) bool {
+	return errors.Is(err, engine.ErrNothingStored) || errors.Is(err, savepoint.ErrDiskFull) ||
+		errors.Is(err, savepoint.ErrAborted) || errors.Is(err, savepoint.ErrTooLarge)
+}
+
+// CheckSee runs call, which passes state to the see function of a view, and reports it if see has
+// modified the state.
+func CheckSee(db *core.DB, k *core.Kind, id string, see *bridge.Reader, state any, call func()) {
+	before, err := k.Encode(state)
+	call()
+	if err != nil {
+		return
+	}
+	see.Size.Store(int64(len(before)))
+	if field, modified := k.ModifiedSince(before, state); modified {
+		seeModified(db, k, id, see, field, "the change affects only that viewer's copy of the state, and is not stored")
+	}
+}
+
+// seeModified logs and counts that a see function has modified a state, and ends the reuse of
+// copies by its view. There is nothing to undo, and no reason to check the kind's other functions
+// more often, because see gets only copies.
+func seeModified(db *core.DB, k *core.Kind, id string, see *bridge.Reader, field, detail string) {
+	see.Caught.Store(true)
+	by := core.Borrower{Function: "the see function of a view", Which: see.Func}
+	if db.Metrics.Mutations.Add(k, id, by, field) {
+		db.Log.Error(fmt.Sprintf("%s changes %s of a %s: %s; each further call gets a new copy; copy slices and maps before you modify them",
+			by, cmp.Or(field, "the state"), k.Name, detail), "kind", k.Name, "id", id)
+	}
+}

@@ -1,0 +1,169 @@
+package feed
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
+)
+
+// replicaLag is the number of records by which a watcher may be behind the previous read and still
+// advance its replica. A slower watcher copies the state.
+var replicaLag = threshold.New[uint64]("savepoint.replicaLag", 8, 1)
+
+// A replicaSource creates and advances replicas, the private states of a machine's watchers. It is
+// filled while the machine is locked, and is safe for concurrent use afterwards.
+type replicaSource struct {
+	db     *core.DB
+	kind   *core.Kind
+	id     string
+	seq    uint64
+	digest record.Digest
+	origin uint32
+
+	records core.Tail // the last ones up to seq
+
+	// The original is what watchers copy. They hold mu for reading while they use it. The last one
+	// holds mu for writing, and takes the original, which leaves both state and encoded nil.
+	mu      sync.RWMutex
+	state   any          // a *State[S] that no application code can reach; or nil
+	encoded []byte       // in place of state; see machine.copyLatest
+	decode  sync.Once    // sets state from encoded
+	copies  atomic.Int64 // calls of copy so far
+
+	suspect *bridge.Reader // if not nil, advanced replicas are compared with the state
+}
+
+// latestForView returns what watchers need of a locked machine, except for the head.
+func latestForView(db *core.DB, m *core.Machine, changes *bridge.Changes) (latest bridge.Latest, err error) {
+	s := &replicaSource{db: db, kind: m.Kind, id: m.ID, seq: m.Seq, digest: m.H.Digest, origin: m.Origin}
+	latest.Digest, latest.Origin = s.digest, s.origin
+	if changes != nil && replaysExactly(m.Kind) {
+		latest.Advance = s.advance
+		for i := range m.Encoded.Tail.Ends {
+			if m.Encoded.Seq+uint64(i)+replicaLag >= changes.After {
+				s.records.Add(m.Encoded.Tail.Record(i))
+			}
+		}
+		if rate := changes.See.Rate(); (changes.Copy && rate.First(&changes.See.Comparisons)) || rate.Draw() {
+			s.suspect = changes.See
+		} else if !changes.Copy && changes.Origin == m.Origin && changes.After >= m.Encoded.Seq {
+			return latest, nil
+		}
+		// A copy is normalized. If the live state is not, later events may act differently on the
+		// two. This check then makes replaysExactly false.
+		m.CheckSkipped()
+	}
+	latest.Copy = s.copy
+	s.state, s.encoded, err = m.CopyLatest()
+	return latest, err
+}
+
+// replaysExactly reports whether applying records to a copy of a live state can be trusted to
+// produce the next live state. SnapshotOnly does not require a deterministic Apply.
+func replaysExactly(k *core.Kind) bool {
+	return savepoint.KeepsEvents(k.Strategy) && !k.Determinism.Unsteady.Load() &&
+		!k.Normal.Disproved.Load() && !k.Mutations.Found.Load()
+}
+
+// copy implements [bridge.Latest.Copy].
+func (s *replicaSource) copy(watchers int) (r bridge.Replica, err error) {
+	s.mu.RLock()
+	last := s.copies.Add(1) == int64(watchers)
+	if !last {
+		r.State = s.cloneOriginal()
+	}
+	encoded := s.encoded
+	s.mu.RUnlock()
+	if last {
+		r.State = s.takeOriginal()
+	}
+	if r.State == nil && encoded != nil {
+		r.State, err = s.kind.Decode(encoded)
+	}
+	r.Seq = s.seq
+	r.Digest = s.digest
+	r.Origin = s.origin
+	return r, savepoint.Outward(err)
+}
+
+// cloneOriginal returns a copy of the original, or nil if it must be decoded or has been taken.
+// s.mu is held for reading.
+func (s *replicaSource) cloneOriginal() any {
+	if s.encoded != nil && s.kind.Cloner != nil {
+		s.decode.Do(func() { s.state, _ = s.kind.Decode(s.encoded) }) // An error recurs in copy.
+	}
+	if s.state == nil {
+		return nil
+	}
+	return s.kind.Clone(s.state)
+}
+
+// takeOriginal waits until the other watchers have their copies, and returns the original. It
+// returns nil if the original was never decoded.
+func (s *replicaSource) takeOriginal() any {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	state := s.state
+	s.state, s.encoded = nil, nil
+	return state
+}
+
+// encodedOriginal returns the encoding of the original, or nil if there is none.
+func (s *replicaSource) encodedOriginal() []byte {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.encoded != nil || s.state == nil {
+		return s.encoded
+	}
+	return core.EncodeOrNil(s.kind, s.state)
+}
+
+// advance implements [bridge.Latest.Advance]. The digest proves that the records continue the
+// replica's history, which they do not after a redaction or a purge. It does not cover the state
+// to which the records were applied, so the origin must match too.
+func (s *replicaSource) advance(r *bridge.Replica) bool {
+	kept := len(s.records.Ends)
+	if r.Origin != s.origin || r.Seq > s.seq || s.seq-r.Seq > uint64(kept) {
+		return false
+	}
+	n, digest := int(s.seq-r.Seq), record.Digest(r.Digest)
+	missing := func(i int) []byte { return s.records.Record(kept - n + i) }
+	for i := range n {
+		digest = digest.Next(missing(i))
+	}
+	p := core.Replay{Kind: s.kind, ID: s.id, St: r.State, Seq: r.Seq, Unwalked: r.Unwalked}
+	marks, _ := r.Marks.(*core.WalkMarks) // Without them, each event would cost two walks.
+	if marks == nil {
+		marks = new(core.WalkMarks)
+	}
+	p.Marks, r.Marks = *marks, nil
+	if digest != s.digest || p.ApplyTail(n, missing) != nil {
+		return false
+	}
+	*marks, r.Marks = p.Marks, marks
+	r.State = p.St
+	r.Seq = s.seq
+	r.Digest = digest
+	r.Unwalked = p.Unwalked
+	return s.suspect == nil || s.confirms(r)
+}
+
+// confirms compares an advanced replica with the state, and reports a difference. Unlike a check
+// around one call of see, this finds a modification that happened only once, such as a sort.
+func (s *replicaSource) confirms(r *bridge.Replica) bool {
+	want := s.encodedOriginal()
+	if want == nil || !replaysExactly(s.kind) {
+		return false
+	}
+	field, modified := s.kind.ModifiedSince(want, s.kind.Value(r.State))
+	if modified {
+		seeModified(s.db, s.kind, s.id, s.suspect, field,
+			"a watcher's copy differs from the state, so it may have been shown wrong or secret data (an Apply that is not deterministic has the same effect)")
+	}
+	return !modified
+}

@@ -1,0 +1,306 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// A Correction recomputes a machine's states with the current code, by replaying the log from its
+// base. Store.Rebuild uses it after a bug in Apply has been fixed. It ignores the states that the
+// earlier code computed and stored: snapshots, and the full states in the records of undos,
+// recoveries, migrations, rebuilds and the command set.
+type Correction struct {
+	Kind *core.Kind
+	ID   string
+
+	Top        uint64 // the latest record
+	Head       record.Head
+	base       record.Snapshot
+	Drop       []uint64                    // the snapshots that a Rebuild removes
+	Tagged     []record.Snapshot           // a Rebuild recomputes them
+	older      map[uint64]*record.Snapshot // the snapshots of other versions, which a Rebuild keeps
+	LatestKept uint64                      // the latest snapshot that a Rebuild does not remove
+
+	// States holds, by seq, the encoded states that are needed later, such as the state to which an
+	// undo returns. An entry is nil until the replay reaches its seq.
+	States map[uint64][]byte
+	// handed holds, for the entries of states that are the newer state in a rollback's record, the
+	// state that the older release was given instead.
+	handed map[uint64]handedState
+
+	Replay   core.Replay
+	version  uint64 // of the last record that was replayed
+	deleted  bool   // by that record; a rollback keeps no newer state of a deleted machine
+	lacking  uint32 // the shape of the latest release that has stored a loss of fields
+	Replayed int
+	// omitted holds the states before the rollbacks that were just replayed, if their records lack
+	// the newer state, as they do after an export and an import.
+	omitted []any
+
+	// Stale reports that the log still holds a state that was computed by the earlier code. It is
+	// set when a stored state differs from the replay's state, and cleared when the replay reaches
+	// the record of a Rebuild, which has replaced the wrong state.
+	Stale bool
+	// Uncorrected lists the repairs on which the replay's state depends, and that may have kept a
+	// mistake. uncorrectedAt holds that list for the entries of states.
+	Uncorrected   []uncorrectedRepair
+	uncorrectedAt map[uint64][]uncorrectedRepair
+	repairs       []replayedRepair // oldest first
+	// trusted supplies the stored states after nondeterministic events, which a replay cannot
+	// reproduce. If it is nil, those events are applied again like any others.
+	trusted *core.Outcomes
+}
+
+// A handedState is an olderBranch whose state is encoded.
+type handedState struct {
+	enc   []byte
+	newer uint64
+}
+
+// correct recomputes the past state in s if Store.Rebuild has been called on the machine since that
+// state was written. s may have been rebuilt from data that still contains the mistakes that
+// Rebuild corrected.
+func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) error {
+	if k.Patched != nil || s.Seq >= s.Stored.Seq || s.Seq < s.Latest.Base {
+		return nil
+	}
+	log := db.LogOf(k, id)
+	rebuilt, err := log.Last(ctx, machinelog.Records(s.Seq, s.Stored.Seq).DespiteHead(), func(e *machinelog.Entry) bool {
+		return e.Whole() && e.Record.Reason == core.ReasonRebuilt
+	})
+	if err != nil || rebuilt == 0 {
+		return core.WrapEngineError(k, id, err)
+	}
+	c := Correction{Kind: k, ID: id, trusted: &core.Outcomes{Log: log}}
+	if err := c.ReadLog(ctx, log); err != nil {
+		return err
+	}
+	c.States[s.Seq] = nil
+	if err := c.ReplayTo(ctx, log, rebuilt); err != nil {
+		return log.ExplainHeld(ctx, s.Version(), core.WrapEngineError(k, id, err))
+	}
+	// A compaction may have removed the records from which the Rebuild computed this state.
+	if c.States[s.Seq] == nil || (c.Head.Base > 0 && c.Stale) {
+		return fmt.Errorf("%w: the state after record %d predates the Rebuild in record %d, so it may contain mistakes that Store.Rebuild corrected, and the records needed to recompute it have been removed%s", savepoint.ErrCompacted, s.Seq, rebuilt, UnarchiveAdvice(ctx, log, c.Head.Base))
+	}
+	st, err := k.Decode(c.States[s.Seq])
+	if err == nil {
+		s.St = st
+	}
+	return err
+}
+
+// CorrectIfPossible is like correct, but if the log cannot be replayed, it logs a warning and
+// leaves s as it was stored. It is for operations such as Fork, where an uncorrected state is
+// better than none: an operator may have no other state to go back to.
+func CorrectIfPossible(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) error {
+	err := correct(ctx, db, k, id, s)
+	if !core.Unreadable(err) && !errors.Is(err, savepoint.ErrCompacted) {
+		return err
+	}
+	db.Log.Warn("an earlier state of a machine cannot be recomputed from the log, so it is used as it was stored: it may still contain mistakes that a later Store.Rebuild corrected", "kind", k.Name, "id", id, "seq", s.Seq, "error", err)
+	return nil
+}
+
+// ReadLog reads what the replay needs to know in advance: the base, the snapshots, and the seqs of
+// the states that later records restore, as an undo does.
+func (c *Correction) ReadLog(ctx context.Context, log core.StoredLog) error {
+	c.States, c.older = map[uint64][]byte{}, map[uint64]*record.Snapshot{}
+	var snaps []record.Snapshot
+	head, h, err := log.Read(ctx, log.All(), func(e *machinelog.Entry) error {
+		if e.Snapshot != nil {
+			snaps = append(snaps, *e.KeepSnapshot())
+		} else if rep, ok := RestoredBy(e); ok {
+			c.States[rep.Seq] = nil
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	c.Top, c.Head = head.Seq, h
+	found := false
+	for _, s := range snaps {
+		switch {
+		case s.Seq == h.Base:
+			c.base, found = s, true
+		case s.Seq < h.Base || s.Version != c.Kind.Packed:
+			c.older[s.Seq] = &s
+		case len(s.Tags) > 0 || s.RollbackLabel() != "":
+			c.Tagged = append(c.Tagged, s)
+			c.States[s.Seq] = nil
+		default:
+			c.Drop = append(c.Drop, s.Seq)
+			continue
+		}
+		c.LatestKept = s.Seq
+	}
+	if !found {
+		return core.Corrupt(c.Kind, c.ID, "snapshot", h.Base, errors.New("the base of the log (the snapshot that the log starts with) is corrupt: the next write to the machine tries to repair that snapshot"))
+	}
+	return nil
+}
+
+// ReplayTo replays the records from the base up to the given one.
+func (c *Correction) ReplayTo(ctx context.Context, log core.StoredLog, to uint64) error {
+	c.Replay = core.Replay{Kind: c.Kind, ID: c.ID}
+	c.version = c.base.Version
+	c.deleted = c.base.Deleted
+	if err := c.Replay.Start(&c.base); err != nil {
+		return err
+	}
+	if err := c.keep(c.base.Seq); err != nil {
+		return err
+	}
+	log.Log = log.Paged(core.VerifyPage, nil) // Reading an outcome must not nest in a read of the engine.
+	return c.Replay.Run(ctx, log, c.Replay.UpTo(to).Gaps(c.Head.Gaps), func(e *machinelog.Entry) error {
+		if err := c.next(ctx, e); err != nil {
+			return err
+		}
+		if s := c.older[e.Seq]; s != nil {
+			c.compare(e.Seq, s.Version, s.State)
+		}
+		c.version, c.deleted = e.Record.Version, e.Record.Name == core.DeletedName
+		c.Replayed++
+		return c.keep(e.Seq)
+	})
+}
+
+// next applies a record to the replay. If the record holds a full state that was computed from
+// earlier records, next recomputes that state instead of using the stored one.
+func (c *Correction) next(ctx context.Context, e *machinelog.Entry) error {
+	env := e.Record
+	_, restores := core.RestoredSeq(env)
+	converts := env.Reason == core.ReasonMigrated && !restores
+	omitted := c.omitted
+	c.omitted = nil
+	if converts && env.Version < c.version && env.Newer == nil {
+		c.omitted = append(omitted, c.Replay.St)
+	}
+	switch rep, restored := RestoredBy(e); {
+	case c.Kind.Patched != nil: // Later patches fit only the state as it was stored.
+		return c.Replay.Next(e)
+	case env.Reason == core.ReasonRebuilt:
+		c.Stale = false
+		c.Replay.ContinueAs(env.Version)
+	case converts && env.Version > c.version: // The replay upcasts the earlier records too.
+		c.Replay.ContinueAs(env.Version)
+		for _, st := range omitted {
+			if !c.differs(st, e.Seq, env.Version, env.Payload) { // The upgrade has continued from it.
+				c.Replay.St = st
+			}
+		}
+	case converts && !c.Kind.Upcasts(env.Version): // It hands the machine back, or stores the loss of fields.
+		if err := c.dropLacked(env); err != nil {
+			return core.Corrupt(c.Kind, c.ID, "event", e.Seq, err)
+		}
+		if !env.HandsBack() {
+			c.lacking = env.State.Shape
+		}
+	case converts && env.Newer != nil && env.Newer.TakenBack == 0:
+		return c.nextRollback(e)
+	case converts && env.HandsBack() && c.Replay.Converted == nil && !c.deleted: // Down has lost nothing.
+	case env.IsRepairedState():
+		return c.nextRepair(e)
+	case restored && c.States[rep.Seq] != nil:
+		c.Uncorrected = c.uncorrectedAt[rep.Seq]
+		err := c.Replay.Begin(e.Seq, c.keptFor(env.Version, rep.Seq))
+		if err == nil && c.Kind.Resume != nil && rep.Paused > 0 {
+			err = c.Kind.Resume(c.Kind.Value(c.Replay.St), rep.Paused)
+		}
+		if err == nil && env.State.Shape == c.lacking {
+			err = c.dropLacked(env)
+		}
+		if err != nil {
+			return core.Corrupt(c.Kind, c.ID, "event", e.Seq, err)
+		}
+	case c.trusted != nil && !e.Whole():
+		if err := c.trusted.Apply(ctx, &c.Replay, e.Seq, env); err != nil {
+			return core.Corrupt(c.Kind, c.ID, "event", e.Seq, err)
+		}
+		return c.Replay.Pass(e)
+	default:
+		if c.deleted && env.Name == core.ReplacedName && env.Reason != core.ReasonMigrated { // A new game has taken the ID.
+			c.Uncorrected, c.repairs = nil, nil
+		}
+		return c.Replay.Next(e)
+	}
+	c.compare(e.Seq, env.Version, env.Payload)
+	return c.Replay.Pass(e)
+}
+
+// dropLacked clears the fields and registered types that the release which wrote e did not have.
+func (c *Correction) dropLacked(e *record.Envelope) (err error) {
+	c.Replay.ContinueAs(e.Version)
+	if !e.HandsBack() {
+		c.Replay.St, err = c.Kind.Narrowed(c.Replay.St, e.State.Shape)
+	}
+	return err
+}
+
+// nextRollback applies the record of a rollback that holds a newer state, and recomputes that state.
+func (c *Correction) nextRollback(e *machinelog.Entry) error {
+	n := e.Record.Newer
+	c.Replay.ContinueAs(n.Version)
+	c.compare(e.Seq, n.Version, n.State)
+	corrected := c.Replay.St
+	err := c.Replay.Next(e)
+	if c.Replay.Converted != nil {
+		c.Replay.St = corrected
+	}
+	return err
+}
+
+// compare sets c.stale if a stored state differs from the replay's current state.
+func (c *Correction) compare(seq, version uint64, state []byte) {
+	c.Stale = c.Stale || c.differs(cmp.Or(c.Replay.Converted, c.Replay.St), seq, version, state)
+}
+
+// differs reports whether a stored state differs from st. It ignores a stored state that cannot be
+// decoded, because no undo or recovery can return to such a state.
+func (c *Correction) differs(st any, seq, version uint64, state []byte) bool {
+	stored := core.Replay{Kind: c.Kind, ID: c.ID}
+	if c.Kind.Patched != nil || stored.Start(&record.Snapshot{Seq: seq, Version: version, State: state}) != nil {
+		return false
+	}
+	a, b := core.EncodeOrNil(c.Kind, stored.St), core.EncodeOrNil(c.Kind, st)
+	return a != nil && b != nil && len(c.Kind.StateDifferences(a, b)) > 0
+}
+
+// keep stores the replay's current state, the state after record seq, in c.states if there is an
+// entry for seq.
+func (c *Correction) keep(seq uint64) error {
+	if _, needed := c.States[seq]; !needed {
+		return nil
+	}
+	enc, err := c.Kind.Encode(c.Kind.Value(c.Replay.St))
+	c.States[seq] = enc
+	if c.uncorrectedAt == nil {
+		c.uncorrectedAt = map[uint64][]uncorrectedRepair{}
+	}
+	c.uncorrectedAt[seq] = c.Uncorrected
+	if err != nil || c.Replay.Converted == nil {
+		return err
+	}
+	if c.handed == nil {
+		c.handed = map[uint64]handedState{}
+	}
+	enc, err = c.Kind.Encode(c.Kind.Value(c.Replay.Converted))
+	c.handed[seq] = handedState{enc, c.Replay.Newer}
+	return err
+}
+
+// keptFor returns the state after record seq as a release with the given version reads it.
+func (c *Correction) keptFor(version, seq uint64) []byte {
+	if h := c.handed[seq]; version < h.newer {
+		return h.enc
+	}
+	return c.States[seq]
+}

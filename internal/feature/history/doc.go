@@ -1,0 +1,2 @@
+// Package history finds and reads past states, undoes and forks.
+package history

@@ -1,0 +1,84 @@
+package history
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/timer"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+func Fork(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, newID string, opts []savepoint.WriteOption) (h savepoint.Head, err error) {
+	defer func() {
+		if err != nil {
+			h, err = savepoint.Head{}, savepoint.Outwardf("fork %s %.60q at %s: %w", k.Name, id, p, err)
+		}
+	}()
+	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
+		return savepoint.Head{}, err
+	}
+	r, err := reachPlayed(ctx, db, k, id, p)
+	if err != nil {
+		return savepoint.Head{}, err
+	}
+	if r.Head.Deleted {
+		return savepoint.Head{}, ErrDeletedAtPoint
+	}
+	if err := k.CheckSaved(r.St); err != nil {
+		return savepoint.Head{}, err
+	}
+	if err := CorrectIfPossible(ctx, db, k, id, r); err != nil {
+		return savepoint.Head{}, err
+	}
+	if r.Head.Phase, err = db.PhaseOfRebuilt(k, id, &r.St); err != nil { // The stored phase may be another version's.
+		return savepoint.Head{}, err
+	}
+	saved, err := savedRevision(ctx, db, k, id, r.Seq)
+	if err != nil {
+		return savepoint.Head{}, err
+	}
+	origins, err := db.OriginsOf(ctx, k, id, r.Stored.Seq, r.Latest)
+	if err != nil {
+		return savepoint.Head{}, err
+	}
+	return core.WaitForWrite(ctx, func() *core.Ack {
+		o := *savepoint.NewWriteOptions(opts)
+		if o.Cause == "" {
+			o.Cause = fmt.Sprintf("fork of %s %q at %d", k.Name, id, r.Seq)
+		}
+		return db.Write(ctx, core.Request{Address: k.At(newID), Op: core.OpFork, Opt: &o}, func(d *core.Draft) error { return startFork(ctx, d, id, r, saved, origins.With(id)) })
+	})
+}
+
+// startFork initializes the draft's new machine from r, a state of machine id. saved reports
+// whether the record at r saved a revision.
+func startFork(ctx context.Context, d *core.Draft, id string, r *core.RebuiltState, saved bool, origins record.Origins) error {
+	m := d.M
+	if m.Seq > 0 {
+		return &savepoint.ConflictError{Kind: m.Kind.Name, ID: m.ID, Want: 0, Have: m.Seq}
+	}
+	resumed, err := timer.Resume(ctx, d, id, r)
+	if err != nil {
+		return err
+	}
+	base := record.Head{Phase: r.Head.Phase, Version: m.Kind.Packed, Created: d.Now, Updated: d.Now, Base: r.Seq, Origins: origins,
+		Revision: r.Head.Revision, RevisionName: r.Head.RevisionName}
+	if resumed.Postponed != 0 { // RevertTo can return to the base, so the base must keep the timer's postponement.
+		base.Timing = record.Timing{Resumed: d.Now, Postponed: resumed.Postponed}
+	}
+	d.StartLogAt(base)
+	if savepoint.KeepsEvents(m.Kind.Strategy) {
+		d.BeginLog()
+		s := core.NewSnapshot(m, r.Seq, d.H.Version, &d.H, resumed.Enc)
+		s.Time = d.Now
+		s.Reason = core.ReasonForked
+		s.Pinned = true
+		s.Saved = saved
+		d.AddSnapshot(s)
+	}
+	env := d.Envelope(core.ReplacedName)
+	env.Reason = core.ReasonForked
+	return timer.AddResumed(d, &env, resumed)
+}

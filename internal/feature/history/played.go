@@ -1,0 +1,380 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec/carry"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/errs"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// A past state is usually computed by a replay, and so by today's rules. It is refused if anything
+// stored shows that the players saw another one.
+
+// reachPlayed is like reach, but returns errOtherRules for a state that is not what was played.
+func reachPlayed(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point) (s *core.RebuiltState, err error) {
+	err = core.RetryRewritten(ctx, func() error {
+		if s, err = Reach(ctx, db, k, id, p); err != nil {
+			return ExplainRejected(ctx, db, k, id, p, err)
+		}
+		return CheckPast(ctx, db, k, id, s)
+	})
+	return s, err
+}
+
+// ExplainRejected adds errOtherRules to err, the failure of a replay up to a past point, if Apply
+// has rejected a move of other rules.
+func ExplainRejected(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, err error) error {
+	failed, ok := errors.AsType[*savepoint.ProgramError](err)
+	if !ok || failed.Part != "event" || p.What == PointLatest {
+		return err
+	}
+	if env, _, _ := db.LogOf(k, id).Record(ctx, failed.Seq); env.Name == "" || !k.OtherRules(&env) {
+		return err
+	}
+	return fmt.Errorf("%w: %w; %s", core.ErrOtherRules, err, errs.KeepOldRule)
+}
+
+// CheckPast returns errOtherRules if s is a past state that is not what was played. It returns
+// errRewritten if the log has changed since s was rebuilt.
+func CheckPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) error {
+	if s.Seq == s.Stored.Seq { // Play continues from it, and the rebuild has reported any difference.
+		return nil
+	}
+	if s.Head.Deleted { // No read returns that state.
+		return nil
+	}
+	first, err := firstOfEarlierRun(ctx, db, k, id, s)
+	fromEvents := s.TailEnd > 0 && k.Patched == nil
+	if err != nil || (first == nil && !fromEvents) {
+		return err
+	}
+	_, err = CheckPlayed(ctx, db, k, id, s.Seq, s.Version())
+	if err == nil && fromEvents && s.TailEnd < s.Seq { // A rollback has copied those events.
+		_, err = CheckPlayed(ctx, db, k, id, s.TailEnd, s.Version())
+	}
+	return err
+}
+
+// firstOfEarlierRun returns the first event that was applied to compute s, unless this process has
+// played them all.
+func firstOfEarlierRun(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) (*record.Envelope, error) {
+	if s.Applied == 0 || k.Patched != nil { // SnapshotOnly replays the records of an earlier strategy.
+		return nil, nil
+	}
+	env, pos, err := db.LogOf(k, id).Record(ctx, s.Applied)
+	if err != nil || (db.PlayedHere(k, pos, env.Version) && s.Head.Version == k.Packed) {
+		return nil, core.WrapEngineError(k, id, err)
+	}
+	return &env, nil
+}
+
+// LogUnconfirmed warns if s, a state that replaces corrupt data, may follow other rules than the
+// players saw. There may be no better state, so it is not refused.
+func LogUnconfirmed(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) {
+	first, _ := firstOfEarlierRun(ctx, db, k, id, s) // The recovery runs into an outage itself.
+	if first == nil {
+		return
+	}
+	span, err := CheckPlayed(ctx, db, k, id, s.Seq, s.Version())
+	if errors.Is(err, core.ErrOtherRules) || (!span.confirmed && k.OtherRules(first)) {
+		db.WarnUnconfirmed(k, id, s)
+	}
+}
+
+// A playedSpan is the result of checkPlayed. It holds for the records from the one in question up to
+// the next stored state.
+type playedSpan struct {
+	Until     uint64           // the last record
+	end       *record.Snapshot // the state after that record, or nil
+	DiffersAt uint64           // the first record whose state differs, or 0
+	confirmed bool             // something stored at or after the record in question has matched
+}
+
+// CheckPlayed returns errOtherRules if a replay up to record seq does not give what the players saw.
+// It replays from the snapshot before seq to the next one, and compares the result with each stored
+// state and digest on the way. seen is the version of the log that the caller has read.
+func CheckPlayed(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64, seen core.LogVersion) (playedSpan, error) {
+	c := playedCheck{log: db.LogOf(k, id), seq: seq, playedSpan: playedSpan{Until: seq}}
+	err := c.run(ctx, seen)
+	if !errors.Is(err, core.ErrOtherRules) {
+		err = core.WrapEngineError(k, id, err)
+	}
+	if err = c.log.Explain(ctx, seen, err); core.Damaged(err) { // Without the records there is no evidence.
+		err = nil
+	}
+	return c.playedSpan, err
+}
+
+// A playedCheck holds the state of one call of checkPlayed.
+type playedCheck struct {
+	playedSpan
+	log  core.StoredLog
+	seq  uint64
+	head record.Head
+
+	from   *record.Snapshot
+	before record.StateSum // of the state at until, if a nondeterministic event follows
+
+	replay   core.Replay
+	sources  map[uint64][]byte // by seq, the states from which later records were made
+	redacted bool              // a record was redacted, and savepoint 0.4.0 and earlier left its text in such states
+}
+
+func (c *playedCheck) run(ctx context.Context, seen core.LogVersion) error {
+	if err := c.findSpan(ctx, seen); err != nil || c.from == nil || c.from.Seq == c.seq {
+		return err
+	}
+	err := c.replaySpan(ctx)
+	if c.DiffersAt == 0 && !core.IsProgramError(err) {
+		return err
+	}
+	return c.refuse(ctx)
+}
+
+// findSpan finds the snapshots around the record in question.
+func (c *playedCheck) findSpan(ctx context.Context, seen core.LogVersion) error {
+	var next *record.Snapshot
+	stored, h, err := c.log.Read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
+		switch {
+		case e.Err != nil:
+			return nil
+		case record.IsStateTail(e.Snapshot.State) && !e.Snapshot.Pinned: // Reading it is a replay too.
+			return nil
+		case e.Seq <= c.seq:
+			c.from = e.KeepSnapshot()
+			return nil
+		}
+		next = e.KeepSnapshot()
+		return engine.Stop
+	})
+	if err == nil && seen.Number != 0 {
+		err = seen.Check(&stored, &h)
+	}
+	c.head = h
+	switch {
+	case err != nil || c.from == nil:
+	case c.from.Seq == c.seq:
+		c.end, c.confirmed = c.from, true
+	case next == nil:
+		c.Until = stored.Seq
+	case core.IsOutcome(next.Tags):
+		c.Until, c.before = next.Seq-1, next.Outcome.Before
+	default:
+		c.Until, c.end = next.Seq, next
+	}
+	return err
+}
+
+// replaySpan replays the span until it finds a difference.
+func (c *playedCheck) replaySpan(ctx context.Context) error {
+	k := c.log.Kind
+	log := c.log
+	r := &c.replay
+	if err := c.start(ctx); core.UnknownVersion(err) { // The state in question has come from a later one.
+		c.end = nil
+		return nil
+	} else if err != nil {
+		return err
+	}
+	log.Log = log.Paged(core.VerifyPage, nil) // Reading a snapshot must not nest in a read of the engine.
+	err := r.Run(ctx, log, r.UpTo(c.Until), func(e *machinelog.Entry) error {
+		if failure := r.Next(e); failure != nil {
+			contradicts, err := c.contradicts(ctx, e, failure)
+			if err != nil {
+				return err
+			}
+			if contradicts {
+				return failure
+			}
+			c.Until, c.end = e.Seq-1, nil
+			return engine.Stop
+		}
+		c.compareRecord(ctx, e)
+		return core.StopUnless(c.DiffersAt == 0)
+	})
+	if errors.Is(err, engine.Stop) {
+		return nil
+	}
+	stored := core.Replay{Kind: k, ID: log.ID}
+	if err == nil && c.end != nil && r.Applied > 0 && stored.Start(c.end) == nil {
+		c.compareStates(c.Until, r.St, stored.St, c.end.Shape)
+	}
+	return err
+}
+
+// contradicts reports whether the failure to apply e speaks against the state in question. A faulty
+// record after that state does not, because the states before it are needed to repair it.
+func (c *playedCheck) contradicts(ctx context.Context, e *machinelog.Entry, failure error) (bool, error) {
+	if core.UnknownVersion(failure) && (e.Seq <= c.seq || e.Whole()) { // That state was not computed from it.
+		return false, nil
+	}
+	k := c.log.Kind
+	byNewerRelease := errors.Is(failure, savepoint.ErrNewer) // This release lacks the event, for example.
+	if e.Seq <= c.seq || byNewerRelease || k.OtherRules(e.Record) {
+		return true, nil
+	}
+	if k.RollbackTime == 0 {
+		return false, nil
+	}
+	// After the clock was set back, only the order of the records shows that e precedes a rollback.
+	// A later rollback than the kind's has been abandoned, and declares nothing.
+	return HasAfter(ctx, c.log, e.Seq, func(later *record.Envelope) bool {
+		return later.HandsBack() && later.Time <= k.RollbackTime
+	})
+}
+
+// start starts the replay where a rebuild of the record in question does, and notes which states
+// the later records were made from.
+func (c *playedCheck) start(ctx context.Context) error {
+	c.replay, c.sources = core.Replay{Kind: c.log.Kind, ID: c.log.ID}, map[uint64][]byte{}
+	whole, err := c.log.Last(ctx, machinelog.Records(c.from.Seq, c.Until), func(e *machinelog.Entry) bool {
+		if source, _, ok := CopiedFrom(e.Seq, e.Record); ok {
+			c.sources[source] = nil
+		}
+		return e.Whole() && e.Seq <= c.seq
+	})
+	switch {
+	case err != nil:
+		return err
+	case whole > 0:
+		c.replay.Seq = whole - 1
+		return nil
+	}
+	return c.replay.Start(c.from)
+}
+
+// compareRecord compares the replay, which has just applied e, with what is stored there.
+func (c *playedCheck) compareRecord(ctx context.Context, e *machinelog.Entry) {
+	k := c.log.Kind
+	r := &c.replay
+	env := e.Record
+	source, paused, copied := CopiedFrom(e.Seq, env)
+	c.redacted = c.redacted || env.Reason == record.Redacted
+	switch {
+	case copied && c.sources[source] != nil && !k.Upcasts(env.Version):
+		st, err := k.Decode(c.sources[source])
+		if err == nil && k.Resume != nil && paused > 0 {
+			err = k.Resume(k.Value(st), paused)
+		}
+		switch {
+		case err != nil || (paused > 0 && k.Resume == nil):
+		case !k.ReadsShape(env.State.Shape) && sameInStoredFields(k, env.Payload, r.St, st): // See copiesFewerFields.
+			c.note(source, core.SumEqual)
+		default:
+			c.compareStates(source, st, r.St, env.State.Shape)
+		}
+	case r.Applied > 0:
+		c.note(e.Seq, c.log.MatchSum(ctx, e.Seq, r.St, env.Version, c.sumAt(e)))
+	}
+	if _, needed := c.sources[e.Seq]; needed && r.Applied > 0 {
+		c.sources[e.Seq] = core.EncodeOrNil(k, r.St)
+	}
+}
+
+// sumAt returns the stored digest of the state after e, which may be zero.
+func (c *playedCheck) sumAt(e *machinelog.Entry) record.StateSum {
+	switch {
+	case e.Seq == c.head.StateSeq:
+		return c.head.State
+	case e.Seq == c.Until && c.before != record.StateSum{}:
+		return c.before
+	}
+	return e.Record.State
+}
+
+// compareStates compares the replayed state after record seq with a stored one.
+func (c *playedCheck) compareStates(seq uint64, replayed, stored any, shape uint32) {
+	k := c.log.Kind
+	same, _ := k.CompareCommon(replayed, stored, c.from.Shape, shape)
+	switch {
+	case same:
+		c.note(seq, core.SumEqual)
+	case c.redacted && seq < c.replay.Seq && sameWithout(k, carry.Blank, replayed, stored):
+	case k.WidensFloats(shape) && sameWithout(k, carry.BlankFloats, replayed, stored):
+	default:
+		c.note(seq, core.SumDiffers)
+	}
+}
+
+func (c *playedCheck) note(seq uint64, match core.SumMatch) {
+	if match == core.SumDiffers {
+		c.DiffersAt = seq
+	}
+	c.confirmed = c.confirmed || (match == core.SumEqual && seq >= c.seq)
+}
+
+// refuse returns the error for a span that replays differently. It returns nil if a Rebuild has
+// applied today's rules to the machine since, because the difference is then intended.
+func (c *playedCheck) refuse(ctx context.Context) error {
+	var later record.Envelope
+	last, err := c.log.Last(ctx, machinelog.Records(c.seq, engine.All), func(e *machinelog.Entry) bool {
+		found := e.Record.Reason == core.ReasonRebuilt || e.Record.HandsBack()
+		if found {
+			later = e.KeepRecord()
+		}
+		return found
+	})
+	if err != nil {
+		return err
+	}
+	if later.Reason == core.ReasonRebuilt && c.repeatsRebuild(ctx, last, &later) {
+		c.playedSpan = playedSpan{Until: last, confirmed: true}
+		return nil
+	}
+	err = fmt.Errorf("%w: this release does not replay records %d to %d as they were played; %s", core.ErrOtherRules, c.from.Seq+1, c.Until, errs.KeepOldRule)
+	if later.HandsBack() {
+		return byNewerRules{err}
+	}
+	return err
+}
+
+// repeatsRebuild reports whether today's rules are the ones that the Rebuild in record seq applied.
+func (c *playedCheck) repeatsRebuild(ctx context.Context, seq uint64, rebuild *record.Envelope) bool {
+	k := c.log.Kind
+	if k.SameRules(rebuild.Version) {
+		return true
+	}
+	again := Correction{Kind: k, ID: c.log.ID, trusted: &core.Outcomes{Log: c.log}}
+	return again.ReadLog(ctx, c.log) == nil && again.ReplayTo(ctx, c.log, seq-1) == nil &&
+		!again.differs(again.Replay.St, seq, rebuild.Version, rebuild.Payload)
+}
+
+// byNewerRules makes an error match ErrNewer without changing its text.
+type byNewerRules struct{ error }
+
+func (e byNewerRules) Unwrap() []error { return []error{e.error, savepoint.ErrNewer} }
+
+// isEvent reports whether a replay passes e to an Apply method.
+func isEvent(e *record.Envelope) bool {
+	return e.Name != core.ReplacedName && e.Name != core.DeletedName && e.Name != core.MarkedName
+}
+
+// HasAfter reports whether a record after seq matches.
+func HasAfter(ctx context.Context, l core.StoredLog, seq uint64, matches func(*record.Envelope) bool) (bool, error) {
+	later, err := l.Last(ctx, machinelog.Records(seq, engine.All), func(e *machinelog.Entry) bool { return matches(e.Record) })
+	return later > 0, err
+}
+
+// CopiedFrom returns the seq of the state from which the library has made the one in record seq, and
+// the argument of Kind.Resume. ok is false unless there is one.
+func CopiedFrom(seq uint64, env *record.Envelope) (source uint64, paused time.Duration, ok bool) {
+	switch {
+	case env.Name != core.ReplacedName:
+	case env.Reason == core.ReasonRestored:
+		rep, err := ReportOf(env)
+		source = rep.Seq
+		paused = rep.Paused
+		ok = err == nil
+	case env.IsMaintenance():
+		source, ok = previous(seq, env), true
+	}
+	return source, paused, ok && source < seq
+}

@@ -1,0 +1,2 @@
+// Package importing adds the records of another database or application.
+package importing

@@ -1,0 +1,251 @@
+package migration
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/timer"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// A rollback with Down needs no canceling, because the newer release still reads its own states.
+// Restore discards them on purpose, so they return only if the rollback is canceled before an older
+// release has started. A machine gets its state back if its latest record still holds it.
+
+// takenBackBy reports whether the draft's latest record holds a state that r has discarded.
+func takenBackBy(d *core.Draft, r *kindnote.Rollback) bool {
+	return d.Newer != nil && d.Newer.TakenBack == r.ID()
+}
+
+// reinstate gives a machine back what rollback r has taken, and reports whether play prevents that.
+func (m *Migrator) reinstate(ctx context.Context, d *core.Draft, r *kindnote.Rollback) (played bool, err error) {
+	d.IgnoreRollback()
+	if d.Seq == 0 {
+		return false, core.NotFoundError(d.M)
+	}
+	k := m.Kind
+	n, played, err := takeSetAside(ctx, d, r)
+	if n == nil {
+		n = d.Newer
+	}
+	hasDroppedValues := n != nil && n.TakenBack == 0 && n.Differs
+	switch {
+	case err != nil:
+		return false, err
+	case n != nil && n.Version > k.Packed:
+	case n != nil && n.TakenBack == r.ID():
+		return played, m.restoreNewer(d, n)
+	case hasDroppedValues && !m.starting && k.Upcasts(d.H.Version):
+		return played, d.MigrateHere(savepoint.By(m.Opt.Actor), savepoint.Because(m.Opt.Reason)) // Otherwise the older release could still drop it.
+	}
+	existedAtRollback := !d.H.Deleted && d.H.Created <= r.Time
+	playedSinceRestore := r.Restore && existedAtRollback && d.H.Active() > r.Time
+	return played || playedSinceRestore, nil
+}
+
+// restoreNewer adds the record that makes n the machine's state again.
+func (m *Migrator) restoreNewer(d *core.Draft, n *record.Newer) error {
+	k := m.Kind
+	enc, st, err := (&core.Upcaster{Kind: k, ID: d.M.ID}).Live(n.Seq, n.Version, n.State)
+	if err != nil {
+		return err
+	}
+	if k.Upcasts(d.H.Version) {
+		d.KeepOlder()
+	}
+	cause := fmt.Sprintf(record.CauseMigrated, savepoint.UnpackVersion(d.H.Version), k.Version) + record.CauseCanceled + record.CauseRestored + strconv.FormatUint(n.Seq, 10)
+	d.SetOptions(m.writeOptions(cause))
+	env := d.Envelope(core.ReplacedName)
+	then := d.H
+	resumed := timer.Resumption{Enc: k.WithoutOrigin(enc)}
+	env.Reason = core.ReasonMigrated
+	then.Deleted = false
+	then.Updated = n.Active + n.Timing.Idle
+	then.Timing = n.Timing
+	if then.Phase, err = k.PhaseOf(k.Value(st)); err != nil {
+		return err
+	}
+	if d.H.Deleted || d.H.Active() != n.Active || d.H.Timing.Postponed != n.Timing.Postponed { // TakeBack has restarted the clock.
+		resumed.Postponed = timer.RestartPostponement(d, &core.RebuiltState{Seq: n.Seq, Head: then, St: st})
+	}
+	if err := timer.AddResumed(d, &env, resumed); err != nil || k.Strategy == savepoint.EventSourced {
+		return err
+	}
+	return d.OwnSnapshot(record.SnapshotAfterRollback)
+}
+
+// cancelRollback ends the kind's rollback, and reinstates the machines that r has changed. r may be
+// nil. After an error, the remaining machines reject writes until the next attempt.
+func (m *Migrator) cancelRollback(ctx context.Context, r *kindnote.Rollback) error {
+	db, k := m.DB, m.Kind
+	if r != nil && r.From <= k.Packed { // The older release has nothing to cancel.
+		setRollback(db, k, &core.Rollback{To: k.Version, StoredNote: r, Canceling: true})
+		_ = db.FlushUnchecked(ctx) // See rollBack.
+		err := m.reinstateAll(ctx, r)
+		if err == nil {
+			err = kindnote.EndRollback(ctx, db.Notes, k.Stored, r)
+		}
+		if err != nil {
+			return fmt.Errorf("cancel the rollback: %w; call Migrate without To to finish canceling it", err)
+		}
+	}
+	if setRollback(db, k, nil) != nil {
+		db.Log.Info("the rollback of a kind was canceled", "kind", k.Name, "reinstated", m.rep.Reinstated)
+	}
+	if played := m.rep.Played; len(played) > 0 {
+		slices.Sort(played)
+		db.Log.Warn("machines were played during a rollback that is now canceled, so they do not get back what it took", "kind", k.Name, "machines", len(played), "first", played[:min(len(played), maxChanges)])
+	}
+	return nil
+}
+
+// reinstateAll calls reinstate for the machines that were written since r began.
+func (m *Migrator) reinstateAll(ctx context.Context, r *kindnote.Rollback) error {
+	var ids []string
+	for h, err := range heads.Scan(ctx, m.DB.Eng, m.Kind.KeyOf(""), "", 0) {
+		if err != nil {
+			return err
+		}
+		if h.Err == nil && h.Raw.Pos > r.Pos {
+			ids = append(ids, h.ID)
+		}
+	}
+	type result struct{ reinstated, played bool }
+	return parallel.Do(ctx, m.workers(), len(ids), func(i int) (res result, err error) {
+		_, err = core.WaitForWrite(ctx, func() *core.Ack {
+			return m.DB.Write(ctx, core.Request{Address: m.Kind.At(ids[i]), Op: core.OpMigrate, Opt: savepoint.DefaultWriteOptions}, func(d *core.Draft) (err error) {
+				res.played, err = m.reinstate(ctx, d, r)
+				res.reinstated = d.Seq > d.M.Seq
+				return err
+			})
+		})
+		return res, err
+	}, func(i int, res result, err error) error {
+		switch {
+		case errors.Is(err, savepoint.ErrNotFound): // It was purged in the meantime.
+		case err != nil && stopsMigration(ctx, err):
+			return err
+		case err != nil:
+			m.rep.Failed = append(m.rep.Failed, savepoint.Outward(err))
+		case res.played:
+			m.rep.Played = append(m.rep.Played, ids[i])
+		case res.reinstated:
+			m.rep.Reinstated++
+		}
+		return nil
+	})
+}
+
+// Savepoint 0.5.0 did not store the newer state in a rollback's record. It set that state aside in a
+// snapshot whose reason ends with the rollback's label. Such a rollback may still be open, so
+// pruning, compaction, Rebuild and Redact keep those snapshots, and canceling reads them.
+
+// takeSetAside returns the oldest state that rollback r has set aside and after which the machine
+// was not played, or nil. It removes the labels up to that state. played reports that there is an
+// earlier state, which cannot return.
+func takeSetAside(ctx context.Context, d *core.Draft, r *kindnote.Rollback) (n *record.Newer, played bool, err error) {
+	m, label := d.M, r.Label()
+	if err := m.AwaitQueued(ctx); err != nil {
+		return nil, false, err
+	}
+	var aside []*record.Snapshot
+	_, _, err = d.DB.LogOf(m.Kind, m.ID).Read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
+		if e.Err == nil && e.Snapshot.RollbackLabel() == label && e.Snapshot.Version <= m.Kind.Packed {
+			aside = append(aside, e.KeepSnapshot())
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	next := m.Seq
+	for _, s := range slices.Backward(aside) {
+		then := core.HeadOf(s)
+		deleted := m.H.Deleted && m.H.Life == s.Life+1 && slices.Contains(s.Tags, record.TagRollback) // by TakeBack
+		unplayed := next == s.Seq+1 || deleted
+		if !unplayed {
+			if unplayed, err = d.OnlyMaintainedSince(ctx, core.StampOf(s.Seq, &then)); errors.Is(err, savepoint.ErrCompacted) {
+				unplayed, err = m.H.Active() == then.Active(), nil
+			}
+		}
+		if !unplayed {
+			return n, err == nil && !m.H.Deleted, err
+		}
+		next = s.Seq
+		n = &record.Newer{Version: s.Version, State: s.State, TakenBack: r.ID(), Seq: s.Seq, Active: then.Active(), Timing: s.Timing}
+		s.Reason = strings.TrimSuffix(s.Reason, label)
+		s.Tags = slices.DeleteFunc(s.Tags, func(tag string) bool { return deleted && tag == record.TagRollback })
+		d.RelabelSnapshot(s)
+	}
+	return n, false, nil
+}
+
+// NoteRelease records that the kind's version starts. If that version was rolled back and no older
+// one has started since, it cancels the rollback, unless other servers or an operator may need it.
+func NoteRelease(db *core.DB, k *core.Kind) {
+	if k.Untyped() || db.Writable() != nil {
+		return
+	}
+	if k.IsNew || (len(k.Migrations.Starts) == 0 && !k.RolledBack) {
+		// No other version has written a machine, but one may have been rolled back before it did.
+		if releases, err := kindnote.ReadReleases(db.Background, db.Notes, k.Stored); err == nil && releases.Rollback == nil {
+			return
+		}
+	}
+	r, err := kindnote.NoteStart(db.Background, db.Eng, db.Notes, k.Stored, k.KeyOf(""), k.Number, kindnote.Upgrade{Version: k.Packed, Time: core.Micros(db.Opt.Now())}, db.Kinds.Resumed)
+	if err != nil {
+		db.Log.Warn("cannot record the start of a kind's version: if it was being rolled back, run migrate without -to", "kind", k.Name, "error", err)
+	}
+	if r == nil || db.Opt.Shared || db.Kinds.LeaveRollbacks {
+		return
+	}
+	m := &Migrator{DB: db, Kind: k, rep: new(savepoint.MigrateReport), starting: true}
+	err = m.cancelRollback(db.Background, r)
+	if err = errors.Join(append(m.rep.Failed, err)...); err != nil {
+		db.Log.Error("machines have not got back the moves that a rollback took back", "kind", k.Name, "error", err)
+	}
+	if m.rep.Reinstated == 0 {
+		return
+	}
+	db.Log.Warn("the newer version has started again, which cancels its rollback: repeat the rollback before you start the older release", "kind", k.Name, "reinstated", m.rep.Reinstated)
+	if pos, err := db.Catalog.LastPosition(db.Background); err == nil && r.From == k.Packed && !db.Kinds.Resumed {
+		k.Suspended.Store(&core.SuspendedRollback{Opt: core.MigrateOptions{To: savepoint.UnpackVersion(r.To), Restore: r.Restore, TakeBack: r.Restore, AcceptLoss: r.AcceptLoss}, Pos: pos})
+	}
+}
+
+// CloseRollbacks leaves the rollbacks of all kinds ready for the next process.
+func CloseRollbacks(ctx context.Context, db *core.DB, handsOver bool) {
+	kinds, _ := db.Kinds.Named(nil) // fails only for a name
+	for _, k := range kinds {
+		if s := k.Suspended.Swap(nil); s != nil && !handsOver {
+			if err := repeatRollback(ctx, db, k, s); err != nil {
+				db.Log.Warn("cannot repeat the rollback that Register canceled: repeat it before you start the older release", "kind", k.Name, "error", err)
+			}
+		}
+	}
+	finishRollbacks(ctx, db)
+}
+
+// repeatRollback rolls the kind back again, unless it has been written to.
+func repeatRollback(ctx context.Context, db *core.DB, k *core.Kind, s *core.SuspendedRollback) error {
+	setRollback(db, k, &core.Rollback{To: s.Opt.To, NoDown: true}) // TakeBack must not discard a late move.
+	_ = db.FlushUnchecked(ctx)                                     // See rollBack.
+	for h, err := range heads.Scan(ctx, db.Eng, k.KeyOf(""), "", 0) {
+		if err != nil || h.Raw.Pos > s.Pos {
+			setRollback(db, k, nil)
+			return err
+		}
+	}
+	return (&Migrator{DB: db, Kind: k, Opt: s.Opt, rep: new(savepoint.MigrateReport)}).run(ctx)
+}

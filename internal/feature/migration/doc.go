@@ -1,0 +1,2 @@
+// Package migration migrates all machines of a kind, and rolls them back.
+package migration

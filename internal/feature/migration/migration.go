@@ -1,0 +1,468 @@
+package migration
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/config"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/feed"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/service/repair"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/upcast"
+)
+
+// call runs the migration, and returns the results of [Store.Migrate].
+func (m *Migrator) call(ctx context.Context) (*savepoint.MigrateReport, error) {
+	k := m.Kind
+	m.rep = &savepoint.MigrateReport{Kind: k.Name, To: m.Opt.To, DryRun: m.Opt.DryRun}
+	k.Stale.Migrating.Add(1)
+	defer k.Stale.Migrating.Add(-1)
+	start := time.Now()
+	err := m.run(ctx)
+	m.rep.Took = time.Since(start)
+	if err != nil {
+		err = savepoint.Outwardf("migrate %s: %w", k.Name, err)
+	}
+	return m.rep, err
+}
+
+func MigrationStatus(ctx context.Context, db *core.DB, k *core.Kind) (savepoint.MigrationStatus, error) {
+	st := savepoint.MigrationStatus{Kind: k.Name, Version: k.Version}
+	if db.Closed.Load() {
+		return st, savepoint.ErrClosed
+	}
+	counts, err := engine.Versions(ctx, db.Eng, k.Number, k.Packed)
+	if err != nil {
+		return st, savepoint.Outwardf("count the machines of kind %s by version: %w", k.Name, err)
+	}
+	for _, v := range core.InOrder(counts) {
+		vs := savepoint.VersionStatus{Version: savepoint.UnpackVersion(v), Machines: counts[v]}
+		path, err := k.Path(vs.Version)
+		vs.Err = err
+		if len(path) > 0 {
+			vs.Back = hasDown(path)
+			vs.Path = append(vs.Path, vs.Version)
+		}
+		for _, h := range path {
+			vs.Path = append(vs.Path, h.To)
+		}
+		st.Versions = append(st.Versions, vs)
+	}
+	return st, nil
+}
+
+// migrateWorkers is the default for MigrateOptions.Workers.
+const migrateWorkers = 16
+
+// maxChanges is the maximum number of machines for which a dry run lists changes.
+const maxChanges = 100
+
+// Migrator holds the state of one Migrate call.
+type Migrator struct {
+	DB   *core.DB
+	Kind *core.Kind
+	Opt  core.MigrateOptions
+	rep  *savepoint.MigrateReport
+
+	releases kindnote.Releases    // as they were when the call began
+	previous *repair.PreviousKind // set by the command rollback
+	starting bool                 // Register has made the call
+	back     *core.Rollback       // the rollback that the call has begun
+	before   *core.Rollback       // the one that it has replaced, or nil
+	skipped  []string             // see repair.Prepared
+	warned   atomic.Bool          // see warnOfExtraField
+
+	mu     sync.Mutex   // guards rep.Lost and passed
+	passed []string     // see repair.Prepared
+	lossy  atomic.Int64 // in a dry run, the machines that have values which Down drops
+}
+
+func (m *Migrator) run(ctx context.Context) (err error) {
+	if err := m.checkTarget(); err != nil {
+		return err
+	}
+	if m.DB.Closed.Load() {
+		return savepoint.ErrClosed
+	}
+	if err := m.DB.Callbacks.Check(); err != nil { // The worker goroutines cannot detect a callback.
+		return err
+	}
+	if err := m.DB.Writable(); err != nil && !m.Opt.DryRun {
+		return err
+	}
+	if m.releases, err = kindnote.ReadReleases(ctx, m.DB.Notes, m.Kind.Stored); err != nil {
+		return err
+	}
+	if !m.Opt.DryRun {
+		m.Kind.Suspended.Store(nil)
+	}
+	switch {
+	case m.Opt.DryRun:
+	case !m.upgrades():
+		return m.rollBack(ctx)
+	default: // Machines reject writes until this is complete, so ctx must not end it.
+		if err := m.cancelRollback(context.WithoutCancel(ctx), m.releases.Rollback); err != nil {
+			return err
+		}
+		if err := withdrawConsent(ctx, m.DB, m.Kind); err != nil {
+			return err
+		}
+		m.rep.Machines, m.rep.Migrated = m.rep.Reinstated, m.rep.Reinstated
+	}
+	return m.sweep(ctx)
+}
+
+// upgrades reports whether the call migrates to the kind's version, and is not a rollback.
+func (m *Migrator) upgrades() bool { return m.Opt.To == m.Kind.Version && m.previous == nil }
+
+// sweep migrates all machines that need it.
+func (m *Migrator) sweep(ctx context.Context) error {
+	ids, err := m.machines(ctx)
+	if err != nil {
+		return err
+	}
+	return m.migrateAll(ctx, ids)
+}
+
+// checkTarget returns an error if the kind's machines cannot be migrated to version To.
+func (m *Migrator) checkTarget() error {
+	to := m.Opt.To
+	if to == m.Kind.Version {
+		return nil
+	}
+	if to.Compare(m.Kind.Version) > 0 {
+		return fmt.Errorf("%w: cannot migrate to version %s, because the kind has version %s: deploy the newer release first", savepoint.ErrNewer, to, m.Kind.Version)
+	}
+	if len(m.Kind.Migrations.Hops[to]) == 0 && m.previous == nil {
+		return fmt.Errorf("%w: cannot migrate to version %s: choose the current version, or the From version of an entry in Kind.Migrations %v", savepoint.ErrNoMigration, to, m.Kind.Migrations.Starts)
+	}
+	_, err := m.Kind.Path(to)
+	return err
+}
+
+// machines returns the IDs of the machines that need migrating. It includes those with a corrupt
+// head, so that the attempt to migrate them reports the corruption.
+func (m *Migrator) machines(ctx context.Context) (ids []string, err error) {
+	var finished []string // They need migrating only if they would be listed differently.
+	for h, err := range heads.Scan(ctx, m.DB.Eng, m.Kind.KeyOf(""), "", 0) {
+		if err != nil {
+			return ids, err
+		}
+		if h.Err != nil || m.changes(&h.Head) || m.handsBack(ctx, h) {
+			ids = append(ids, h.ID)
+			if h.Err == nil && m.upgrades() && !m.Kind.Upcasts(h.Head.Version) {
+				finished = append(finished, h.ID)
+			}
+		}
+	}
+	same := map[string]bool{}
+	err = parallel.Do(ctx, m.workers(), len(finished), func(i int) (bool, error) {
+		return m.listedSame(ctx, finished[i]), nil
+	}, func(i int, ok bool, _ error) error {
+		same[finished[i]] = ok
+		return context.Cause(ctx)
+	})
+	return slices.DeleteFunc(ids, func(id string) bool { return same[id] }), err
+}
+
+// listedSame reports whether a machine's head contains the phase and labels that the kind now
+// computes. After an error it returns false, so that the attempt to migrate reports the error.
+func (m *Migrator) listedSame(ctx context.Context, id string) (same bool) {
+	k := m.Kind
+	r, err := history.Reach(ctx, m.DB, k, id, history.Latest())
+	if err != nil {
+		return false
+	}
+	err = m.DB.Callbacks.Run(func() error {
+		want, err := feed.ListedAs(m.DB, k, id, r.Seq, &r.Latest, &r.St)
+		same = want.Problem(k.Catalog, &r.Latest) == "" && (k.Labels == nil || want.Labels != nil)
+		return err
+	})
+	return err == nil && same
+}
+
+func (m *Migrator) workers() int {
+	if m.Opt.Workers <= 0 {
+		return migrateWorkers
+	}
+	return m.Opt.Workers
+}
+
+// changes reports whether Migrate may have to migrate the machine with head h.
+func (m *Migrator) changes(h *record.Head) bool {
+	if m.upgrades() {
+		return m.Kind.Upcasts(h.Version) || m.Kind.Catalog.TrustsOlder(h)
+	}
+	return h.Version > savepoint.PackVersion(m.Opt.To) && !(m.Opt.Restore && h.Deleted)
+}
+
+// migrateAll migrates the machines concurrently and fills in the report.
+func (m *Migrator) migrateAll(ctx context.Context, ids []string) error {
+	rep := m.rep
+	rep.Machines = rep.Migrated + len(ids)
+	m.skipped = nil
+	changes := make([]*savepoint.MachineChange, len(ids))
+	if !m.Opt.Restore {
+		changes = changes[:min(len(ids), maxChanges)]
+	}
+	done := 0
+	err := parallel.Do(ctx, m.workers(), len(ids), func(i int) (*savepoint.MachineChange, error) {
+		if m.Opt.DryRun {
+			return m.try(ctx, ids[i])
+		}
+		return m.Migrate(ctx, ids[i])
+	}, func(i int, change *savepoint.MachineChange, err error) error {
+		done++
+		if i < len(changes) {
+			changes[i] = change
+		}
+		switch {
+		case err == nil:
+			rep.Migrated++
+		case errors.Is(err, savepoint.ErrNotFound): // It was purged in the meantime.
+		case stopsMigration(ctx, err):
+			return err
+		case m.skips(ctx, ids[i], err):
+			m.skipped = append(m.skipped, ids[i])
+		default:
+			rep.Failed = append(rep.Failed, savepoint.Outward(err))
+		}
+		return ReportProgress(m.Opt.Progress, done, len(ids))
+	})
+	for _, c := range changes {
+		if c != nil {
+			rep.Changes = append(rep.Changes, *c)
+		}
+	}
+	return err
+}
+
+// stopsMigration reports whether the error of one machine would also occur for the others.
+func stopsMigration(ctx context.Context, err error) bool {
+	return ctx.Err() != nil ||
+		errors.Is(err, savepoint.ErrStopped) ||
+		errors.Is(err, savepoint.ErrClosed) ||
+		errors.Is(err, savepoint.ErrInDoubt) ||
+		errors.Is(err, savepoint.ErrDiskFull) ||
+		errors.Is(err, savepoint.ErrUnavailable)
+}
+
+// Migrate migrates one machine in its own step. With MigrateOptions.Restore, change describes the
+// earlier state to which the machine was returned.
+func (m *Migrator) Migrate(ctx context.Context, id string) (change *savepoint.MachineChange, err error) {
+	if err := m.checkHistory(ctx, id); err != nil {
+		return nil, err
+	}
+	own := savepoint.NewWriteOptions([]savepoint.WriteOption{savepoint.OriginSystem})
+	ack := m.DB.Write(ctx, core.Request{Address: m.Kind.At(id), Op: core.OpMigrate, Opt: own}, func(d *core.Draft) error {
+		if d.M.Seq == 0 {
+			return core.NotFoundError(d.M)
+		}
+		if !m.changes(&d.H) && (m.previous == nil || d.H.HandedBack) {
+			return nil
+		}
+		if !m.upgrades() {
+			var err error
+			change, err = m.migrateBack(ctx, d)
+			return err
+		}
+		deleted, from := d.H.Deleted, savepoint.UnpackVersion(d.H.Version)
+		err := d.MigrateHere(savepoint.By(m.Opt.Actor), savepoint.Because(m.Opt.Reason))
+		if err == nil && deleted { // The record with the migrated state has undeleted the machine.
+			d.SetOptions(m.writeOptions(fmt.Sprintf(record.CauseMigrated, from, m.Kind.Version)))
+			err = d.Tombstone(m.Kind.Packed, nil)
+		}
+		return err
+	})
+	_, err = ack.Wait(ctx)
+	return change, err
+}
+
+// writeOptions returns the options of a record that the migration adds.
+func (m *Migrator) writeOptions(cause string) *savepoint.WriteOptions {
+	return savepoint.NewWriteOptions([]savepoint.WriteOption{savepoint.OriginSystem, savepoint.Cause(cause), savepoint.By(m.Opt.Actor), savepoint.Because(m.Opt.Reason)})
+}
+
+// checkHistory upcasts all stored records and snapshots of a machine, and returns an error if a
+// migration fails on one of them. Loading the latest state may not need the older data, but reading
+// past states, Verify and Rebuild do. checkHistory skips data that is corrupt or whose version has
+// no migration path. It does nothing in a rollback.
+func (m *Migrator) checkHistory(ctx context.Context, id string) error {
+	if !m.upgrades() {
+		return nil
+	}
+	log, u := m.DB.LogOf(m.Kind, id), &core.Upcaster{Kind: m.Kind, ID: id}
+	return core.RetryRewritten(ctx, func() error {
+		_, err := log.Walk(ctx, log.All().DespiteHead(), u.Check) // The caller checks the head.
+		return log.Explain(ctx, core.LogVersion{}, err)
+	})
+}
+
+// try is the dry run of migrate. It works on a copy.
+func (m *Migrator) try(ctx context.Context, id string) (c *savepoint.MachineChange, err error) {
+	if _, err := m.DB.AwaitDurable(ctx, m.Kind, id); err != nil {
+		return nil, err
+	}
+	err = core.RetryRewritten(ctx, func() error {
+		r, err := history.Reach(ctx, m.DB, m.Kind, id, history.Latest()) // upcasts, applies and validates
+		if err != nil {
+			return err
+		}
+		c, err = m.tryFrom(ctx, id, r)
+		return m.DB.LogOf(m.Kind, id).Explain(ctx, r.Version(), err)
+	})
+	return c, err
+}
+
+// tryFrom is like try, for a machine whose latest state is r.
+func (m *Migrator) tryFrom(ctx context.Context, id string, r *core.RebuiltState) (*savepoint.MachineChange, error) {
+	u := &core.Upcaster{Kind: m.Kind, ID: id}
+	if !m.upgrades() {
+		return m.tryBack(ctx, u, r)
+	}
+	if err := m.checkHistory(ctx, id); err != nil {
+		return nil, err
+	}
+	return m.tryUp(ctx, u, r)
+}
+
+// tryUp is the dry run of an upgrade. It lists the differences between the machine's latest state
+// before and after the migration. The state before is the one that the older version stored or, if
+// there is none, the result of Down. If neither is available, tryUp compares only the fields of the
+// two versions; see MachineChange.FieldsOnly.
+func (m *Migrator) tryUp(ctx context.Context, u *core.Upcaster, r *core.RebuiltState) (*savepoint.MachineChange, error) {
+	k, version := m.Kind, r.Head.Version
+	now, err := k.Encode(k.Value(r.St))
+	if err != nil {
+		return nil, err
+	}
+	stored, err := m.DB.StoredState(ctx, k, u.ID, r.Seq)
+	if err != nil {
+		return nil, err
+	}
+	c := &savepoint.MachineChange{ID: u.ID, Seq: r.Seq, From: savepoint.UnpackVersion(version), To: k.Version}
+	seq, old := stored.Seq, stored.State
+	version = stored.Version
+	if len(stored.Records) > 0 || record.IsStateTail(old) {
+		down, err := u.Downcast(r.Seq, c.From, now)
+		c.FieldsOnly = err != nil
+		if err == nil {
+			seq = r.Seq
+			version = r.Head.Version
+			old = down
+		}
+	}
+	up, err := u.State(seq, version, old)
+	if err != nil {
+		return nil, err
+	}
+	again, err := u.State(seq, version, old)
+	if err == nil {
+		err = u.CheckSame(seq, version, up, again)
+	}
+	if err != nil {
+		return c, err
+	}
+	if c.FieldsOnly {
+		c.Differences, err = u.FieldDifferences(r.Head.Version, now)
+		return c, err
+	}
+	c.Differences = core.Differences(old, k.WithoutOrigin(now))
+	if !r.Head.Deleted {
+		err = m.validate(u, seq, version, up)
+	}
+	return c, err
+}
+
+// validate returns an error if the kind rejects a state that was upcast from the given version.
+func (m *Migrator) validate(u *core.Upcaster, seq, version uint64, up []byte) error {
+	st, err := m.Kind.Decode(up)
+	if err == nil {
+		err = m.Kind.Valid(m.Kind.Value(st))
+	}
+	if err != nil {
+		return u.Failed(seq, version, "", err)
+	}
+	return nil
+}
+
+// ReportProgress calls the caller's Progress function, if any, and converts a panic into an error.
+func ReportProgress(progress func(done, total int), done, total int) (err error) {
+	if progress == nil {
+		return nil
+	}
+	defer savepoint.Guard("Progress", &err)
+	progress(done, total)
+	return nil
+}
+
+func CheckMigration(m upcast.Migration, d savepoint.Doc) error {
+	if p := m.Problem(); p != "" {
+		return fmt.Errorf("%s: %s", &m, p)
+	}
+	if m.Up == nil { // Rename or Drop alone
+		return nil
+	}
+	b, err := codec.Marshal(d)
+	if err != nil {
+		return fmt.Errorf("%s: encode document: %w", &m, err)
+	}
+	up, err := twice(&m, b, (*upcast.Migration).CallUp)
+	if err != nil {
+		return fmt.Errorf("%s: up: %w", &m, err)
+	}
+	if m.Down == nil {
+		return nil
+	}
+	down, err := twice(&m, up, (*upcast.Migration).CallDown)
+	if err != nil {
+		return fmt.Errorf("%s: down: %w", &m, err)
+	}
+	if how := core.Differences(b, down); len(how) > 0 {
+		return fmt.Errorf("%s: Up followed by Down does not restore the document: %s", &m, strings.Join(how, "; "))
+	}
+	return nil
+}
+
+// twice calls Up or Down two times and returns the result, or an error if the two results differ.
+func twice(m *upcast.Migration, b []byte, way func(*upcast.Migration, savepoint.Doc) (savepoint.Doc, error)) (out []byte, err error) {
+	for range 2 {
+		d, err := core.Document(b)
+		if err == nil {
+			d, err = way(m, d)
+		}
+		if err != nil {
+			return nil, err
+		}
+		again, err := codec.Marshal(d)
+		if err != nil {
+			return nil, err
+		}
+		if out == nil {
+			out = again
+		} else if how := core.Differences(out, again); len(how) > 0 {
+			return nil, fmt.Errorf("the migration is not deterministic: %s", strings.Join(how, "; "))
+		}
+	}
+	return out, nil
+}
+
+// MigrateKind implements Store.Migrate.
+func MigrateKind(ctx context.Context, db *core.DB, k *core.Kind, o core.MigrateOptions) (*savepoint.MigrateReport, error) {
+	config.OrDefault(&o.To, k.Version)
+	return (&Migrator{DB: db, Kind: k, Opt: o}).call(ctx)
+}

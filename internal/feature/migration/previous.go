@@ -1,0 +1,365 @@
+package migration
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/codec/patch"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/timer"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/service/repair"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// The command rollback runs in the previous binary, which knows what it lacks. The running release
+// then hands the machines back: each gets a record with its full state, so that the previous release
+// need not replay the newer one's moves. That is the rollback of Migrate, which here needs no
+// migration. Last, the operator's consent is stored; see DB.storeConsent. The rollback is complete
+// when the previous release starts; see kindRegister.recordRollbackTime.
+
+// A handback prepares one stored kind for the previous release.
+type handback struct {
+	repair.Prepared
+	previous *repair.PreviousKind // nil if it lacks the kind
+	migrator *Migrator            // nil if no machine is converted
+}
+
+// HandBack implements [repair.RollBack]. If it fails for one kind, none stays rolled back.
+func HandBack(ctx context.Context, db *core.DB, q *repair.Request) (prepared []repair.Prepared, err error) {
+	all, err := planHandbacks(ctx, db, q)
+	if err != nil {
+		return nil, err
+	}
+	var begun []*handback
+	for i := 0; i < len(all) && err == nil; i++ {
+		if err = all[i].convert(ctx); err == nil && !q.DryRun {
+			begun = append(begun, all[i])
+		}
+	}
+	var undo []func() error
+	for i := 0; i < len(begun) && err == nil; i++ {
+		kind := begun[i].Kind
+		var n kindnote.Note
+		if n, _, err = kindnote.Read(ctx, db.Eng, kind); err == nil {
+			undo = append(undo, func() error { return storeConsent(context.WithoutCancel(ctx), db, kind, n.Consent()) })
+			err = storeConsent(ctx, db, kind, begun[i].consent().With(n.Consent()))
+		}
+	}
+	if err == nil {
+		for _, h := range all {
+			prepared = append(prepared, h.Prepared)
+		}
+		return prepared, nil
+	}
+	for _, restore := range undo {
+		err = errors.Join(err, restore())
+	}
+	for _, h := range begun {
+		if h.migrator != nil {
+			err = errors.Join(err, h.migrator.abandon(ctx))
+		}
+	}
+	return nil, err
+}
+
+// planHandbacks returns a handback for each kind that is registered or stored. It skips a kind that
+// has a newer version in the previous binary, because deploying that binary is an ordinary upgrade.
+func planHandbacks(ctx context.Context, db *core.DB, q *repair.Request) (all []*handback, err error) {
+	kinds, err := db.KindInfos(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, info := range kinds {
+		h := &handback{Prepared: repair.Prepared{Kind: cmp.Or(info.StoredAs, info.Name)}}
+		i := slices.IndexFunc(q.Previous, func(p repair.PreviousKind) bool { return p.Name == h.Kind })
+		if i < 0 {
+			h.Lacked, h.Machines = true, int(info.Machines)
+			all = append(all, h)
+			continue
+		}
+		h.previous = &q.Previous[i]
+		switch k := db.Kinds.Find(info.Name); {
+		case k == nil || db.Opt.ReadOnly: // In a read-only database, it is the previous release's kind.
+			err = planUnserved(ctx, db, h, k)
+		case k.Packed < h.previous.Lacks.Version:
+			continue
+		default:
+			err = h.planServed(db, k, &info, q)
+		}
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, h)
+	}
+	return all, nil
+}
+
+// planServed plans the conversion of a kind that the running release has registered.
+func (h *handback) planServed(db *core.DB, k *core.Kind, info *savepoint.KindInfo, q *repair.Request) error {
+	to := savepoint.UnpackVersion(h.previous.Lacks.Version)
+	switch path, err := k.Path(to); {
+	case err == nil && hasDown(path):
+	case to.Major == k.Version.Major: // The previous release can read a newer minor version.
+		to = k.Version
+	default:
+		return fmt.Errorf(`%w: nothing was changed, because no Down leads from version %s of kind %q to %s: see "If the migration has no Down" in docs/CHANGING.md`, savepoint.ErrNoMigration, k.Version, k.Name, to)
+	}
+	h.From, h.Reopened = k.Packed, map[string]int{}
+	h.migrator = &Migrator{DB: db, Kind: k, previous: h.previous,
+		Opt: core.MigrateOptions{To: to, AcceptLoss: true, DryRun: q.DryRun, Reason: q.Reason, Actor: q.Actor}}
+	for phase := range k.Final {
+		if n := info.Phases[phase]; n > 0 && to.Major == k.Version.Major && !slices.Contains(h.previous.Final, phase) {
+			h.Reopened[phase] = int(n)
+		}
+	}
+	return nil
+}
+
+// planUnserved checks a kind whose machines no newer release can convert. If k is not nil, it is the
+// previous release's kind, and planUnserved finds the machines whose moves that has to replay.
+func planUnserved(ctx context.Context, db *core.DB, h *handback, k *core.Kind) error {
+	n, _, err := kindnote.Read(ctx, db.Eng, h.Kind)
+	if err != nil {
+		return err
+	}
+	own := savepoint.UnpackVersion(h.previous.Lacks.Version)
+	counts, err := engine.Versions(ctx, db.Eng, n.Number, savepoint.PackVersion(own))
+	for _, v := range core.InOrder(counts) {
+		if savepoint.UnpackVersion(v).Major > own.Major {
+			return fmt.Errorf(`%w: kind %q has machines of version %s, and only that release can convert them: start it and repeat this command, or run "migrate <file.db> -kind %[2]s -to %[4]s" with its binary first`, savepoint.ErrNewer, h.Kind, savepoint.UnpackVersion(v), own)
+		}
+	}
+	if err != nil || k == nil || k.Patched != nil {
+		return err
+	}
+	for m, err := range heads.Scan(ctx, db.Eng, k.KeyOf(""), "", 0) {
+		switch {
+		case err != nil:
+			return err
+		case m.Err != nil || m.Head.Deleted || m.Head.HandedBack || m.Head.Version < k.Packed:
+		case replaysLacked(ctx, db, k, m, h.previous):
+			h.Unloadable = append(h.Unloadable, m.ID)
+		case m.Head.Snapshot < m.Raw.Seq && !k.Ended(&m.Head):
+			h.Replayed++
+		}
+	}
+	return nil
+}
+
+// convert hands the kind's machines back, or tries that in a dry run.
+func (h *handback) convert(ctx context.Context) error {
+	m := h.migrator
+	if m == nil {
+		return nil
+	}
+	rep, err := m.call(ctx)
+	h.Machines = rep.Migrated
+	h.Lossy = int(m.lossy.Load())
+	h.Passed = m.passed
+	h.Skipped = m.skipped
+	h.Behind = rep.Behind
+	if err == nil && m.Opt.DryRun && len(rep.Failed) > 0 {
+		err = fmt.Errorf("roll back %s: %w", m.Kind.Name, m.refusal())
+	}
+	return err
+}
+
+// consent returns what the previous release may lack of the kind.
+func (h *handback) consent() *kindnote.Consent {
+	if h.previous == nil {
+		return &kindnote.Consent{Kind: true}
+	}
+	c := h.previous.Lacks
+	c.Phases, c.AnyPhase = slices.Clone(c.Phases), true
+	if h.migrator != nil { // An undo can return to any of them.
+		for from, next := range h.migrator.Kind.Legal {
+			c.Phases = slices.AppendSeq(append(c.Phases, from), maps.Keys(next))
+		}
+	}
+	return &c
+}
+
+// readsAnyway reports whether the call is for a previous release that can read machines which were
+// not converted.
+func (m *Migrator) readsAnyway() bool {
+	return m.previous != nil && m.Opt.To.Major == m.Kind.Version.Major
+}
+
+// handsBack reports whether the command rollback stores the state of a machine whose version need
+// not change. It does so if this release has written to the machine, whose phase and labels may then
+// be wrong too. If that is uncertain, it does so if the previous release would continue the machine,
+// or replay it.
+func (m *Migrator) handsBack(ctx context.Context, h *heads.Stored) bool {
+	k := m.Kind
+	p := m.previous
+	head := &h.Head
+	if p == nil || m.Opt.To != k.Version || head.HandedBack || head.Deleted {
+		return false
+	}
+	finished := k.Final[head.Phase] && slices.Contains(p.Final, head.Phase)
+	replayed := k.ReplaysApply() && head.Snapshot != h.Raw.Seq
+	switch {
+	case head.Version != k.Packed && head.Version <= p.Lacks.Version:
+		return false
+	case h.Raw.Pos > m.DB.LastPos || head.Version > p.Lacks.Version:
+		return !finished || k.Patched == nil // With keep, the state contains the phase and the labels.
+	case finished && !replayed:
+		return false
+	case replaysLacked(ctx, m.DB, k, h, p):
+		return true
+	}
+	other := false
+	_ = m.DB.Callbacks.Run(func() error { // The attempt to hand it back reports an error.
+		r, err := m.DB.RebuildUnchecked(ctx, k, h.ID, h.Raw.Seq)
+		other = err == nil && writtenByOther(k, r.St, h.Raw.Seq, head)
+		return err
+	})
+	return !other
+}
+
+// writtenByOther reports whether the digest in h, a machine's head at seq, shows that another
+// release has stored its latest state. st, this release's form of that state, may lack a field or
+// follow another rule, so it must not replace the stored one.
+func writtenByOther(k *core.Kind, st any, seq uint64, h *record.Head) bool {
+	switch {
+	case h.StateSeq == 0:
+		return false
+	case h.State.Shape != k.Shape && lacksFieldsOfShape(k, h.State.Shape):
+		return h.StateSeq == seq || len(k.Fields.Without) > 0
+	case h.StateSeq != seq || h.Snapshot == seq:
+		return false
+	}
+	match := k.MatchSum(st, h.Version, h.State)
+	return match == core.SumDiffers || (match == core.SumUnknown && h.State.Shape != k.Shape)
+}
+
+// lacksFieldsOfShape reports whether a state with the given shape may have fields that k lacks.
+func lacksFieldsOfShape(k *core.Kind, number uint32) bool {
+	other := k.Fields.OtherState(number, k.Shape)
+	if other == nil {
+		return true
+	}
+	changes, err := codec.CompareShapes(other.Text, kindnote.ShapeOf(k.State))
+	return err != nil || slices.ContainsFunc(changes, func(c codec.Change) bool { return c.What != codec.Added })
+}
+
+// skips reports whether the command rollback continues after err, the failure of one machine. That
+// this release cannot load some machines may be the reason for the rollback.
+func (m *Migrator) skips(ctx context.Context, id string, err error) bool {
+	if !m.readsAnyway() || (!core.Unreadable(err) && !errors.As(err, new(*savepoint.PanicError))) {
+		return false
+	}
+	return parallel.Contain(func() error {
+		s, err := history.Reach(ctx, m.DB, m.Kind, id, history.Latest())
+		if err != nil {
+			return err
+		}
+		return m.DB.Callbacks.Run(func() error { return TryFunctions(m.DB, m.Kind, core.PublicHead(m.Kind, id, s.Seq, &s.Head), s) })
+	}) != nil
+}
+
+// replaysLacked reports whether loading a machine may replay an event that p lacks.
+func replaysLacked(ctx context.Context, db *core.DB, k *core.Kind, h *heads.Stored, p *repair.PreviousKind) (lacked bool) {
+	if len(p.Lacks.Events) == 0 || h.Head.Snapshot == h.Raw.Seq {
+		return false
+	}
+	_, err := db.LogOf(k, h.ID).Last(ctx, machinelog.Records(h.Head.Snapshot, h.Raw.Seq), func(e *machinelog.Entry) bool {
+		lacked = slices.Contains(p.Lacks.Events, e.Record.Name)
+		return lacked || e.Whole()
+	})
+	return lacked || err != nil
+}
+
+// TryFunctions calls the kind's functions that a server would call on a loaded machine, such as
+// Phase, Timer and Labels, and encodes the state. It returns the first error.
+func TryFunctions(db *core.DB, k *core.Kind, h savepoint.Head, s *core.RebuiltState) error {
+	if _, err := db.PhaseOfRebuilt(k, h.ID, &s.St); err != nil {
+		return err
+	}
+	if k.Timer != nil {
+		if _, _, err := timer.TimerOf(db, k, &s.St, h, s.Head.Timing); err != nil {
+			return err
+		}
+	}
+	if k.Labels != nil {
+		if _, err := db.LabelsOfState(k, h.ID, &s.St); err != nil {
+			return err
+		}
+	}
+	enc, err := k.Encode(k.Value(s.St))
+	if err == nil && k.Patched != nil && !k.Untyped() { // The state is a document: decode the game.
+		doc, _ := patch.SplitOrigin(enc)
+		_, err = k.Patched.Normalize(doc)
+	}
+	return err
+}
+
+// Consent returns the consent that the kind needs, or nil.
+func Consent(k *core.Kind) *kindnote.Consent { return k.Fields.Waiver.Remaining(k.RolledBack) }
+
+// AwaitsPrevious reports whether c is the consent for an older release that has not written yet.
+func AwaitsPrevious(k *core.Kind, c *kindnote.Consent) bool {
+	if c == nil || !c.AnyPhase {
+		return false
+	}
+	own := cmp.Or(Consent(k), &kindnote.Consent{})
+	return c.Version < k.Packed || len(c.Fields) > len(own.Fields) || len(c.Events) > len(own.Events)
+}
+
+// storeConsent replaces the consent in the note of the kind with the given stored name.
+func storeConsent(ctx context.Context, db *core.DB, kind string, c *kindnote.Consent) error {
+	r := &db.Kinds
+	if err := r.Registering.Acquire(ctx, db.Callbacks, callback.Call); err != nil {
+		return err
+	}
+	defer r.Registering.Release()
+	return r.Unnoted.StoreConsent(ctx, r.Eng, r.Notes.Engine, kind, c)
+}
+
+// withdrawConsent reduces the stored consent of a kind to what this release needs itself.
+func withdrawConsent(ctx context.Context, db *core.DB, k *core.Kind) error {
+	n, _, err := kindnote.Read(ctx, db.Eng, k.Stored)
+	if err != nil || k.Untyped() || n.Consent() == nil || reflect.DeepEqual(n.Consent(), Consent(k)) {
+		return err
+	}
+	if db.Kinds.LeaveRollbacks && k.RollbackTime != k.PriorRollbackTime { // Register has taken this tool for the previous release.
+		if err := kindnote.RollbackTime.Of(k.Stored).Write(ctx, db.Notes, k.PriorRollbackTime); err != nil {
+			return err
+		}
+	}
+	return storeConsent(ctx, db, k.Stored, Consent(k))
+}
+
+// PendingRollbacks names the registered kinds that wait for an older release. It skips a note that
+// it cannot read. See [repair.Result].
+func PendingRollbacks(ctx context.Context, db *core.DB) map[string]string {
+	names := map[string]string{}
+	kinds, _ := db.Kinds.Named(nil) // fails only for a name
+	for _, k := range kinds {
+		pending := k.Rollback.Load() != nil
+		if r, err := kindnote.ReadReleases(ctx, db.Notes, k.Stored); err == nil && r.Rollback != nil {
+			pending = pending || r.Rollback.From <= k.Packed
+		}
+		if n, _, err := kindnote.Read(ctx, db.Eng, k.Stored); err == nil && !k.Untyped() {
+			pending = pending || AwaitsPrevious(k, n.Consent())
+		}
+		if pending {
+			names[k.Stored] = k.Name
+		}
+	}
+	return names
+}

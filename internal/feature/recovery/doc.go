@@ -1,0 +1,2 @@
+// Package recovery recovers and rebuilds machines.
+package recovery

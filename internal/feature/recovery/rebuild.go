@@ -1,0 +1,190 @@
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/timer"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/report"
+)
+
+func RebuildMachine(ctx context.Context, db *core.DB, k *core.Kind, id string, o RebuildOptions) (*report.Rebuild, error) {
+	var r *rebuilder
+	var err error
+	for n := 1; n == 1 || core.ReadAgain(ctx, n-1, err); n++ {
+		r = &rebuilder{db: db, Correction: history.Correction{Kind: k, ID: id}, opt: o, start: time.Now(), rep: &report.Rebuild{Kind: k.Name, ID: id, DryRun: o.DryRun}}
+		err = r.run(ctx)
+	}
+	if err != nil {
+		return r.rep, savepoint.Outwardf("rebuild %s %.60q: %w", k.Name, id, err)
+	}
+	return r.rep, nil
+}
+
+// rebuilder holds the state of one Rebuild call.
+type rebuilder struct {
+	db    *core.DB
+	opt   RebuildOptions
+	rep   *report.Rebuild
+	start time.Time
+
+	history.Correction
+}
+
+// run performs the rebuild. It holds the machine's lock throughout, and also a queue slot unless
+// this is a dry run.
+func (r *rebuilder) run(ctx context.Context) error {
+	if !savepoint.KeepsEvents(r.Kind.Strategy) {
+		return fmt.Errorf("%w: the SnapshotOnly strategy keeps no events", savepoint.ErrUnsupported)
+	}
+	return r.db.Rewrite(ctx, r.Kind.At(r.ID), core.Rewriting{DryRun: r.opt.DryRun, Queue: r.rebuildHeld})
+}
+
+// rebuildHeld rebuilds a locked machine. The Ack is nil if nothing is written.
+func (r *rebuilder) rebuildHeld(ctx context.Context, m *core.Machine) (*core.Ack, error) {
+	latest, err := r.db.RebuildUnchecked(ctx, r.Kind, r.ID, engine.All)
+	if err == nil && (latest.Stored.Number == 0 || latest.Head.Deleted) {
+		err = core.NotFoundError(&core.Machine{Kind: r.Kind, ID: r.ID, Seq: latest.Seq, H: latest.Head})
+	}
+	if err != nil {
+		return nil, err
+	}
+	log := r.db.LogOf(r.Kind, r.ID)
+	if err := r.ReadLog(ctx, log); err != nil {
+		return nil, err
+	}
+	r.rep.From, r.rep.Head = r.Head.Base, r.Top
+	err = r.ReplayTo(ctx, log, r.Top)
+	r.rep.Replayed = r.Replayed
+	if err != nil {
+		return nil, log.ExplainHeld(ctx, latest.Version(), core.WrapEngineError(r.Kind, r.ID, err))
+	}
+	served := latest.St
+	if m.Live != nil { // what callers see now
+		served = m.Live
+	} else if m.Known {
+		if cached, err := m.Replayed(); err == nil { // Only a load may put it in the cache, after its check.
+			served = cached.St
+		}
+	}
+	old, err := r.Kind.Encode(r.Kind.Value(served))
+	if err != nil {
+		return nil, err
+	}
+	enc, err := r.Kind.Encode(r.Kind.Value(r.Replay.St))
+	if err == nil {
+		err = r.Kind.Valid(r.Kind.Value(r.Replay.St))
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.rep.Differences = r.Kind.StateDifferences(old, enc)
+	r.reportUncorrected()
+	r.rep.Took = time.Since(r.start)
+	if r.opt.DryRun {
+		return nil, nil
+	}
+	ack, err := r.store(ctx, m, latest, enc)
+	if err != nil {
+		m.Forget()
+		r.rep.Rebuilt, r.rep.Snapshots = 0, 0
+		return nil, err
+	}
+	return ack, nil
+}
+
+// store queues the write of the new state, enc, and updates the locked machine to match.
+func (r *rebuilder) store(ctx context.Context, m *core.Machine, latest *core.RebuiltState, enc []byte) (*core.Ack, error) {
+	m.Forget()
+	m.SetRebuilt(r.db, latest)
+	d := core.NewDraft(r.db, m, savepoint.NewWriteOptions([]savepoint.WriteOption{savepoint.By(r.opt.Actor), savepoint.OriginRecovery, savepoint.Because(r.opt.Reason)}), time.Time{})
+	changed := len(r.rep.Differences) > 0 || r.Stale
+	if h := &latest.Head; !changed && latest.Applied > 0 && h.StateSeq == latest.Seq { // The players may have seen another state.
+		changed = r.db.LogOf(r.Kind, r.ID).MatchSum(ctx, latest.Seq, r.Replay.St, h.Version, h.State) == core.SumDiffers
+	}
+	if !changed && m.Kind.DropsFieldsOf(&d.H) { // A new snapshot would lose the fields.
+		return nil, nil
+	}
+	if changed && m.Kind.Upcasts(d.H.Version) { // Restore counts the first record as the upgrade.
+		if err := d.MigrateHere(); err != nil {
+			return nil, err
+		}
+	}
+	for _, s := range r.Tagged {
+		if !changed && m.Kind.LacksFields() && s.Shape != m.Kind.Shape { // It would lose the fields.
+			continue
+		}
+		s.State = r.States[s.Seq]
+		if s.State != nil && (changed || s.Seq != d.Seq) {
+			s.Shape = m.Kind.Shape
+			d.AddSnapshot(&s)
+		}
+	}
+	d.DropSnapshots(r.Drop...)
+	r.rep.Snapshots = len(r.Drop)
+	if changed {
+		if err := r.addRebuilt(d, latest, enc); err != nil {
+			return nil, err
+		}
+		r.rep.Rebuilt = d.Seq
+	}
+	switch {
+	case d.CanSnapshot():
+		if err := d.ReplaceSnapshot(ctx, core.ReasonRebuilt, nil); err != nil {
+			return nil, err
+		}
+	case d.Empty():
+		return nil, nil
+	default:
+		d.SetLatestSnapshot(r.LatestKept)
+	}
+	ack, err := r.db.PushDraft(ctx, d, core.NewAck(core.OpRecover, r.start))
+	m.ForgetSnapshots() // The index still lists the removed snapshots.
+	return ack, err
+}
+
+// addRebuilt adds the "rebuilt" record, which holds the corrected state enc. The correction may
+// make a timer overdue, for example by reopening a finished game. In that case the timer is
+// postponed, so that the players get the time that they would have had.
+func (r *rebuilder) addRebuilt(d *core.Draft, faulty *core.RebuiltState, enc []byte) (err error) {
+	var resumed timer.Resumption
+	if resumed.Enc, err = r.Kind.Adopt(enc); err != nil {
+		return err
+	}
+	if corrected := (&core.RebuiltState{Seq: faulty.Seq, Head: faulty.Head, St: r.Replay.St}); r.Kind.Timer != nil {
+		if corrected.Head.Phase, err = r.db.PhaseOfRebuilt(r.Kind, r.ID, &corrected.St); err != nil {
+			return err
+		}
+		if timer.DueOf(d, corrected) <= d.Now && timer.DueOf(d, faulty) > d.Now {
+			resumed.Postponed = timer.RestartPostponement(d, corrected)
+		}
+	}
+	env := d.Envelope(core.ReplacedName)
+	env.Reason = core.ReasonRebuilt
+	return timer.AddResumed(d, &env, resumed)
+}
+
+// reportUncorrected names the repairs that may have kept the replay from correcting the latest state.
+func (r *rebuilder) reportUncorrected() {
+	var seqs []uint64
+	for _, u := range r.Uncorrected {
+		seqs = append(seqs, u.Seq)
+		r.rep.Uncorrected = append(r.rep.Uncorrected, fmt.Sprintf("record %d: %v", u.Seq, u.Why))
+	}
+	if seqs != nil { // The reasons are not logged, because a path may contain a name.
+		r.db.Log.Warn("Rebuild could not correct a machine, because a repair by the command set cannot be repeated in the corrected state, or may undo another repair: mistakes from before it may remain, so check the machine and correct it with set",
+			"kind", r.Kind.Name, "id", r.ID, "records", slices.Compact(seqs))
+	}
+}
+
+// RebuildOptions is converted from the type of the root package, which documents it.
+type RebuildOptions struct {
+	DryRun        bool
+	Reason, Actor string
+}

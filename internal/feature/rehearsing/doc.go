@@ -1,0 +1,2 @@
+// Package rehearsing tries a release on the stored machines.
+package rehearsing

@@ -1,0 +1,2 @@
+// Package retaining compacts and expires machines.
+package retaining

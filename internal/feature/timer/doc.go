@@ -1,0 +1,2 @@
+// Package timer computes, fires and postpones one machine's timer.
+package timer

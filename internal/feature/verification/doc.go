@@ -1,0 +1,2 @@
+// Package verification compares a replay with what is stored.
+package verification

@@ -1,0 +1,105 @@
+package verification
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// rulesMet describes the records that a verifier has replayed since the last stored state.
+type rulesMet struct {
+	declared bool   // one of them may follow other rules
+	other    uint64 // the latest version among them that declares other rules, or 0
+	excused  bool   // they replay differently, which is no fault
+}
+
+func (m *rulesMet) meet(k *core.Kind, e *record.Envelope) {
+	if !k.OtherRules(e) {
+		return
+	}
+	m.declared = true
+	if !k.SameRules(e.Version) {
+		m.other = max(m.other, e.Version)
+	}
+}
+
+// excuseDifference counts a difference at record seq as skipped, and returns true, if it is no
+// fault: a version or a rollback has declared other rules, and a stored state keeps loads from
+// replaying the record.
+func (v *Verifier) excuseDifference(ctx context.Context, seq uint64) bool {
+	if v.Kind.AllRules.Load() {
+		return false
+	}
+	declared := v.declared || (v.Compacts && v.Kind.Ended(&v.Head))
+	storedAtClose := v.Trial != nil && v.Trial.Closing
+	stored := seq <= v.Head.Snapshot || v.Head.Deleted || storedAtClose
+	if !declared || !stored {
+		_, _ = history.HasAfter(ctx, v.DB.LogOf(v.Kind, v.M.ID), seq, func(e *record.Envelope) bool { // If that fails, the difference stands.
+			declared, stored = declared || e.HandsBack(), stored || e.Name == core.ReplacedName
+			return declared && stored
+		})
+	}
+	if !declared || !stored {
+		return false
+	}
+	v.excused = true
+	v.Rep.Skipped++
+	return true
+}
+
+// A ruleChange is a difference that a version has declared.
+type ruleChange struct {
+	Version uint64 // that has played the moves
+	seq     uint64
+	What    string // the first field that differs, if that is known
+}
+
+func (c *ruleChange) String() string {
+	if c.What == "" {
+		return fmt.Sprintf("record %d", c.seq)
+	}
+	return fmt.Sprintf("record %d: %s", c.seq, c.What)
+}
+
+// noteChange tells a rehearsal of a difference at record seq, if it is excused. how describes it,
+// and may be empty. The trial keeps the first one in the moves of the latest version, and prefers one
+// with a description.
+func (v *Verifier) noteChange(seq uint64, how ...string) {
+	if v.Trial == nil || !v.excused || v.other == 0 {
+		return
+	}
+	what := cmp.Or(how...)
+	c := v.Trial.Change
+	firstOfVersion := c == nil || c.Version < v.other
+	lacksDescription := c != nil && c.Version == v.other && c.What == ""
+	if firstOfVersion || lacksDescription {
+		v.Trial.Change = &ruleChange{Version: v.other, seq: seq, What: what}
+	}
+}
+
+// compareCopies also compares the states that undos and rollbacks have stored, if a test demands the
+// same rules for all versions. They may be the only trace of what was played. base is the seq at
+// which the log starts.
+func (v *Verifier) compareCopies(ctx context.Context, base uint64) error {
+	if !v.Kind.AllRules.Load() || !v.Kind.ReplaysApply() || len(v.Rep.Divergences) > 0 {
+		return nil
+	}
+	for seq := base + 1; seq <= v.Rep.Head; {
+		span, err := history.CheckPlayed(ctx, v.DB, v.Kind, v.M.ID, seq, v.Start)
+		if errors.Is(err, core.ErrOtherRules) && span.DiffersAt > 0 {
+			v.report(ctx, report.Divergence{Seq: span.DiffersAt, At: span.DiffersAt, What: "a replay differs from the state that an undo or a rollback has stored"})
+			return nil
+		}
+		if err != nil && !errors.Is(err, core.ErrOtherRules) {
+			return err
+		}
+		seq = max(seq, span.Until) + 1
+	}
+	return nil
+}

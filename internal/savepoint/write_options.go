@@ -1,0 +1,121 @@
+package savepoint
+
+import "strings"
+
+// WriteOptions are the options of one write.
+type WriteOptions struct {
+	Conditions
+	Actor, Cause, Correlation string
+	Tags                      []string
+	Origin                    Origin
+	derived                   bool // origin was derived from actor
+	Because                   string
+	Assigned                  []string // see record.Envelope.Assigned
+}
+
+// Conditions are the preconditions of a write. They apply to the entire write, so a single event in
+// an Update cannot have its own.
+type Conditions struct {
+	Key              string
+	IfSeq            uint64
+	HasIfSeq, NoWait bool
+	MustExist        bool
+}
+
+// NewWriteOptions returns the result of applying opts. The result may be shared, so the caller must
+// not modify it.
+func NewWriteOptions(opts []WriteOption) *WriteOptions {
+	if len(opts) == 0 {
+		return DefaultWriteOptions
+	}
+	o := new(WriteOptions)
+	o.Add(opts)
+	return o
+}
+
+// DefaultWriteOptions is the result for no options. It must not be changed.
+var DefaultWriteOptions = func() *WriteOptions {
+	o := new(WriteOptions)
+	o.Add(nil)
+	return o
+}()
+
+// Add applies opts. Unless an option has set the origin explicitly, add then derives it from the
+// actor: OriginSystem if the actor starts with "system", and otherwise OriginUser.
+func (o *WriteOptions) Add(opts []WriteOption) {
+	given := o.Origin
+	if o.derived {
+		given = 0
+	}
+	o.Origin = given
+	for _, opt := range opts {
+		if opt != nil {
+			opt.set(o)
+		}
+	}
+	o.derived = o.Origin == 0
+	if o.derived {
+		o.Origin = OriginUser
+		if strings.HasPrefix(o.Actor, "system") {
+			o.Origin = OriginSystem
+		}
+	}
+}
+
+// By is documented in the root package.
+func By(actor string) WriteOption {
+	actor = strings.Clone(actor)
+	return optionFunc(func(o *WriteOptions) { o.Actor = actor })
+}
+
+// IfSeq is documented in the root package.
+func IfSeq(seq uint64) WriteOption {
+	return optionFunc(func(o *WriteOptions) { o.IfSeq, o.HasIfSeq = seq, true })
+}
+
+// MustExist is documented in the root package.
+func MustExist() WriteOption {
+	return optionFunc(func(o *WriteOptions) { o.MustExist = true })
+}
+
+// Key is documented in the root package.
+func Key(key string) WriteOption {
+	key = strings.Clone(key) // The machine remembers it, and some web frameworks reuse its memory.
+	return optionFunc(func(o *WriteOptions) { o.Key = key })
+}
+
+// NoWait is documented in the root package.
+func NoWait() WriteOption {
+	return optionFunc(func(o *WriteOptions) { o.NoWait = true })
+}
+
+// Because is documented in the root package.
+func Because(reason string) WriteOption {
+	reason = strings.Clone(reason)
+	return optionFunc(func(o *WriteOptions) { o.Because = reason })
+}
+
+// Cause is documented in the root package.
+func Cause(cause string) WriteOption {
+	cause = strings.Clone(cause)
+	return optionFunc(func(o *WriteOptions) { o.Cause = cause })
+}
+
+// Correlation is documented in the root package.
+func Correlation(id string) WriteOption {
+	id = strings.Clone(id)
+	return optionFunc(func(o *WriteOptions) { o.Correlation = id })
+}
+
+// Tag is documented in the root package.
+func Tag(tags ...string) WriteOption {
+	own := make([]string, len(tags))
+	for i, tag := range tags {
+		own[i] = strings.Clone(tag)
+	}
+	return optionFunc(func(o *WriteOptions) { o.Tags = append(o.Tags, own...) })
+}
+
+type optionFunc func(*WriteOptions)
+
+func (f optionFunc) set(o *WriteOptions) { f(o) }

@@ -1,0 +1,2 @@
+// Package upcast finds the paths through a kind's migrations.
+package upcast

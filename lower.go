@@ -1,0 +1,262 @@
+package savepoint
+
+import (
+	"reflect"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/config"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/recovery"
+	base "github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/upcast"
+)
+
+// eraseFuncs wraps the functions of k so that they take states, values and events as any.
+func eraseFuncs[S any](k *Kind[S]) core.KindFuncs {
+	f := core.KindFuncs{
+		Phases: k.Phase != nil, Validates: k.Validate != nil,
+		Fresh:   func() any { return new(State[S]) },
+		Value:   func(st any) any { return &st.(*State[S]).Value },
+		SetHead: func(st any, h *Head) { st.(*State[S]).Head = *h },
+		Head:    func(st any) *Head { return &st.(*State[S]).Head },
+		Initial: func(value any) {
+			if k.New != nil {
+				*value.(*S) = k.New()
+				return
+			}
+			var zero S
+			*value.(*S) = zero
+		},
+		Phase: func(any) string { return "" },
+		Valid: func(any) error { return nil },
+		Rules: func(ev, value any, m *Meta) (err error) {
+			c, ok := ev.(Checker[S])
+			if !ok {
+				return nil
+			}
+			defer base.Guard("Check", &err)
+			return c.Check(value.(*S), *m)
+		},
+		Change: func(ev, value any, m *Meta) (err error) {
+			defer base.Guard("Apply", &err)
+			return ev.(Event[S]).Apply(value.(*S), *m)
+		},
+		ContentOf: contentOf,
+		Plain:     func(value any) any { return *value.(*S) },
+		Replaced:  func(st any) any { return &Replaced[S]{State: st.(*State[S]).Value} },
+		Unchanged: func() any { return new(Unchanged[S]) },
+	}
+	if k.Phase != nil {
+		f.Phase = func(value any) string { return k.Phase(value.(*S)) }
+	}
+	if k.Validate != nil {
+		f.Valid = func(value any) (err error) {
+			defer base.Guard("Validate", &err)
+			return k.Validate(value.(*S))
+		}
+	}
+	if k.Timer != nil {
+		f.Timer = func(st any) (at time.Time, _ any, err error) {
+			defer base.Guard("Timer", &err)
+			at, ev := k.Timer(st.(*State[S]))
+			return at, ev, nil
+		}
+	}
+	if k.TimerActor != nil {
+		f.Actor = func(value any) (_ string, err error) {
+			defer base.Guard("TimerActor", &err)
+			return k.TimerActor(value.(*S)), nil
+		}
+	}
+	if k.Resume != nil {
+		f.Resume = func(value any, paused time.Duration) (err error) {
+			defer base.Guard("Resume", &err)
+			k.Resume(value.(*S), paused)
+			return nil
+		}
+	}
+	if k.Labels != nil {
+		f.Labels = func(st any) (texts []string, err error) {
+			defer base.Guard("Labels", &err)
+			return core.CheckLabels(k.Labels(&st.(*State[S]).Value))
+		}
+	}
+	if k.SnapshotWhen != nil {
+		f.Snapshot = func(value any) bool { return k.SnapshotWhen(value.(*S)) }
+	}
+	if k.Merge != nil {
+		f.Merge = func(ancestor, mine, theirs any) (_ any, err error) {
+			defer base.Guard("Merge", &err)
+			merged, err := k.Merge(*ancestor.(*S), *mine.(*S), *theirs.(*S))
+			return &merged, err
+		}
+	}
+	return f
+}
+
+// recordOf converts a record of a registered kind to a typed Record.
+func recordOf[S any](r AnyRecord) Record[S] {
+	ev, _ := r.Event.(Event[S]) // nil with an error
+	return Record[S]{r.Meta, ev}
+}
+
+func callView[S any](st *State[S], fn func(*State[S]) error) (err error) {
+	defer base.Guard("the callback", &err)
+	return fn(st)
+}
+
+// erase converts k to a kind without a type parameter. It also returns any reasons why k cannot be
+// registered.
+func erase[S any](k *Kind[S]) (u *core.Kind, problems []string) {
+	return core.NewKind(&core.KindSpec{
+		Given: reflect.ValueOf(k).Elem(), State: reflect.TypeFor[S](), Funcs: eraseFuncs(k), Patched: bridge.PatchedOf(k.Events[record.Changed]),
+		Name: k.Name, FormerNames: k.FormerNames, Without: k.Without, Final: k.Final, Legal: k.Legal,
+		Version: k.Version, Migrations: convert(k.Migrations, lowerMigration),
+		Strategy: k.Strategy, Snapshot: config.SnapshotPolicy(k.Snapshot), Retention: config.RetentionPolicy(k.Retention),
+		Revisions: k.Revisions, OnConflict: k.OnConflict, Erasable: k.Erasable, Normalized: k.Normalized, FinalAsStored: k.FinalAsStored,
+	})
+}
+
+func contentOf(event any) (value any, own bool) {
+	switch ev := event.(type) {
+	case interface{ unchanged() }:
+		return nil, true
+	case interface{ fullState() any }:
+		return ev.fullState(), true
+	}
+	return nil, false
+}
+
+// convert applies f to each element. A nil slice stays nil.
+func convert[A, B any](from []A, f func(A) B) []B {
+	if from == nil {
+		return nil
+	}
+	to := make([]B, len(from))
+	for i, a := range from {
+		to[i] = f(a)
+	}
+	return to
+}
+
+func lowerMigration(m Migration) upcast.Migration { return upcast.Migration(m) }
+
+func (p Point) lower() history.Point {
+	return history.Point{What: p.what, Seq: p.seq, At: p.at, Name: p.name, Recovering: p.recovering}
+}
+
+func (o RecoverOptions) lower() recovery.RecoverOptions {
+	return recovery.RecoverOptions{
+		To: o.To.lower(), Else: convert(o.Else, Point.lower), Partial: o.Partial, TakeBack: o.TakeBack,
+		IfSeq: o.IfSeq, DryRun: o.DryRun, Reason: o.Reason, Actor: o.Actor, MaxReplay: o.MaxReplay,
+	}
+}
+
+// lower copies each field, since a struct with an unexported field cannot be converted.
+func (o *Options) lower() *config.Options {
+	if o == nil {
+		return nil
+	}
+	return &config.Options{
+		ReadOnly:         o.ReadOnly,
+		Shared:           o.Shared,
+		MustExist:        o.MustExist,
+		AcceptLossOf:     o.AcceptLossOf,
+		AcceptLostFields: o.AcceptLostFields,
+		AcceptLostPages:  o.AcceptLostPages,
+		AdoptCopy:        o.AdoptCopy,
+		LockTimeout:      o.LockTimeout,
+		Strategy:         o.Strategy,
+		Snapshot:         config.SnapshotPolicy(o.Snapshot),
+		Retention:        config.RetentionPolicy(o.Retention),
+		RetainEvery:      o.RetainEvery,
+		RetainUnread:     o.RetainUnread,
+		Hooks:            convert(o.Hooks, func(h Hooks) config.Hooks { return config.Hooks(h) }),
+		Archive:          o.Archive,
+		Mirrors:          o.Mirrors,
+		BackupRate:       o.BackupRate,
+		Encryption:       o.Encryption,
+		HideIDs:          o.HideIDs,
+		PlainArchive:     o.PlainArchive,
+		VacuumAtOpen:     o.VacuumAtOpen,
+		KeyStore:         o.KeyStore,
+		KeyStoreURL:      o.KeyStoreURL,
+		OnlyUser:         o.OnlyUser,
+		VacuumAtPurge:    o.VacuumAtPurge,
+		Backup:           o.Backup,
+		Admin:            o.Admin,
+		Health:           o.Health,
+		NoCompression:    o.NoCompression,
+		MaxEvent:         o.MaxEvent,
+		MaxState:         o.MaxState,
+		Queue:            o.Queue,
+		QueueBytes:       o.QueueBytes,
+		Waiting:          o.Waiting,
+		Cache:            config.CacheOptions(o.Cache),
+		NoRecoverAll:     o.NoRecoverAll,
+		RecoverPartial:   o.RecoverPartial,
+		NoVerify:         o.NoVerify,
+		ScrubEvery:       o.ScrubEvery,
+		Now:              o.Now,
+		Journal:          o.Journal,
+		Logger:           o.Logger,
+		Engine:           o.Engine,
+		Provenance:       o.provenance,
+	}
+}
+
+// raise reverses Options.lower.
+func raise(o *config.Options) *Options {
+	if o == nil {
+		return nil
+	}
+	return &Options{
+		ReadOnly:         o.ReadOnly,
+		Shared:           o.Shared,
+		MustExist:        o.MustExist,
+		AcceptLossOf:     o.AcceptLossOf,
+		AcceptLostFields: o.AcceptLostFields,
+		AcceptLostPages:  o.AcceptLostPages,
+		AdoptCopy:        o.AdoptCopy,
+		LockTimeout:      o.LockTimeout,
+		Strategy:         o.Strategy,
+		Snapshot:         SnapshotPolicy(o.Snapshot),
+		Retention:        RetentionPolicy(o.Retention),
+		RetainEvery:      o.RetainEvery,
+		RetainUnread:     o.RetainUnread,
+		Hooks:            convert(o.Hooks, func(h config.Hooks) Hooks { return Hooks(h) }),
+		Archive:          o.Archive,
+		Mirrors:          o.Mirrors,
+		BackupRate:       o.BackupRate,
+		Encryption:       o.Encryption,
+		HideIDs:          o.HideIDs,
+		PlainArchive:     o.PlainArchive,
+		VacuumAtOpen:     o.VacuumAtOpen,
+		KeyStore:         o.KeyStore,
+		KeyStoreURL:      o.KeyStoreURL,
+		OnlyUser:         o.OnlyUser,
+		VacuumAtPurge:    o.VacuumAtPurge,
+		Backup:           o.Backup,
+		Admin:            o.Admin,
+		Health:           o.Health,
+		NoCompression:    o.NoCompression,
+		MaxEvent:         o.MaxEvent,
+		MaxState:         o.MaxState,
+		Queue:            o.Queue,
+		QueueBytes:       o.QueueBytes,
+		Waiting:          o.Waiting,
+		Cache:            CacheOptions(o.Cache),
+		NoRecoverAll:     o.NoRecoverAll,
+		RecoverPartial:   o.RecoverPartial,
+		NoVerify:         o.NoVerify,
+		ScrubEvery:       o.ScrubEvery,
+		Now:              o.Now,
+		Journal:          o.Journal,
+		Logger:           o.Logger,
+		Engine:           o.Engine,
+		provenance:       o.Provenance,
+	}
+}
