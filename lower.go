@@ -9,7 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/recovery"
-	base "github.com/liap-tui/savepoint/internal/savepoint"
+	values "github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/upcast"
 )
@@ -37,11 +37,11 @@ func eraseFuncs[S any](k *Kind[S]) core.KindFuncs {
 			if !ok {
 				return nil
 			}
-			defer base.Guard("Check", &err)
+			defer values.Guard("Check", &err)
 			return c.Check(value.(*S), *m)
 		},
 		Change: func(ev, value any, m *Meta) (err error) {
-			defer base.Guard("Apply", &err)
+			defer values.Guard("Apply", &err)
 			return ev.(Event[S]).Apply(value.(*S), *m)
 		},
 		ContentOf: contentOf,
@@ -54,33 +54,33 @@ func eraseFuncs[S any](k *Kind[S]) core.KindFuncs {
 	}
 	if k.Validate != nil {
 		f.Valid = func(value any) (err error) {
-			defer base.Guard("Validate", &err)
+			defer values.Guard("Validate", &err)
 			return k.Validate(value.(*S))
 		}
 	}
 	if k.Timer != nil {
 		f.Timer = func(st any) (at time.Time, _ any, err error) {
-			defer base.Guard("Timer", &err)
+			defer values.Guard("Timer", &err)
 			at, ev := k.Timer(st.(*State[S]))
 			return at, ev, nil
 		}
 	}
 	if k.TimerActor != nil {
 		f.Actor = func(value any) (_ string, err error) {
-			defer base.Guard("TimerActor", &err)
+			defer values.Guard("TimerActor", &err)
 			return k.TimerActor(value.(*S)), nil
 		}
 	}
 	if k.Resume != nil {
 		f.Resume = func(value any, paused time.Duration) (err error) {
-			defer base.Guard("Resume", &err)
+			defer values.Guard("Resume", &err)
 			k.Resume(value.(*S), paused)
 			return nil
 		}
 	}
 	if k.Labels != nil {
 		f.Labels = func(st any) (texts []string, err error) {
-			defer base.Guard("Labels", &err)
+			defer values.Guard("Labels", &err)
 			return core.CheckLabels(k.Labels(&st.(*State[S]).Value))
 		}
 	}
@@ -89,7 +89,7 @@ func eraseFuncs[S any](k *Kind[S]) core.KindFuncs {
 	}
 	if k.Merge != nil {
 		f.Merge = func(ancestor, mine, theirs any) (_ any, err error) {
-			defer base.Guard("Merge", &err)
+			defer values.Guard("Merge", &err)
 			merged, err := k.Merge(*ancestor.(*S), *mine.(*S), *theirs.(*S))
 			return &merged, err
 		}
@@ -104,7 +104,7 @@ func recordOf[S any](r AnyRecord) Record[S] {
 }
 
 func callView[S any](st *State[S], fn func(*State[S]) error) (err error) {
-	defer base.Guard("the callback", &err)
+	defer values.Guard("the callback", &err)
 	return fn(st)
 }
 

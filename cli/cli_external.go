@@ -12,9 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/feature/erasure/shredding"
 	"github.com/liap-tui/savepoint/internal/remote/sealing"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
-	"github.com/liap-tui/savepoint/internal/storage/erasure"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/keystore"
@@ -134,7 +134,7 @@ func (e *externalCheck) machine(ctx context.Context, eng engine.Engine, machine 
 	if err != nil || head.Number == 0 {
 		return nil, unlessCorrupt(err)
 	}
-	keys := erasure.New(eng, e.keys, true)
+	keys := shredding.New(eng, e.keys, true)
 	if id, erasable := record.SecretOfHead(head.Bytes); erasable {
 		if e.keys == nil {
 			l.Why, l.unchecked = noKeyStore, true
@@ -142,7 +142,7 @@ func (e *externalCheck) machine(ctx context.Context, eng engine.Engine, machine 
 		}
 		log.Source = keys
 		if head, err = log.Head(ctx); errors.Is(err, keystore.ErrNoKey) {
-			if secret, err := erasure.Finder(e.keys)(ctx, machine, id); err != nil {
+			if secret, err := shredding.Finder(e.keys)(ctx, machine, id); err != nil {
 				return nil, markOutage(err)
 			} else if secret == nil {
 				l.Why = "its key is missing from the key store, or corrupt, so it cannot be read"
@@ -173,7 +173,7 @@ func unlessCorrupt(err error) error {
 // segments reads a machine's archived segments, starting at the base of its log and going backward.
 // If a segment is missing, unreadable or cannot be checked, it sets l.Why and returns l. Otherwise
 // it returns nil.
-func (e *externalCheck) segments(ctx context.Context, keys *erasure.Engine, l *lack, base *record.Snapshot) (*lack, error) {
+func (e *externalCheck) segments(ctx context.Context, keys *shredding.Engine, l *lack, base *record.Snapshot) (*lack, error) {
 	machine := record.MachineKey(l.Kind, l.ID)
 	for base.MayFollowArchived() {
 		to := base.Seq

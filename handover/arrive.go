@@ -13,8 +13,8 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
 	"github.com/liap-tui/savepoint/internal/pace"
-	"github.com/liap-tui/savepoint/internal/service/rehearsal"
 	"github.com/liap-tui/savepoint/internal/succession"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
@@ -200,7 +200,7 @@ func (p *process) takeOver(ctx context.Context, old *peer, again bool) error {
 	p.step("welcomed")
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var found rehearsal.Report
+	var found findings.Report
 	warm, err := p.rehearse(ctx, old, &found)
 	if err != nil {
 		return fmt.Errorf("rehearsal: %w", err)

@@ -11,9 +11,9 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/remote/protection"
-	"github.com/liap-tui/savepoint/internal/service/rehearsal"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
@@ -23,7 +23,7 @@ const extractName = "rehearsal.db"
 // register its kinds there and replay the games, and that its settings protect the database as well
 // as the old ones. It returns what it has prepared for a warm start, which receives updates from
 // the old process until ctx is done. It fills in found.
-func (p *process) rehearse(ctx context.Context, old *peer, found *rehearsal.Report) (any, error) {
+func (p *process) rehearse(ctx context.Context, old *peer, found *findings.Report) (any, error) {
 	setup, err := protection.SetupOf(p.Path, p.DB)
 	if err != nil {
 		return nil, err

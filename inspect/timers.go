@@ -7,7 +7,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/display"
-	"github.com/liap-tui/savepoint/internal/service/timers"
+	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
 )
 
 // An outage is a period in which players could not move, in Unix microseconds.
@@ -19,7 +19,7 @@ type outage struct {
 }
 
 // appendOutages appends the outages that began between the record m and the one before it.
-func appendOutages(list []outage, all timers.Outages, m *savepoint.Meta) []outage {
+func appendOutages(list []outage, all scheduler.Outages, m *savepoint.Meta) []outage {
 	from, to := m.Time.Add(-m.Took).UnixMicro(), m.Time.UnixMicro()
 	first := sort.Search(len(all), func(i int) bool { return all[i].From >= from })
 	for _, o := range all[first:] {
@@ -31,7 +31,7 @@ func appendOutages(list []outage, all timers.Outages, m *savepoint.Meta) []outag
 	return list
 }
 
-// A deadline is the JSON form of a timers.Deadline, with the time at which the timer fired.
+// A deadline is the JSON form of a scheduler.Deadline, with the time at which the timer fired.
 type deadline struct {
 	Since int64 `json:"since"`
 	Due   int64 `json:"due"`

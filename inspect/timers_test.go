@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/inspect"
-	"github.com/liap-tui/savepoint/internal/service/timers"
+	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/keep"
 )
@@ -244,7 +244,7 @@ func TestDeadline_ForgottenOutages(t *testing.T) {
 		a.options.Engine = faulty.NewMemory(faulty.KeepOpen())
 		a.start()
 		a.move()
-		for range timers.MaxOutages + 10 {
+		for range scheduler.MaxOutages + 10 {
 			a.stop()
 			a.wait(1)
 			a.start()
@@ -253,7 +253,7 @@ func TestDeadline_ForgottenOutages(t *testing.T) {
 		a.move()
 		assert.Contains(a, a.deadline("2").Unknown, "no longer stored")
 		outages := a.turns("0").Outages
-		require.Len(a, outages, timers.MaxOutages-1)
+		require.Len(a, outages, scheduler.MaxOutages-1)
 		assert.Equal(a, second, outages[0].To-outages[0].From)
 	})
 }

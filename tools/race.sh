@@ -11,7 +11,7 @@ cd "$(dirname "$0")/.."
 concurrent=(
 	. ./admin ./backup ./cli ./engine/memory ./handover ./tests/continuous ./view
 	./internal/run/async ./internal/run/callback ./internal/service/catalog ./internal/service/maintain ./internal/remote/mirrors
-	./internal/pace ./internal/run/parallel ./internal/service/projection ./internal/service/retention ./internal/service/timers
+	./internal/pace ./internal/run/parallel ./internal/service/projection ./internal/feature/retention/retainer ./internal/feature/timers/scheduler
 	./internal/run/queue ./internal/text/sse ./internal/test/swarm ./internal/run/task
 )
 slow=(./engine/bolt ./engine/bolt/internal/journal)

@@ -17,7 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/sorter"
-	"github.com/liap-tui/savepoint/internal/storage/erasure"
+	"github.com/liap-tui/savepoint/internal/feature/erasure/shredding"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
@@ -47,7 +47,7 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*engine.Sa
 	s := &salvage{from: from, to: to, opt: config{logger: o.Logger, keys: format.NewKeyring(o.Keys)}.withDefaults(), progress: o.Progress, started: time.Now()}
 	s.dictionaries.keys = s.opt.keys
 	if o.KeyStore != nil {
-		find := erasure.Finder(o.KeyStore)
+		find := shredding.Finder(o.KeyStore)
 		s.secret = func(machine string, id record.SecretID) (*record.Secret, error) { return find(ctx, machine, id) }
 	}
 	err := s.opt.useCurrentKey()

@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
-	"github.com/liap-tui/savepoint/internal/feature/rehearsing"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal"
 	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -32,7 +32,7 @@ func serveAdmin(db *core.DB) {
 	served := admin.Database{
 		Engine: db.Eng, States: func(ctx context.Context, kind string, id string, m admin.Moment, fn func(admin.State) error) error {
 			return statesForAdmin(ctx, db, kind, id, m, fn)
-		}, Stats: db.Stats, Health: db.CheckHealth, Backup: db.BackupFile, Extract: func(ctx context.Context, path string) error { return rehearsing.Extract(ctx, db, path) },
+		}, Stats: db.Stats, Health: db.CheckHealth, Backup: db.BackupFile, Extract: func(ctx context.Context, path string) error { return rehearsal.Extract(ctx, db, path) },
 		Migrate: func(ctx context.Context, m admin.Migration) (admin.Migrated, error) {
 			return migrateForAdmin(ctx, db, m)
 		},

@@ -13,11 +13,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec/graph"
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/erasing"
+	"github.com/liap-tui/savepoint/internal/feature/erasure"
+	"github.com/liap-tui/savepoint/internal/feature/erasure/shredding"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/feature/history"
-	"github.com/liap-tui/savepoint/internal/feature/rehearsing"
-	"github.com/liap-tui/savepoint/internal/feature/timer"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
+	"github.com/liap-tui/savepoint/internal/feature/timers"
+	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
 	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/remote/offsite"
 	"github.com/liap-tui/savepoint/internal/remote/protection"
@@ -25,9 +28,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
-	"github.com/liap-tui/savepoint/internal/service/rehearsal"
-	"github.com/liap-tui/savepoint/internal/service/timers"
-	"github.com/liap-tui/savepoint/internal/storage/erasure"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
@@ -48,12 +48,12 @@ func (Bridged) Variables() [][3]string {
 	return all
 }
 
-func (b Bridged) Rehearse(ctx context.Context, report *rehearsal.Report) error {
-	return rehearsing.Rehearse(ctx, b.DB, report)
+func (b Bridged) Rehearse(ctx context.Context, report *findings.Report) error {
+	return rehearsal.Rehearse(ctx, b.DB, report)
 }
 
 func (b Bridged) Extract(ctx context.Context, path string) error {
-	return rehearsing.Extract(ctx, b.DB, path)
+	return rehearsal.Extract(ctx, b.DB, path)
 }
 
 func (b Bridged) SendIndexes(ctx context.Context, w io.Writer) error {
@@ -93,13 +93,13 @@ func (b Bridged) Records(ctx context.Context, kind, id string, from uint64, fn f
 	return err
 }
 
-func (b Bridged) Outages(ctx context.Context) timers.Outages {
+func (b Bridged) Outages(ctx context.Context) scheduler.Outages {
 	exact, _ := b.DB.Uptime.Outages(ctx).Exact()
 	return exact
 }
 
-func (b Bridged) Deadline(ctx context.Context, kind, id string, seq uint64, fired int64) (timers.Deadline, error) {
-	return timer.PastDeadline(ctx, b.DB, b.DB.Kinds.FindOrStub(kind).At(id), seq, fired)
+func (b Bridged) Deadline(ctx context.Context, kind, id string, seq uint64, fired int64) (scheduler.Deadline, error) {
+	return timers.PastDeadline(ctx, b.DB, b.DB.Kinds.FindOrStub(kind).At(id), seq, fired)
 }
 
 func (b Bridged) Engine() engine.Engine { return b.DB.Eng }
@@ -112,7 +112,7 @@ func (b Bridged) MarkOutdated(kind, id string, err error) error {
 func (b Bridged) UseArchive(o *config.Options) (err error) {
 	b.DB.Opt.Archive = o.Archive
 	if b.DB.Erasure == nil && o.KeyStore != nil { // A server decrypts its file, but not the archive.
-		b.DB.Opt.KeyStore, b.DB.Erasure = o.KeyStore, erasure.New(b.DB.Eng, o.KeyStore, false)
+		b.DB.Opt.KeyStore, b.DB.Erasure = o.KeyStore, shredding.New(b.DB.Eng, o.KeyStore, false)
 	}
 	readClaim(b.DB)
 	b.DB.Outside, err = sealing.New(o.Encryption)
@@ -130,7 +130,7 @@ func (b Bridged) InPlay(ctx context.Context, kind string) any {
 }
 
 func (b Bridged) RunTimers(ctx context.Context, kind string, expire func(context.Context, string) error) error {
-	return timer.RunTimers(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), expire)
+	return timers.RunTimers(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), expire)
 }
 
 func (b Bridged) LoadStamped(ctx context.Context, kind, id string, locked func(document any, at bridge.Stamp)) (any, error) {
@@ -177,7 +177,7 @@ func (b Bridged) Misfits(kind string, state []byte) []graph.Misfit {
 }
 
 func (b Bridged) RedactGame(ctx context.Context, kind, id string, r *bridge.Redaction) error {
-	return erasing.Redact(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), id, erasing.Redaction{Game: r, Edited: map[erasing.ShownState][2][]byte{}})
+	return erasure.Redact(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), id, erasure.Redaction{Game: r, Edited: map[erasure.ShownState][2][]byte{}})
 }
 
 // The methods of bridge.Views.
@@ -289,7 +289,7 @@ func (b Bridged) Protection(ctx context.Context, next *protection.Inventory) (*p
 	defer cancel(nil)
 	return protection.Describe(ctx, &protection.Running{
 		Setup: protectionSetup(&db.Opt, db.Path, db.Backup.HoldsArchive()), ID: db.Report.Identity.ID,
-		Engine: rehearsing.SealedEngine(db), File: db.FileEngine(), Notes: db.Notes,
+		Engine: rehearsal.SealedEngine(db), File: db.FileEngine(), Notes: db.Notes,
 		Backup: db.Backup, Mirrors: db.Mirrors, Sealing: db.Outside, LastSegment: func(ctx context.Context, machine string) (protection.Segment, bool) {
 			return lastSegment(ctx, db, machine)
 		},

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/closing/tails"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/task"
 	"github.com/liap-tui/savepoint/internal/savepoint"
-	"github.com/liap-tui/savepoint/internal/service/tails"
 	"github.com/liap-tui/savepoint/internal/succession"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )

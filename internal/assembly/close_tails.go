@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/service/tails"
+	"github.com/liap-tui/savepoint/internal/feature/closing/tails"
 	"github.com/liap-tui/savepoint/internal/succession"
 )
 

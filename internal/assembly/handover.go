@@ -8,11 +8,11 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/rehearsing"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/extract"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/run/task"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
-	"github.com/liap-tui/savepoint/internal/service/rehearsal"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/succession"
 )
@@ -33,7 +33,7 @@ const preloadAfter = 5 * time.Second
 // catalog sends, and may be nil. States are prepared only if the rehearsal has passed.
 func warmUp(ctx context.Context, db *core.DB, indexes io.Reader, passed bool) *warmStart {
 	w := &warmStart{kinds: map[string]*core.Kind{}, advised: db.Catalog.Advised()}
-	if m, _ := rehearsal.ReadManifest(ctx, db.Eng); m != nil && passed && !db.Opt.Cache.Off {
+	if m, _ := extract.ReadManifest(ctx, db.Eng); m != nil && passed && !db.Opt.Cache.Off {
 		room := db.Cache.Room() / 2
 		kinds, _ := db.Kinds.Named(nil) // named fails only for an unknown name.
 		for _, k := range kinds {
@@ -56,7 +56,7 @@ func warmUp(ctx context.Context, db *core.DB, indexes io.Reader, passed bool) *w
 
 // prepareStates fills k.prepared with as many machines as fit in *room bytes, and reduces *room.
 func prepareStates(ctx context.Context, db *core.DB, k *core.Kind, room *int64) error {
-	ids, err := rehearsing.IdsToRehearse(ctx, db, k, false, false)
+	ids, err := rehearsal.IdsToRehearse(ctx, db, k, false, false)
 	if most := db.Opt.Cache.Machines; most > 0 {
 		ids = ids[:min(len(ids), most)]
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/erasure/shredding"
 	"github.com/liap-tui/savepoint/internal/remote/mirrors"
 	"github.com/liap-tui/savepoint/internal/remote/offsite"
 	"github.com/liap-tui/savepoint/internal/remote/ownership"
@@ -24,7 +25,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/task"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
-	"github.com/liap-tui/savepoint/internal/storage/erasure"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/succession"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
@@ -89,7 +89,7 @@ func limitHeap(db *core.DB) {
 // nothing without a key store.
 func encryptMachines(db *core.DB, path string) {
 	if db.Opt.KeyStore != nil {
-		db.Erasure = erasure.New(db.Eng, db.Opt.KeyStore, db.Opt.Engine == nil && path != savepoint.Memory)
+		db.Erasure = shredding.New(db.Eng, db.Opt.KeyStore, db.Opt.Engine == nil && path != savepoint.Memory)
 		db.Eng = db.Erasure
 	}
 }
@@ -237,7 +237,7 @@ func warnOfCopy(db *core.DB) {
 // claimKeys tells the erasure layer, if there is one, which keys belong to this database.
 func claimKeys(db *core.DB) {
 	if db.Erasure != nil {
-		db.Erasure.SetKeyOwner(erasure.Owner{Tag: db.Claim.Tag, CheckForeignDelete: db.Claim.MayBelongToOthers})
+		db.Erasure.SetKeyOwner(shredding.Owner{Tag: db.Claim.Tag, CheckForeignDelete: db.Claim.MayBelongToOthers})
 	}
 }
 

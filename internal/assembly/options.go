@@ -7,7 +7,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/erasing"
+	"github.com/liap-tui/savepoint/internal/feature/erasure"
 	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
@@ -56,7 +56,7 @@ func warnIgnoredOptions(ctx context.Context, db *core.DB, o *config.Options) {
 	if db.Opt.Shared && len(o.Hooks) > 0 {
 		db.Log.Warn("with Options.Shared, hooks see only the writes of this process: use package project to see all writes")
 	}
-	if moved, _ := erasing.CameFromFile(ctx, db); moved && !o.OnlyUser { // Purge asks again, and reports an error.
+	if moved, _ := erasure.CameFromFile(ctx, db); moved && !o.OnlyUser { // Purge asks again, and reports an error.
 		db.Log.Warn("Purge fails for machines with data in the archive, key store or mirrors of the file that this database was copied from: use the same ones, and set Options.OnlyUser once that file is out of use")
 	}
 }

@@ -15,14 +15,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
-	"github.com/liap-tui/savepoint/internal/feature/retaining"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/extract"
+	"github.com/liap-tui/savepoint/internal/feature/retention"
 	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/service/processor"
-	"github.com/liap-tui/savepoint/internal/service/rehearsal"
 )
 
 // Register registers the kind u and returns its *Store. That is s, unless the kind has been
@@ -99,7 +99,7 @@ func Register(db *core.DB, u *core.Kind, problems []string, s any) (store any, e
 	}
 	migration.NoteRelease(db, u)
 	u.Stale.Watching.Store(true)
-	retaining.AddToRetention(db, u)
+	retention.AddToRetention(db, u)
 	jobs.Start()
 	if u.Tails != nil {
 		u.Tails.Start()
@@ -279,7 +279,7 @@ func initKinds(r *core.KindRegister, db *core.DB) {
 	r.Notes = db.Notes
 	r.Log = db.Log
 	if db.Opt.ReadOnly {
-		r.Eng = rehearsal.WithSourceCounts(db.Eng)
+		r.Eng = extract.WithSourceCounts(db.Eng)
 	}
 	r.ReadOnly, r.Shared = db.Opt.ReadOnly, db.Opt.Shared
 	r.Accepted, r.Catalog = db.Opt.Acceptance(), db.Catalog

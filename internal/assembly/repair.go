@@ -12,7 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/edit"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/erasing"
+	"github.com/liap-tui/savepoint/internal/feature/erasure"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/feature/recovery"
@@ -62,11 +62,11 @@ func repairMachine(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Req
 		}
 	}
 	if takenOver(ctx, db, k, q.ID, q.Seen) {
-		return r, erasing.ErrIDTaken
+		return r, erasure.ErrIDTaken
 	}
 	switch q.Op {
 	case repair.Check:
-		r.Game = erasing.StoredGame(ctx, db, k, q.ID)
+		r.Game = erasure.StoredGame(ctx, db, k, q.ID)
 	case repair.Set:
 		if q.DryRun {
 			return recovery.PreviewSet(ctx, db, k, q)
@@ -81,12 +81,12 @@ func repairMachine(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Req
 			r.Head, err = json.Marshal(&h)
 		}
 	case repair.Redact:
-		if err := erasing.CheckGame(ctx, db, k, q.ID, q.Game); err != nil {
+		if err := erasure.CheckGame(ctx, db, k, q.ID, q.Game); err != nil {
 			return r, err
 		}
-		err = erasing.Redact(ctx, db, k, q.ID, erasing.Redaction{Seqs: q.Seqs, Fn: func(rec *savepoint.AnyRecord) error { return clearRecord(rec, &q.Redaction) }})
+		err = erasure.Redact(ctx, db, k, q.ID, erasure.Redaction{Seqs: q.Seqs, Fn: func(rec *savepoint.AnyRecord) error { return clearRecord(rec, &q.Redaction) }})
 	case repair.Purge:
-		err = erasing.PurgeCompletely(ctx, db, k, q.ID, q.Game)
+		err = erasure.PurgeCompletely(ctx, db, k, q.ID, q.Game)
 	default:
 		err = fmt.Errorf("%w: the server does not know the repair %.60q: upgrade it, or stop it first", savepoint.ErrUnsupported, q.Op)
 	}

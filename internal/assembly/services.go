@@ -9,9 +9,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/closing"
-	"github.com/liap-tui/savepoint/internal/feature/erasing"
+	"github.com/liap-tui/savepoint/internal/feature/closing/tails"
+	"github.com/liap-tui/savepoint/internal/feature/erasure"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
+	"github.com/liap-tui/savepoint/internal/feature/retention/retainer"
+	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
 	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/run/task"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -20,9 +23,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/maintain"
 	"github.com/liap-tui/savepoint/internal/service/outdated"
 	"github.com/liap-tui/savepoint/internal/service/projection"
-	"github.com/liap-tui/savepoint/internal/service/retention"
-	"github.com/liap-tui/savepoint/internal/service/tails"
-	"github.com/liap-tui/savepoint/internal/service/timers"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 )
@@ -107,7 +107,7 @@ func openMaintainer(db *core.DB) {
 
 // openRetainer sets db.retainer.
 func openRetainer(db *core.DB) {
-	env := retention.Env{
+	env := retainer.Env{
 		Catalog: db.Catalog, Projections: db.Projections, Every: db.Opt.RetainEvery, Shared: db.Opt.Shared,
 		Gone: func(err error) bool { return errors.Is(err, savepoint.ErrNotFound) },
 
@@ -120,15 +120,15 @@ func openRetainer(db *core.DB) {
 		},
 	}
 	if db.Opt.VacuumAtPurge {
-		env.Vacuum = func(ctx context.Context) error { return erasing.VacuumPurged(ctx, db) }
+		env.Vacuum = func(ctx context.Context) error { return erasure.VacuumPurged(ctx, db) }
 	}
-	db.Retainer = retention.New(env)
+	db.Retainer = retainer.New(env)
 }
 
 // openUptime sets db.uptime.
 func openUptime(db *core.DB) {
 	records, _ := contract.As[engine.Querier](db.Eng)
-	db.Uptime = timers.NewUptime(timers.UptimeEnv{
+	db.Uptime = scheduler.NewUptime(scheduler.UptimeEnv{
 		Records: records, Opened: engine.History{Eras: db.Eras, Last: db.LastPos}, Notes: db.Notes, Tasks: db.Tasks,
 		Now: db.Opt.Now, Writable: db.Writable, ReadOnly: db.Opt.ReadOnly, Shared: db.Opt.Shared, Crashed: !db.Report.Clean,
 	})

@@ -7,13 +7,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
-	"github.com/liap-tui/savepoint/internal/feature/timer"
+	"github.com/liap-tui/savepoint/internal/feature/timers"
 )
 
 // upcalls implements [core.Upcalls].
 type upcalls struct{}
 
-func (upcalls) NextTimer(d *core.Draft) core.DraftTimer { return timer.NextTimer(d) }
+func (upcalls) NextTimer(d *core.Draft) core.DraftTimer { return timers.NextTimer(d) }
 
 func (upcalls) StateAt(ctx context.Context, db *core.DB, at core.Address, seq uint64) (any, error) {
 	_, st, err := history.At(ctx, db, at.Kind, at.ID, history.AtSeq(seq))

@@ -9,6 +9,10 @@ import (
 	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/config"
+	"github.com/liap-tui/savepoint/internal/feature/erasure/shredding"
+	"github.com/liap-tui/savepoint/internal/feature/retention/retainer"
+	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
+	"github.com/liap-tui/savepoint/internal/feature/verification/scrub"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/remote/mirrors"
 	"github.com/liap-tui/savepoint/internal/remote/offsite"
@@ -25,10 +29,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/outdated"
 	"github.com/liap-tui/savepoint/internal/service/processor"
 	"github.com/liap-tui/savepoint/internal/service/projection"
-	"github.com/liap-tui/savepoint/internal/service/retention"
-	"github.com/liap-tui/savepoint/internal/service/scrub"
-	"github.com/liap-tui/savepoint/internal/service/timers"
-	"github.com/liap-tui/savepoint/internal/storage/erasure"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
@@ -53,9 +53,9 @@ type DB struct {
 type storage struct {
 	Eng     engine.Engine
 	Notes   notes.Store
-	Owner   engine.Owner    // nil if the engine is not an Owner
-	Timeout *engineTimeout  // nil if the engine has none
-	Erasure *erasure.Engine // same as eng if Options.KeyStore is set; otherwise nil
+	Owner   engine.Owner      // nil if the engine is not an Owner
+	Timeout *engineTimeout    // nil if the engine has none
+	Erasure *shredding.Engine // same as eng if Options.KeyStore is set; otherwise nil
 
 	File      beside.File // absolute, as the working directory may change
 	Dir       string      // for temporary files
@@ -98,9 +98,9 @@ type services struct {
 
 	Catalog     *catalog.Catalog
 	Maintainer  *maintain.Maintainer
-	Retainer    *retention.Retainer
+	Retainer    *retainer.Retainer
 	Scrub       scrub.Scrub
-	Uptime      *timers.Uptime
+	Uptime      *scheduler.Uptime
 	Projections *projection.Registry
 	Outdated    *outdated.Tracker
 	Processors  processor.History

@@ -11,9 +11,9 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
 	"github.com/liap-tui/savepoint/internal/run/sampling"
 	"github.com/liap-tui/savepoint/internal/savepoint"
-	"github.com/liap-tui/savepoint/internal/service/timers"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -780,7 +780,7 @@ func storedNow(t time.Time) (int64, error) {
 
 // A DraftTimer is the timer that a machine will have once a draft is accepted.
 type DraftTimer struct {
-	timers.Timer
+	scheduler.Timer
 	Outcome uint8
 }
 

@@ -13,13 +13,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/graph"
 	"github.com/liap-tui/savepoint/internal/config"
+	"github.com/liap-tui/savepoint/internal/feature/closing/tails"
+	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/sampling"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
-	"github.com/liap-tui/savepoint/internal/service/tails"
-	"github.com/liap-tui/savepoint/internal/service/timers"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/upcast"
 )
@@ -99,7 +99,7 @@ type Kind struct {
 
 	Expiring sync.Map // by ID, the *firing that may call the function of keep.Store.RunTimers
 
-	Timers  timers.Queue
+	Timers  scheduler.Queue
 	Catalog *catalog.Kind
 	Stale   staleChecks
 }

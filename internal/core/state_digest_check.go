@@ -7,9 +7,9 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/errs"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/extract"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/service/processor"
-	"github.com/liap-tui/savepoint/internal/service/rehearsal"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
@@ -139,7 +139,7 @@ func (db *DB) checkReplay(ctx context.Context, at Address, st any, h *record.Hea
 // OtherProcessor returns text to append to the report of a replay that differs, if another
 // architecture has written any of the records in (after, to]. Otherwise it returns "".
 func (db *DB) OtherProcessor(ctx context.Context, k *Kind, id string, after, to uint64) string {
-	extract, _ := rehearsal.ReadManifest(ctx, db.Eng)
+	extract, _ := extract.ReadManifest(ctx, db.Eng)
 	var ends [2]processor.Point
 	for i, seq := range []uint64{min(after+1, to), to} {
 		env, pos, err := db.LogOf(k, id).Record(ctx, seq)

@@ -21,13 +21,13 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/service/rehearsal"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
 // rehearsalOf returns the findings for the kinds that register adds.
-func rehearsalOf(t *testing.T, path string, o savepoint.Options, register func(*savepoint.DB) error) (rep rehearsal.Report, err error) {
+func rehearsalOf(t *testing.T, path string, o savepoint.Options, register func(*savepoint.DB) error) (rep findings.Report, err error) {
 	t.Helper()
 	o.ReadOnly, o.Logger = true, slog.New(slog.DiscardHandler)
 	db, err := savepoint.Open(path, &o)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/service/rehearsal"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -116,7 +116,7 @@ func (c *club) extract() string {
 	return path
 }
 
-func rehearseClub(t *testing.T, path string, changes ...func(*rallyKind)) (rep rehearsal.Report, err error) {
+func rehearseClub(t *testing.T, path string, changes ...func(*rallyKind)) (rep findings.Report, err error) {
 	t.Helper()
 	c := openClub(t, path, savepoint.Options{ReadOnly: true}, changes...)
 	defer c.stop()

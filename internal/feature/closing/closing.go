@@ -7,10 +7,10 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/closing/tails"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/savepoint"
-	"github.com/liap-tui/savepoint/internal/service/tails"
 	"github.com/liap-tui/savepoint/internal/storage/heads"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )

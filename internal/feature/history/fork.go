@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/timer"
+	"github.com/liap-tui/savepoint/internal/feature/timers"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -59,7 +59,7 @@ func startFork(ctx context.Context, d *core.Draft, id string, r *core.RebuiltSta
 	if m.Seq > 0 {
 		return &savepoint.ConflictError{Kind: m.Kind.Name, ID: m.ID, Want: 0, Have: m.Seq}
 	}
-	resumed, err := timer.Resume(ctx, d, id, r)
+	resumed, err := timers.Resume(ctx, d, id, r)
 	if err != nil {
 		return err
 	}
@@ -80,5 +80,5 @@ func startFork(ctx context.Context, d *core.Draft, id string, r *core.RebuiltSta
 	}
 	env := d.Envelope(core.ReplacedName)
 	env.Reason = core.ReasonForked
-	return timer.AddResumed(d, &env, resumed)
+	return timers.AddResumed(d, &env, resumed)
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/timer"
+	"github.com/liap-tui/savepoint/internal/feature/timers"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -348,7 +348,7 @@ func readRecord(ctx context.Context, d *core.Draft, seq uint64) (savepoint.AnyRe
 // AddRestored adds the record of a recovery or a RevertTo, which holds an earlier state and the
 // report.
 func AddRestored(ctx context.Context, d *core.Draft, s *core.RebuiltState, rep *report.Recover) error {
-	r, err := timer.Resume(ctx, d, d.M.ID, s)
+	r, err := timers.Resume(ctx, d, d.M.ID, s)
 	if err != nil {
 		return err
 	}
@@ -361,7 +361,7 @@ func AddRestored(ctx context.Context, d *core.Draft, s *core.RebuiltState, rep *
 	}
 	env := d.Envelope(core.ReplacedName)
 	env.Reason, env.Report = core.ReasonRestored, string(text)
-	return timer.AddResumed(d, &env, r)
+	return timers.AddResumed(d, &env, r)
 }
 
 // ReportOf decodes the report in a record that a recovery or a RevertTo appended.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/timer"
+	"github.com/liap-tui/savepoint/internal/feature/timers"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
@@ -68,7 +68,7 @@ func (m *Migrator) restoreNewer(d *core.Draft, n *record.Newer) error {
 	d.SetOptions(m.writeOptions(cause))
 	env := d.Envelope(core.ReplacedName)
 	then := d.H
-	resumed := timer.Resumption{Enc: k.WithoutOrigin(enc)}
+	resumed := timers.Resumption{Enc: k.WithoutOrigin(enc)}
 	env.Reason = core.ReasonMigrated
 	then.Deleted = false
 	then.Updated = n.Active + n.Timing.Idle
@@ -77,9 +77,9 @@ func (m *Migrator) restoreNewer(d *core.Draft, n *record.Newer) error {
 		return err
 	}
 	if d.H.Deleted || d.H.Active() != n.Active || d.H.Timing.Postponed != n.Timing.Postponed { // TakeBack has restarted the clock.
-		resumed.Postponed = timer.RestartPostponement(d, &core.RebuiltState{Seq: n.Seq, Head: then, St: st})
+		resumed.Postponed = timers.RestartPostponement(d, &core.RebuiltState{Seq: n.Seq, Head: then, St: st})
 	}
-	if err := timer.AddResumed(d, &env, resumed); err != nil || k.Strategy == savepoint.EventSourced {
+	if err := timers.AddResumed(d, &env, resumed); err != nil || k.Strategy == savepoint.EventSourced {
 		return err
 	}
 	return d.OwnSnapshot(record.SnapshotAfterRollback)

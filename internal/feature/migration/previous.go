@@ -14,7 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec/patch"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/history"
-	"github.com/liap-tui/savepoint/internal/feature/timer"
+	"github.com/liap-tui/savepoint/internal/feature/timers"
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -291,7 +291,7 @@ func TryFunctions(db *core.DB, k *core.Kind, h savepoint.Head, s *core.RebuiltSt
 		return err
 	}
 	if k.Timer != nil {
-		if _, _, err := timer.TimerOf(db, k, &s.St, h, s.Head.Timing); err != nil {
+		if _, _, err := timers.TimerOf(db, k, &s.St, h, s.Head.Timing); err != nil {
 			return err
 		}
 	}

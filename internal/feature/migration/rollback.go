@@ -14,7 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/history"
-	"github.com/liap-tui/savepoint/internal/feature/timer"
+	"github.com/liap-tui/savepoint/internal/feature/timers"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/service/projection"
@@ -239,7 +239,7 @@ func (m *Migrator) migrateBack(ctx context.Context, d *core.Draft) (*savepoint.M
 	env.Payload = old.state
 	env.Newer = newer
 	if c.TakenBack > 0 { // Kind.Resume cannot change the state of an older version.
-		env.Postponed = timer.RestartPostponement(d, &core.RebuiltState{Seq: old.seq, Head: old.head, St: st})
+		env.Postponed = timers.RestartPostponement(d, &core.RebuiltState{Seq: old.seq, Head: old.head, St: st})
 	}
 	if err := d.AddState(&env, st, up, false); err != nil {
 		return nil, err

@@ -9,7 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/history"
-	"github.com/liap-tui/savepoint/internal/feature/timer"
+	"github.com/liap-tui/savepoint/internal/feature/timers"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -153,7 +153,7 @@ func (r *rebuilder) store(ctx context.Context, m *core.Machine, latest *core.Reb
 // make a timer overdue, for example by reopening a finished game. In that case the timer is
 // postponed, so that the players get the time that they would have had.
 func (r *rebuilder) addRebuilt(d *core.Draft, faulty *core.RebuiltState, enc []byte) (err error) {
-	var resumed timer.Resumption
+	var resumed timers.Resumption
 	if resumed.Enc, err = r.Kind.Adopt(enc); err != nil {
 		return err
 	}
@@ -161,13 +161,13 @@ func (r *rebuilder) addRebuilt(d *core.Draft, faulty *core.RebuiltState, enc []b
 		if corrected.Head.Phase, err = r.db.PhaseOfRebuilt(r.Kind, r.ID, &corrected.St); err != nil {
 			return err
 		}
-		if timer.DueOf(d, corrected) <= d.Now && timer.DueOf(d, faulty) > d.Now {
-			resumed.Postponed = timer.RestartPostponement(d, corrected)
+		if timers.DueOf(d, corrected) <= d.Now && timers.DueOf(d, faulty) > d.Now {
+			resumed.Postponed = timers.RestartPostponement(d, corrected)
 		}
 	}
 	env := d.Envelope(core.ReplacedName)
 	env.Reason = core.ReasonRebuilt
-	return timer.AddResumed(d, &env, resumed)
+	return timers.AddResumed(d, &env, resumed)
 }
 
 // reportUncorrected names the repairs that may have kept the replay from correcting the latest state.

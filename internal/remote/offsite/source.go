@@ -11,7 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/storage/erasure"
+	"github.com/liap-tui/savepoint/internal/feature/erasure/shredding"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
@@ -32,7 +32,7 @@ func OnRequest(ctx context.Context) context.Context {
 type Source struct {
 	backup  *Backup
 	open    func(path string) (engine.Engine, error)
-	erasure *erasure.Engine
+	erasure *shredding.Engine
 
 	mu   sync.Mutex
 	dir  *atomicfile.TempDir // contains the restored file; nil if there is none
@@ -45,7 +45,7 @@ const restoredFor = time.Minute
 
 // Source returns the continuous backup as a Source, or nil if there is none. open opens a restored
 // file for reading. keys decrypts the records of erasable machines, and may be nil.
-func (b *Backup) Source(open func(path string) (engine.Engine, error), keys *erasure.Engine) *Source {
+func (b *Backup) Source(open func(path string) (engine.Engine, error), keys *shredding.Engine) *Source {
 	if b.continuous != nil {
 		b.source = &Source{backup: b, open: open, erasure: keys}
 	}

@@ -11,11 +11,11 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
+	"github.com/liap-tui/savepoint/internal/feature/erasure/shredding"
 	"github.com/liap-tui/savepoint/internal/remote/mirrors"
 	"github.com/liap-tui/savepoint/internal/remote/offsite"
 	"github.com/liap-tui/savepoint/internal/remote/sealing"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
-	"github.com/liap-tui/savepoint/internal/storage/erasure"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/mirror"
@@ -178,7 +178,7 @@ func (r *Running) sample(ctx context.Context, inv *Inventory) error {
 	if works(kindKeyStore) {
 		compacted = append(compacted, erasable...) // Their heads do not show it without the key.
 		for _, m := range erasable {
-			name := erasure.NameOf(m.machine, m.secret)
+			name := shredding.NameOf(m.machine, m.secret)
 			err := callWithin(ctx, longLimit, func(ctx context.Context) error { return r.Setup.findSecret(ctx, name) })
 			if err == nil {
 				inv.Secrets = append(inv.Secrets, name)

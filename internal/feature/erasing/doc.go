@@ -1,2 +1,0 @@
-// Package erasing purges and redacts.
-package erasing

@@ -1,0 +1,271 @@
+package erasure
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// An archived segment is stale if its records have been redacted or purged since it was stored. A
+// stale segment holds data that was meant to be erased, and the machine can never use it again. To
+// find out whether a segment is stale, its digest is compared with the machine's records. Its
+// position relative to the base of the log proves nothing: a segment after the base may belong to a
+// compaction that is about to commit.
+
+// checkRedactable returns an error if a redaction that starts at record first would leave
+// unredacted records in the archive. That happens if the archive holds that record or a later one,
+// and does not implement archive.Lister, which is needed to delete a single segment.
+//
+// Such an archive cannot list its segments either, so checkRedactable has to probe for them. Only
+// records in the log can be redacted, and the archive keeps its copy of the records that Unarchive
+// has put back there. Unarchive leaves a snapshot at the end of each segment that it restores. So
+// for each snapshot from seq first on, checkRedactable asks the archive whether a segment ends
+// there.
+func checkRedactable(ctx context.Context, db *core.DB, k *core.Kind, id string, first uint64) error {
+	if _, lists := db.Opt.Archive.(archive.Lister); lists || db.Opt.Archive == nil {
+		return nil
+	}
+	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
+		return err
+	}
+	var ends []record.Snapshot
+	_, h, err := db.LogOf(k, id).Read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
+		if e.Err == nil && e.Seq >= first {
+			ends = append(ends, record.Snapshot{Seq: e.Seq, Digest: e.Snapshot.Digest})
+		}
+		return nil
+	})
+	if err != nil || first <= h.Base { // The redaction itself reports a compacted record.
+		return err
+	}
+	u := history.Unarchiver{DB: db, Kind: k, ID: id}
+	for i := range ends {
+		switch s, err := u.Get(ctx, &ends[i]); {
+		case err == nil:
+			return fmt.Errorf("%w: Options.Archive holds records %d to %d, and Redact cannot delete them from the archive: implement archive.Lister, or delete the segment with those records and redact again",
+				savepoint.ErrUnsupported, s.After+1, s.To)
+		case !errors.Is(err, savepoint.ErrNotFound):
+			return fmt.Errorf("look for the records in Options.Archive: %w", err)
+		}
+	}
+	return nil
+}
+
+// redactArchive deletes the archived segments that a redaction has made stale. first is the seq of
+// the first redacted record. proof holds the digests of the machine's records from before the
+// redaction, which help to identify the segments that belong to this database. If keys is set, the
+// earlier segments lose the idempotency keys that the redaction has dropped.
+func redactArchive(ctx context.Context, db *core.DB, k *core.Kind, id string, first uint64, keys bool, proof *OwnershipProof) (err error) {
+	l, ok := db.Opt.Archive.(archive.Lister)
+	if !ok {
+		return nil
+	}
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("the records are redacted, but the archive still has the old ones; call Redact again: %w", err)
+		}
+	}()
+	all, err := history.ListSegments(ctx, l, k.Stored, id)
+	if err == nil && len(all) > 0 { // Until the backup has the redaction, a restore needs the old segments.
+		err = db.Backup.AwaitChanges(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	var foreign error
+	var staying []*archive.Segment
+	for i := range all {
+		s := &all[i]
+		own := db.Claim.Owns(s.Owner, proof.Matches(s.To, s.Digest))
+		if own && s.To < first && keys {
+			staying = append(staying, s)
+		}
+		if s.To < first { // None of its records has changed.
+			continue
+		}
+		if !own && !db.Claim.MayOwn(s.Owner) { // It belongs to another database.
+			continue
+		}
+		stale, err := isStale(ctx, db, k, s)
+		if stale && own {
+			err = history.DeleteSegment(ctx, l, s)
+		} else if stale {
+			foreign = db.Claim.MayBelongToOthers()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	slices.SortFunc(staying, func(a, b *archive.Segment) int { return cmp.Compare(a.To, b.To) })
+	var run archivedRun
+	for _, s := range staying {
+		if err := dropArchivedKeys(ctx, db, k, s, &run); err != nil && !errors.Is(err, savepoint.ErrNotFound) {
+			return fmt.Errorf("remove idempotency keys from the segment that ends at record %d: %w", s.To, err)
+		}
+	}
+	return foreign
+}
+
+// mayDropKeys reports whether the redaction clears an actor, or may repeat one that has.
+func (r *redactor) mayDropKeys() bool {
+	return len(r.actors) > 0 || slices.ContainsFunc(r.Seqs, func(seq uint64) bool {
+		was := &r.at(seq).was
+		if was.Actor != "" {
+			return false
+		}
+		// Redact does not change the reason of the library's own records.
+		return was.Reason == reasonRedacted || was.Name[0] == '_'
+	})
+}
+
+// An archivedRun is a range of records that are all in the archive.
+type archivedRun struct{ after, to uint64 }
+
+// dropArchivedKeys adds a segment to run, and removes the keys of the records before the run from
+// its base, unless the machine still remembers them. It does not depend on which actors were
+// cleared, because a repeated Redact no longer knows that.
+func dropArchivedKeys(ctx context.Context, db *core.DB, k *core.Kind, listed *archive.Segment, run *archivedRun) (err error) {
+	defer savepoint.Guard("Archive.Get", &err)
+	u := history.Unarchiver{DB: db, Kind: k, ID: listed.ID, Rep: &report.Compact{}}
+	var live *record.Snapshot
+	err = core.RetryRewritten(ctx, func() error {
+		seen, base, err := u.Base(ctx)
+		live = base
+		return db.LogOf(k, u.ID).Explain(ctx, seen, err)
+	})
+	if err != nil || live == nil {
+		return err
+	}
+	forgotten := func(key record.Key) bool {
+		beforeRun := key.Seq <= min(run.after, live.Seq)
+		sameName := func(l record.Key) bool { return l.Name == key.Name }
+		return beforeRun && !slices.ContainsFunc(live.Keys, sameName)
+	}
+	// The second round reads the segment back, to check that the Put has replaced it.
+	for stored := false; ; stored = true {
+		var base record.Snapshot
+		s, err := db.Opt.Archive.Get(ctx, listed.Kind, listed.ID, listed.To, listed.Digest)
+		if err == nil {
+			err = db.OpenSegment(ctx, s)
+		}
+		if err == nil {
+			err = base.Parse(s.Base, k.KeyOf(u.ID))
+		}
+		if base.Seq > run.to {
+			run.after = base.Seq
+		}
+		run.to = listed.To
+		switch {
+		case errors.Is(err, archive.ErrNotFound):
+			return nil
+		case err != nil || !slices.ContainsFunc(base.Keys, forgotten):
+			return err
+		case stored:
+			return fmt.Errorf("%w: Archive.Put has not replaced it: call Unarchive, and delete the segment", savepoint.ErrUnsupported)
+		}
+		base.Keys = slices.DeleteFunc(base.Keys, forgotten)
+		s.Base = base.Append(nil, k.KeyOf(u.ID))
+		s.Owner = listed.Owner
+		if s, err = db.SealSegment(ctx, s); err == nil {
+			err = history.PutSegment(ctx, db.Opt.Archive, s)
+		}
+		if err == nil { // The Put must not undo another Redact, or a Purge.
+			err = DeleteIfStale(context.WithoutCancel(ctx), db, k, listed)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// DeleteIfStale deletes a segment that this process has stored, if it is stale.
+func DeleteIfStale(ctx context.Context, db *core.DB, k *core.Kind, s *archive.Segment) error {
+	if stale, err := isStale(ctx, db, k, s); !stale {
+		return err
+	}
+	if l, ok := db.Opt.Archive.(archive.Lister); ok {
+		return history.DeleteSegment(ctx, l, s)
+	}
+	if d, ok := db.Opt.Archive.(archive.Deleter); ok {
+		if _, _, err := db.LogOf(k, s.ID).ReadHead(ctx); errors.Is(err, savepoint.ErrNotFound) {
+			return history.DeleteSegments(ctx, d, s.Kind, s.ID)
+		}
+	}
+	db.Log.Warn("the archive still holds a segment (a range of records) with data that Redact or Purge removed from the database: delete the segment yourself, because the library can do so only if the archive implements archive.Lister",
+		"kind", k.Name, "id", s.ID, "to", s.To, "digest", s.Digest)
+	return nil
+}
+
+// isStale reports whether a segment is no longer part of the machine's history.
+func isStale(ctx context.Context, db *core.DB, k *core.Kind, s *archive.Segment) (stale bool, err error) {
+	u := history.Unarchiver{DB: db, Kind: k, ID: s.ID, Rep: &report.Compact{}}
+	log := db.LogOf(k, s.ID)
+	err = core.RetryRewritten(ctx, func() error {
+		seen, base, err := u.Base(ctx)
+		stale = errors.Is(err, savepoint.ErrNotFound)
+		if stale {
+			return nil
+		}
+		if err == nil {
+			var digest string
+			digest, err = digestAt(ctx, &u, base, s.To)
+			stale = err == nil && !strings.HasPrefix(digest, s.Digest)
+			if errors.Is(err, archive.ErrNotFound) { // Later records were removed without being archived, so the digest is unknown.
+				return nil
+			}
+		}
+		if stale { // A concurrent redaction would have made the computed digest wrong.
+			err = log.Unchanged(ctx, seen)
+			stale = err == nil
+		}
+		return log.Explain(ctx, seen, err)
+	})
+	return stale, err
+}
+
+// digestAt returns the digest of the machine's records up to seq in hex, or "" if the machine has
+// fewer records. base is the base of the log, or nil if the log is complete. Earlier records are
+// read from the archive.
+func digestAt(ctx context.Context, u *history.Unarchiver, base *record.Snapshot, seq uint64) (string, error) {
+	log := u.DB.LogOf(u.Kind, u.ID)
+	if base == nil {
+		base = new(record.Snapshot)
+	}
+	for base.Seq > seq {
+		s, err := u.Get(ctx, base)
+		if err != nil {
+			return "", err
+		}
+		if err := base.Parse(s.Base, log.Key); err != nil {
+			return "", err
+		}
+		if base.Seq >= s.To {
+			return "", fmt.Errorf("%w: the archive segment that ends at record %d starts at %d, which is not before its end", savepoint.ErrCorrupt, s.To, base.Seq)
+		}
+		log = log.In(&machinelog.Copy{Records: s.Records})
+	}
+	var r core.Replay
+	r.ChainFrom(base.Seq, base.Digest)
+	_, err := log.Walk(ctx, r.UpTo(seq).Consecutive().Raw(), func(e *machinelog.Entry) error {
+		if e.Err != nil {
+			return log.Lost(e)
+		}
+		return r.Pass(e)
+	})
+	if err != nil || r.Seq < seq {
+		return "", err
+	}
+	return fmt.Sprintf("%x", r.Chain.At()), nil
+}

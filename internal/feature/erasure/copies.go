@@ -1,0 +1,583 @@
+package erasure
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/codec/carry"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/migration"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// A redactedReplay replays a log with and without a redaction, side by side. The difference between
+// the two states is what the redaction has changed, and only that is carried into the states that
+// the library has stored. Replacing them with the result of a replay would rewrite the game if
+// Apply has changed since. Like a load, both replays continue from each snapshot.
+type redactedReplay struct {
+	*redactor
+	was, now  core.Replay
+	broken    bool                 // Apply has rejected an original record, so was has no state
+	reencodes bool                 // the same values had other digests when the log began
+	sources   map[uint64][2][]byte // both states at each seq that a later record has copied
+
+	gameChanged  bool // the data of a record has changed so far; see followLabels
+	labelsListed bool // a record has been listed because of its labels
+}
+
+// followCopies updates the states, snapshots and digests that derive from the edited records.
+func (r *redactor) followCopies(ctx context.Context) error {
+	k := r.Kind
+	h := r.head
+	base := r.snaps[r.head.Base]
+	c := redactedReplay{redactor: r, was: core.Replay{Kind: k, ID: r.ID}, now: core.Replay{Kind: k, ID: r.ID}, sources: map[uint64][2][]byte{}}
+	for i := range r.records {
+		if seq, _, ok := r.sourceOf(&r.records[i]); ok {
+			c.sources[seq] = [2][]byte{}
+			c.expectTail(r.records[i].was.Payload)
+		}
+		if n := r.records[i].was.Newer; n != nil && n.TakenBack != 0 {
+			c.sources[n.Seq] = [2][]byte{}
+		}
+	}
+	for _, s := range r.snaps {
+		c.expectTail(s.State)
+	}
+	if err := c.was.Start(r.base); err != nil {
+		return err
+	}
+	redactsFork := r.forked() && r.first == base.Seq+1
+	if redactsFork {
+		base.State = r.records[0].now.Payload
+		r.amended[base.Seq] = true
+	}
+	if err := c.now.Start(base); err != nil {
+		return err
+	}
+	c.reencodes = k.Patched == nil && k.EncodesDifferently(r.base)
+	h.Digest = base.Digest
+	h.Bytes = 0
+	c.afterRecord(base.Seq)
+	var lastLabels []string // of the state before a deletion
+	for i := range r.records {
+		e := &r.records[i]
+		if e.was.Name == core.DeletedName && k.Labels != nil && !k.Upcasts(e.was.Version) {
+			lastLabels, _ = k.Labels(c.now.St)
+		}
+		canceled := ctx.Err()
+		replayErr := c.replayRecord(e)
+		if err := cmp.Or(canceled, replayErr); err != nil {
+			return fmt.Errorf("record %d: %w", e.Seq, err)
+		}
+		c.afterRecord(e.Seq)
+	}
+	if redactsFork { // followLabels may have changed the record since.
+		base.State = r.records[0].now.Payload
+	}
+	// The labels may contain redacted data. If they stay unset, List computes them.
+	h.Labels = nil
+	h.Derived = nil
+	if h.Deleted { // List has no state from which to compute them.
+		h.Labels = lastLabels
+	} else if k.Labels != nil && h.Version == k.Packed {
+		h.Labels, _ = k.Labels(c.now.St)
+	}
+	if top := h.Base + uint64(len(r.records)); !h.Deleted && core.HeadNeedsSum(k, top, h) {
+		sum, err := core.SumState(k, core.EncodeOrNil(k, c.now.St))
+		h.State, h.StateSeq = sum, top
+		return err
+	}
+	return nil
+}
+
+// forked reports whether the log starts with the state that Fork has copied.
+func (r *redactor) forked() bool {
+	return len(r.records) > 0 && r.records[0].was.Reason == core.ReasonForked
+}
+
+// sourceOf returns the seq of the state from which the library has made the one in e, and the
+// argument of Kind.Resume. ok is false unless there is one, and the redaction may have changed it.
+func (r *redactor) sourceOf(e *redactedRecord) (seq uint64, paused time.Duration, ok bool) {
+	seq, paused, ok = history.CopiedFrom(e.Seq, new(e.was))
+	if !ok || r.Game != nil {
+		return seq, paused, false
+	}
+	// The base of a fork is a copy of its first record, and changes with it.
+	fromRedactedFork := r.forked() && seq == r.head.Base && seq+1 == r.first
+	return seq, paused, seq >= r.first || fromRedactedFork
+}
+
+// followsTail reports whether e holds a state in the form of earlier records that are redacted.
+func (r *redactor) followsTail(e *redactedRecord) bool {
+	_, _, ok := r.sourceOf(e)
+	return ok && record.IsStateTail(e.was.Payload)
+}
+
+// states returns the encoded states of both replays.
+func (r *redactedReplay) states() (before, after []byte) {
+	after = core.EncodeOrNil(r.Kind, r.now.St)
+	if r.broken {
+		return after, after
+	}
+	return core.EncodeOrNil(r.Kind, r.was.St), after
+}
+
+// afterRecord is called when both replays have reached record seq. It keeps their states if a later
+// record has copied them, and updates the digest in the head if that belongs to this state.
+func (r *redactedReplay) afterRecord(seq uint64) {
+	if _, needed := r.sources[seq]; needed {
+		before, after := r.states()
+		r.sources[seq] = [2][]byte{before, after}
+	}
+	if h := r.head; h.StateSeq == seq {
+		h.State = r.redactedSum(h.Version, h.State)
+		if h.State == (record.StateSum{}) {
+			h.StateSeq = 0
+		}
+	}
+}
+
+// replayRecord replays a record, and gives it and its snapshot their final form.
+func (r *redactedReplay) replayRecord(e *redactedRecord) error {
+	k := r.Kind
+	h := r.head
+	s := r.snaps[e.Seq]
+	affected := e.Seq >= r.first
+	sourceErr := r.followSource(e)
+	repairErr := r.followRepair(e)
+	if err := cmp.Or(sourceErr, repairErr); err != nil {
+		return err
+	}
+	if err := r.followLabels(e); err != nil {
+		return err
+	}
+	if e.was.Newer != nil && affected && r.Game == nil {
+		e.now.Newer = r.followNewer(e)
+	}
+	hasOutcome := s != nil && core.IsOutcome(s.Tags) // It takes the place of a replay of the event.
+	isFullState := e.was.Name == core.ReplacedName
+	if !hasOutcome || isFullState {
+		if !r.broken || isFullState {
+			r.broken = r.was.Apply(e.Seq, &e.was) != nil
+		}
+		if err := r.now.Apply(e.Seq, &e.now); err != nil {
+			return r.adviseOnRejection(e, err)
+		}
+	}
+	needed := false
+	if s != nil {
+		needed = r.followSnapshot(s)
+	}
+	if affected {
+		if err := r.checkState(&e.now); err != nil {
+			return err
+		}
+		e.now.State = r.redactedRecordSum(&e.now)
+		if e.changed() {
+			if k.Erasable {
+				e.now.Salt = core.NewSalt()
+			}
+			e.Bytes = e.now.Append(nil)
+		}
+	}
+	h.Digest = h.Digest.Next(e.Bytes)
+	h.Bytes += uint64(len(e.Bytes))
+	if s != nil && affected {
+		r.keepOrDrop(s, needed)
+	}
+	return nil
+}
+
+// adviseOnRejection adds the remedy to err, the failure of e, unless the redaction has caused it.
+func (r *redactedReplay) adviseOnRejection(e *redactedRecord, err error) error {
+	if !r.broken || e.was.Name == core.ReplacedName || core.UnknownVersion(err) {
+		return err
+	}
+	return fmt.Errorf("%w: nothing was changed, because this release rejects a move that was played: %w; keep the old rule in a branch on Meta.Version, or else Purge the machine", savepoint.ErrUnsupported, err)
+}
+
+// keepOrDrop removes the snapshot of the current state, unless followSnapshot has found it needed,
+// or a rollback may need it.
+func (r *redactedReplay) keepOrDrop(s *record.Snapshot, needed bool) {
+	k := r.Kind
+	h := r.head
+	delete(r.snaps, s.Seq)
+	label := s.RollbackLabel()
+	if !needed && r.servesRollback(s) {
+		state, err := r.storedAt(s.Seq)
+		if s.Version == k.Packed && k.Patched == nil && !record.IsStateTail(s.State) {
+			state, err = k.Encode(k.Value(r.now.St))
+			s.Shape = k.Shape
+		}
+		s.State = state
+		setAside := label != ""
+		fits := len(state) <= r.db.Opt.MaxState
+		needed = err == nil && (setAside || fits)
+	}
+	if !needed {
+		r.drop = append(r.drop, s.Seq)
+		return
+	}
+	own := []string{core.ReasonMigrated, record.SnapshotBeforeMigration, record.SnapshotBeforeRollback, record.TagNondeterministic}
+	if !slices.Contains(own, s.OwnReason()) {
+		s.Reason = reasonRedacted + label
+	}
+	s.Tags = slices.DeleteFunc(s.Tags, func(tag string) bool { return tag != record.TagNondeterministic })
+	s.Newer = r.at(s.Seq).now.Newer
+	s.Digest = h.Digest
+	s.Bytes = h.Bytes
+	s.Outcome.Before = record.StateSum{}
+	r.snaps[s.Seq] = s
+	r.amended[s.Seq] = true
+}
+
+// servesRollback reports whether s is the last snapshot of its version, or savepoint 0.5.0 has set
+// it aside for a rollback.
+func (r *redactor) servesRollback(s *record.Snapshot) bool {
+	next := r.at(s.Seq + 1)
+	last := next != nil && next.was.Version > s.Version && s.Version == r.at(s.Seq).was.Version
+	return last || s.RollbackLabel() != ""
+}
+
+// followSource redacts the state in e, if the library has made it from an earlier one.
+func (r *redactedReplay) followSource(e *redactedRecord) (err error) {
+	k := r.Kind
+	seq, paused, ok := r.sourceOf(e)
+	if !ok {
+		return nil
+	}
+	source := r.sources[seq]
+	if k.Resume != nil && paused > 0 {
+		for i := range source {
+			st, err := k.Decode(source[i])
+			if err == nil {
+				err = k.Resume(k.Value(st), paused)
+			}
+			if err != nil {
+				return err
+			}
+			source[i] = core.EncodeOrNil(k, st)
+		}
+	}
+	e.now.Payload = r.carryInto("record", e.Seq, e.now, source[0], source[1])
+	return nil
+}
+
+// followNewer returns the redacted form of the newer state in e, the next record. It follows the
+// state from which it was made, and any change that the callback has made to the record itself.
+func (r *redactedReplay) followNewer(e *redactedRecord) *record.Newer {
+	n := *e.was.Newer
+	if !r.canEdit(&n) {
+		return nil
+	}
+	before, after := r.states()
+	if source := r.sources[n.Seq]; n.TakenBack != 0 {
+		before, after = source[0], source[1]
+	}
+	if before != nil {
+		n.State = r.carryInto("record", e.Seq, envelopeOfFullState(n.Version, n.State), before, after)
+	}
+	if _, _, follows := r.sourceOf(e); follows || bytes.Equal(e.was.Payload, e.now.Payload) {
+		return &n
+	}
+	_, was, err1 := r.Live(e.Seq, e.was.Version, e.was.Payload)
+	_, now, err2 := r.Live(e.Seq, e.now.Version, e.now.Payload)
+	if err := errors.Join(err1, err2); err != nil {
+		r.listUnredactable("record", e.Seq, err)
+	} else {
+		n.State = r.carryInto("record", e.Seq, envelopeOfFullState(n.Version, n.State), core.EncodeOrNil(r.Kind, was), core.EncodeOrNil(r.Kind, now))
+	}
+	return &n
+}
+
+// canEdit reports whether this release can redact the state in n. If not, the caller removes the
+// state, and canEdit sets r.dropsNewer if that loses values.
+func (r *redactor) canEdit(n *record.Newer) bool {
+	_, err := r.Hops(n.Version)
+	ok := err == nil && n.Version <= r.Kind.Packed
+	if !ok && n.Differs {
+		r.dropsNewer = true
+	}
+	return ok
+}
+
+// followSnapshot reports whether s holds a state that a replay does not reproduce, or one that must
+// stay; see isResult. If so, it redacts that state, and both replays continue from it.
+func (r *redactedReplay) followSnapshot(s *record.Snapshot) bool {
+	stored := core.Replay{Kind: r.Kind, ID: r.ID}
+	if r.Kind.Patched != nil {
+		return false
+	}
+	if err := stored.Start(s); err != nil {
+		return false
+	}
+	same, _ := r.Kind.CompareStates(r.was.St, stored.St)
+	reproduced := same && !r.broken && !core.IsOutcome(s.Tags)
+	if reproduced && !r.isResult(s) {
+		return false
+	}
+	if s.Seq >= r.first {
+		if !reproduced {
+			before, after := r.states()
+			s.State = r.carryInto("snapshot", s.Seq, envelopeOfFullState(s.Version, s.State), before, after)
+		} else if !r.redactResult(s) {
+			return false
+		}
+		s.Newer = r.at(s.Seq).now.Newer
+	}
+	r.was = stored
+	r.broken = false
+	if err := r.now.Start(s); err != nil {
+		r.listUnredactable("snapshot", s.Seq, err)
+	}
+	return true
+}
+
+// isResult reports whether s keeps a machine from depending on a later Apply: it is the one from which
+// loads start, or holds the result of a finished machine. Once a migration has stored the state, the
+// older version's snapshots do not count, because they may have text that the callback cannot see.
+func (r *redactor) isResult(s *record.Snapshot) bool {
+	k := r.Kind
+	switch {
+	case s.Deleted || !k.StoresResults():
+		return false
+	case k.Upcasts(s.Version):
+		return s.Seq == r.head.Snapshot && k.Upcasts(r.head.Version)
+	}
+	finishes := k.Final[s.Phase] && r.at(s.Seq).was.From != s.Phase
+	return s.Seq == r.head.Snapshot || finishes
+}
+
+// redactResult redacts s, whose state a replay reproduces, and reports whether that was possible.
+// If not, s is unchanged, and must not stay: the records can take its place.
+func (r *redactedReplay) redactResult(s *record.Snapshot) bool {
+	env := envelopeOfFullState(s.Version, s.State)
+	if record.IsStateTail(s.State) { // It depends on Apply, as the records do.
+		return false
+	}
+	if s.Version != r.Kind.Packed {
+		state, ok := r.withoutDerivedText(s.Seq, env)
+		if !ok {
+			return false
+		}
+		if r.servesRollback(s) && !bytes.Equal(state, s.State) { // The rollback would miss that text.
+			return false
+		}
+		env.Payload = state
+	}
+	listed := len(r.unredactable)
+	before, after := r.states()
+	state := r.carryInto("snapshot", s.Seq, env, before, after)
+	if len(r.unredactable) > listed {
+		r.unredactable = r.unredactable[:listed]
+		return false
+	}
+	s.State = state
+	return true
+}
+
+// withoutDerivedText returns the state in env without the text that Apply has made up in fields that
+// this version does not read. It may contain the data in any form, and no replay shows where. Text
+// that was copied from the log stays for a rollback, unless carryInto finds that it is the player's.
+func (r *redactor) withoutDerivedText(seq uint64, env record.Envelope) (state []byte, ok bool) {
+	current, err := r.inCurrentVersion(seq, env.Version, env.Payload)
+	if err != nil {
+		return nil, false
+	}
+	fits := func(b []byte) bool {
+		b, err := r.inCurrentVersion(seq, env.Version, b)
+		return err == nil && len(r.Kind.StateDifferences(b, current)) == 0
+	}
+	copied := slices.DeleteFunc(carry.Unseen(env.Payload, current), func(text string) bool { return !r.logHas(text) })
+	seen := append(codec.AppendArray(nil, 1+len(copied)), current...)
+	for _, text := range copied {
+		seen = codec.AppendString(seen, text)
+	}
+	// An Event loses all dropped text that is not in Seen. It may be anyone's, so r.changes must not learn it.
+	var own carry.Changes
+	state, err = own.ClearDropped(carry.Older{Role: carry.Event, Stored: env.Payload, Redacted: env.Payload, Seen: seen,
+		IsField: fieldNames(r.Kind, &env), Fits: fits})
+	return state, err == nil && len(own.Left()) == 0
+}
+
+// logHas reports whether text is an entire string in the original log or in its base.
+func (r *redactor) logHas(text string) bool {
+	encoded := codec.AppendString(nil, text)
+	return bytes.Contains(r.base.State, encoded) ||
+		slices.ContainsFunc(r.records, func(e redactedRecord) bool { return bytes.Contains(e.was.Payload, encoded) })
+}
+
+// envelopeOfFullState returns a record with a state that the given version has stored.
+func envelopeOfFullState(version uint64, state []byte) record.Envelope {
+	return record.Envelope{Name: core.ReplacedName, Version: version, Payload: state}
+}
+
+// carryInto returns the state in env, changed in the way that before was changed into after.
+func (r *redactedReplay) carryInto(part string, seq uint64, env record.Envelope, before, after []byte) []byte {
+	var t record.StateTail
+	if t.Parse(env.Payload) == nil {
+		return r.carryIntoTail(part, seq, &t)
+	}
+	k := r.Kind
+	var stored []byte
+	_, st, err := r.Live(seq, env.Version, env.Payload)
+	if err == nil {
+		stored, err = k.Encode(k.Value(st))
+	}
+	differsFrom := func(replayed []byte) bool { return len(k.StateDifferences(stored, replayed)) > 0 }
+	if err == nil && differsFrom(before) && differsFrom(after) {
+		if k.Upcasts(env.Version) { // A rollback has not copied the values that it drops.
+			was, err1 := migration.RollBack(&r.redactor.Upcaster, seq, savepoint.UnpackVersion(env.Version), before)
+			now, err2 := migration.RollBack(&r.redactor.Upcaster, seq, savepoint.UnpackVersion(env.Version), after)
+			if err1 == nil && err2 == nil && k.HasValues(was.St, stored) {
+				before, after = stored, core.EncodeOrNil(k, now.St)
+			}
+		}
+		if after, err = r.changes.Into(stored, before, after, true); err == nil {
+			st, err = k.Decode(after)
+		} else {
+			r.diverges = true
+		}
+		if err == nil {
+			after, err = k.Encode(k.Value(st))
+		}
+	}
+	switch {
+	case err != nil:
+		r.listUnredactable(part, seq, err)
+		return env.Payload
+	case env.Version != k.Packed:
+		return r.inOwnVersion(part, seq, env, stored, after)
+	}
+	return after
+}
+
+// expectTail makes the replay keep the states that carryIntoTail needs for a stored state.
+func (r *redactedReplay) expectTail(state []byte) {
+	for t := new(record.StateTail); t.Parse(state) == nil; state = t.State {
+		r.sources[t.Seq] = [2][]byte{}
+	}
+}
+
+// carryIntoTail redacts a state that is stored as an earlier state and the records since.
+func (r *redactedReplay) carryIntoTail(part string, seq uint64, t *record.StateTail) []byte {
+	startRedacted := t.Seq >= r.first || r.amended[t.Seq]
+	if source := r.sources[t.Seq]; source[0] != nil && startRedacted {
+		t.State = r.carryInto(part, seq, envelopeOfFullState(t.Version, t.State), source[0], source[1])
+	}
+	for i := range t.Records {
+		if e := r.at(t.Seq + 1 + uint64(i)); e != nil {
+			env := e.now
+			env.State = record.StateSum{} // It may not be recomputed yet.
+			t.Records[i] = env.Append(nil)
+		}
+	}
+	return t.Append(nil)
+}
+
+// storedAt returns the redacted state after record seq in the form of the version that wrote the
+// record: the latest full state, and the records since.
+func (r *redactor) storedAt(seq uint64) (_ []byte, err error) {
+	t := record.StateTail{Seq: seq}
+	version := r.at(seq).now.Version
+	for t.State == nil {
+		s := r.snaps[t.Seq]
+		e := r.at(t.Seq)
+		// A later version may have stored the snapshot.
+		usableSnapshot := s != nil && (e == nil || s.Version <= max(e.now.Version, version))
+		switch {
+		case e != nil && e.now.Name == core.ReplacedName:
+			t.Version = e.now.Version
+			t.State = e.now.Payload
+		case usableSnapshot:
+			t.Version = s.Version
+			t.State = s.State
+		default:
+			t.Records = append(t.Records, e.Bytes)
+			t.Seq--
+		}
+	}
+	slices.Reverse(t.Records)
+	if r.Kind.Patched != nil {
+		err = core.FoldPatches(&t)
+	}
+	return core.EncodedStateTail(&t), err
+}
+
+// checkState returns an error if the redaction has changed the phase after a record, or has made
+// the state invalid.
+func (r *redactedReplay) checkState(env *record.Envelope) error {
+	k := r.Kind
+	was, now := k.Value(r.was.St), k.Value(r.now.St)
+	if phase, err := k.PhaseOf(now); err != nil || phase != env.To {
+		if before, _ := k.PhaseOf(was); err != nil || r.broken || phase != before {
+			return errors.Join(err, fmt.Errorf("the machine would be in phase %q after this record, instead of %q", phase, env.To))
+		}
+	}
+	if env.Name == core.DeletedName || env.Name == core.MarkedName {
+		return nil
+	}
+	if err := k.Valid(now); err != nil {
+		alreadyInvalid := !r.broken && k.Valid(was) != nil
+		if !alreadyInvalid {
+			return fmt.Errorf("the state after this record would not be valid: %w", err)
+		}
+	}
+	return r.checkFit()
+}
+
+// redactedSum returns what replaces a stored digest of the current state. One that the original log
+// does not reproduce stays, so that Verify still reports it.
+func (r *redactedReplay) redactedSum(version uint64, stored record.StateSum) record.StateSum {
+	if stored == (record.StateSum{}) {
+		return stored
+	}
+	k := r.Kind
+	before, after := r.states()
+	was, _ := core.SumState(k, before) // A digest is optional.
+	now, _ := core.SumState(k, after)
+	unchanged := was == now && !r.broken
+	losesFields := stored.Shape != k.Shape && k.LacksFields()
+	switch {
+	case r.reencodes && !k.Upcasts(version): // The snapshots get the new encoding too.
+	case unchanged && !losesFields:
+		return stored
+	case !r.broken && k.Patched == nil && k.MatchSum(r.was.St, version, stored) == core.SumDiffers:
+		return stored
+	case k.Upcasts(version) || (version != k.Packed && k.Patched != nil):
+		return record.StateSum{}
+	}
+	return now
+}
+
+// redactedRecordSum is like redactedSum, for the digest in a record. A full state's digest keeps
+// its shape if possible, because the shape tells Rebuild which fields and types the record's writer
+// has dropped.
+func (r *redactedReplay) redactedRecordSum(env *record.Envelope) record.StateSum {
+	k := r.Kind
+	stored := env.State
+	sum := r.redactedSum(env.Version, stored)
+	other := k.Fields.OtherState(stored.Shape, k.Shape)
+	if env.Name != core.ReplacedName || k.Patched != nil || other == nil || sum.Shape != k.Shape {
+		return sum
+	}
+	before, after := r.states()
+	shape := kindnote.ShapeOf(k.State)
+	for _, narrow := range []core.Narrowing{codec.NarrowTypes, codec.NarrowOmitting} {
+		was, err1 := narrow.Sum(before, shape, other.Text)
+		now, err2 := narrow.Sum(after, shape, other.Text)
+		if err1 == nil && err2 == nil && was == stored.Sum {
+			return record.StateSum{Shape: stored.Shape, Sum: now}
+		}
+	}
+	return sum
+}

@@ -1,0 +1,2 @@
+// Package erasure purges and redacts.
+package erasure

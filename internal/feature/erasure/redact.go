@@ -1,0 +1,370 @@
+package erasure
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/codec/carry"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// A Redaction says what to change: either some records, or all states of a game of package keep.
+type Redaction struct {
+	Seqs []uint64
+	Fn   func(*savepoint.AnyRecord) error
+	Game *bridge.Redaction
+
+	Edited map[ShownState][2][]byte // the results of game.Edit for snapshots, kept across attempts
+}
+
+// Redact implements [Store.Redact].
+func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Redaction) error {
+	what.Seqs = slices.Compact(slices.Sorted(slices.Values(what.Seqs)))
+	proof := OwnershipProofOf(ctx, db, k, id)
+	var r redactor
+	var err error
+	for n := 1; ; n++ {
+		r = redactor{db: db, Upcaster: core.Upcaster{Kind: k, ID: id}, Redaction: what}
+		err = r.run(ctx)
+		if r.called || !core.ReadAgain(ctx, n, err) {
+			break
+		}
+	}
+	if err == nil && r.head != nil {
+		archiveErr := redactArchive(ctx, db, k, id, r.first, r.mayDropKeys(), proof)
+		mirrorErr := ForgetMirroredBefore(ctx, db, k.KeyOf(id), proof)
+		err = errors.Join(archiveErr, mirrorErr)
+	}
+	if err == nil && r.head != nil { // The log replays, and the cause of an earlier failure may quote it.
+		db.Quarantine.Remove(k, id)
+	}
+	if r.head != nil { // The state has changed without a draft.
+		k.Timers.Recheck(id)
+	}
+	if err == nil {
+		err = ForgetDamagesOf(ctx, db, k, id)
+	}
+	if err == nil && db.Opt.VacuumAtPurge {
+		err = VacuumPurged(ctx, db)
+	}
+	if err != nil {
+		return savepoint.Outwardf("redact %s %.60q: %w", k.Name, id, err)
+	}
+	return nil
+}
+
+// reasonRedacted is the reason of an event that Redact has changed.
+const reasonRedacted = record.Redacted
+
+var errNothingToRedact = fmt.Errorf("%w: the SnapshotOnly strategy keeps no records to redact: instead, save a state without the data to be erased, and delete the snapshots before it", savepoint.ErrUnsupported)
+
+// A redactor redacts one machine. It reads the log into memory, lets the caller edit it
+// (feature_erasure_edit.go), brings the library's copies in line (feature_erasure_copies.go), and
+// writes the result.
+type redactor struct {
+	db *core.DB
+	core.Upcaster
+	Redaction
+	called bool   // the callback may keep state, so the redaction is not retried once it has run
+	floor  uint64 // the base of the log after unarchive
+	first  uint64 // the first record that changes
+
+	head    *record.Head
+	base    *record.Snapshot            // as it was before the redaction
+	copied  *machinelog.Copy            // all stored records
+	records []redactedRecord            // those after the base
+	snaps   map[uint64]*record.Snapshot // the intact snapshots that stay
+	amended map[uint64]bool             // which of them have changed
+	drop    []uint64
+
+	changes      carry.Changes
+	actors       []string // that were cleared
+	unredactable []string // the copies that cannot be redacted
+
+	diverges   bool // one of those copies differs from the result of a replay
+	dropsNewer bool // values of a newer release may be lost, because the callback cannot see them
+
+	unseen map[string]storedPlace // the strings that a migration hides from the callback
+}
+
+// A redactedRecord is a record before and after a redaction.
+type redactedRecord struct {
+	*archive.Record // in redactor.copied
+	was, now        record.Envelope
+}
+
+// at returns record seq, or nil if it is not in the log.
+func (r *redactor) at(seq uint64) *redactedRecord {
+	if seq <= r.head.Base || seq-r.head.Base > uint64(len(r.records)) {
+		return nil
+	}
+	return &r.records[seq-r.head.Base-1]
+}
+
+// run performs the redaction. It holds the machine's lock until the write is durable.
+func (r *redactor) run(ctx context.Context) error {
+	db := r.db
+	k := r.Kind
+	if !savepoint.KeepsEvents(k.Strategy) {
+		return errNothingToRedact
+	}
+	if r.Game == nil && len(r.Seqs) == 0 {
+		return nil
+	}
+	if err := r.unarchive(ctx); err != nil {
+		return err
+	}
+	r.first = r.floor + 1
+	if r.Game == nil {
+		r.first = r.Seqs[0]
+	}
+	if err := db.LogOf(k, r.ID).RetryPruned(ctx, func() error { return checkRedactable(ctx, db, k, r.ID, r.first) }); err != nil {
+		return err
+	}
+	if err := r.editBaseEarly(ctx); err != nil {
+		return err
+	}
+	ack := core.NewAck(core.OpCompact, time.Now())
+	err := db.Rewrite(ctx, k.At(r.ID), core.Rewriting{Queue: func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
+		w, err := r.buildWrite(ctx, db.LogOf(k, r.ID))
+		if err == nil {
+			err = history.FitsRestore(db, &w)
+		}
+		if err == nil { // Only the engine can reject the write now.
+			err = db.Mirrors.Forget(ctx, db.Committing, m.Key)
+		}
+		if err != nil {
+			return nil, err
+		}
+		m.Forget()
+		k.ChangedOutsideKeep(r.ID, !r.head.Deleted)
+		return db.PushHead(m, r.head, w, ack), nil
+	}})
+	if err != nil {
+		return err
+	}
+	db.Log.Info("records were redacted", "kind", k.Name, "id", r.ID, "from", r.first, "records", r.Seqs)
+	if r.dropsNewer {
+		db.Log.Warn("a machine was redacted after a rollback, so it may have lost the values of fields that this release lacks: check it when you deploy the newer release again", "kind", k.Name, "id", r.ID)
+	}
+	if r.Game == nil && len(r.actors) > 0 && r.snaps[r.head.Base].Removed == record.Archived {
+		db.Log.Warn("an actor was redacted, but may also appear in earlier records, which are archived: call Unarchive to find them, and redact them too", "kind", k.Name, "id", r.ID, "to", r.head.Base)
+	}
+	return nil
+}
+
+// buildWrite returns the engine write that stores the redaction. It updates r.head to the head that
+// the machine will have after that write.
+func (r *redactor) buildWrite(ctx context.Context, log core.StoredLog) (w engine.Write, err error) {
+	stored, err := r.readHeadAndSnapshots(ctx, log)
+	if err != nil {
+		return w, err
+	}
+	h := r.head
+	digest := r.head.Digest
+	handedBackWithLoss := h.HandedBack && r.Kind.Fields.Waiver.LacksFields()
+	r.dropsNewer = r.Kind.DropsFieldsOf(h) || handedBackWithLoss
+	if err := r.readRecords(ctx, log, stored.Seq); err != nil {
+		return w, log.ExplainHeld(ctx, core.VersionOf(&stored, h), err)
+	}
+	if err = r.edit(); err == nil {
+		r.clearKeys()
+		r.clearKeepPaths()
+		err = r.followCopies(ctx)
+	}
+	if err == nil {
+		r.listUnseen()
+		err = r.listLeftovers(ctx)
+	}
+	if len(r.unredactable) > 0 {
+		err = fmt.Errorf("%w: nothing was changed, because the data would remain in %s: %sreplace entire strings and change nothing else, or Purge the machine; see Store.Redact",
+			savepoint.ErrUnsupported, strings.Join(r.unredactable, ", "), r.furtherAdvice())
+	}
+	if err != nil {
+		return w, err
+	}
+	w = core.WriteRewritten(&stored, digest, h.Digest)
+	for _, seq := range slices.Sorted(maps.Keys(r.snaps)) {
+		s := r.snaps[seq]
+		h.Snapshot = seq
+		keysChanged := r.redactKeys(s)
+		if keysChanged || r.amended[seq] {
+			w.Snapshots = append(w.Snapshots, engine.Snapshot{Seq: seq, Bytes: s.Append(nil, log.Key)})
+		}
+	}
+	w.Drop = r.drop
+	end := len(r.copied.Records)
+	for i := len(r.records) - 1; i >= 0 && !r.records[i].changed(); i-- {
+		end--
+	}
+	w.Restore, _, err = log.Restorable(ctx, r.copied.Records[:end])
+	return w, err
+}
+
+// changed reports whether the redaction has changed the record's stored form.
+func (e *redactedRecord) changed() bool {
+	return !bytes.Equal(e.was.Append(nil), e.now.Append(nil))
+}
+
+// readHeadAndSnapshots reads the machine's head and snapshots, and returns an error if it cannot be
+// redacted.
+func (r *redactor) readHeadAndSnapshots(ctx context.Context, log core.StoredLog) (stored engine.Head, err error) {
+	r.snaps = map[uint64]*record.Snapshot{}
+	r.amended = map[uint64]bool{}
+	stored, h, err := log.Read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
+		if e.Err == nil {
+			r.snaps[e.Seq] = e.KeepSnapshot()
+		} else if e.Seq >= r.first { // Most of its content is still there.
+			r.drop = append(r.drop, e.Seq)
+		}
+		return nil
+	})
+	if err != nil {
+		return stored, err
+	}
+	r.head = &h
+	base := r.snaps[h.Base]
+	switch {
+	case r.db.Opt.Archive != nil && h.Base > r.floor && r.first <= h.Base:
+		return stored, core.LostRace(core.ErrRewritten)
+	case r.Game != nil:
+		r.first = h.Base + 1
+	case r.first <= h.Base:
+		return stored, fmt.Errorf("%w: record %d: the log starts after record %d; if the record is archived, set Options.Archive to that archive", savepoint.ErrCompacted, r.first, h.Base)
+	case slices.Max(r.Seqs) > stored.Seq:
+		return stored, fmt.Errorf("%w: record %d does not exist: the machine is at seq %d", savepoint.ErrNoPoint, slices.Max(r.Seqs), stored.Seq)
+	}
+	switch {
+	case len(h.Gaps) > 0:
+		return stored, fmt.Errorf("%w: a recovery has left gaps in the log, so it cannot be redacted: Purge the machine", savepoint.ErrUnsupported)
+	case base == nil:
+		return stored, core.Corrupt(r.Kind, r.ID, "snapshot", h.Base, machinelog.ErrMissing)
+	case r.Game != nil && base.Removed == record.Archived && r.db.Opt.Archive == nil:
+		return stored, fmt.Errorf("%w: nothing was changed, because the records up to %d are in an archive: set Options.Archive to it, or to an empty one if it is gone", savepoint.ErrCompacted, h.Base)
+	}
+	r.base = new(*base)
+	return stored, (&core.Replay{Kind: r.Kind, ID: r.ID}).Start(base)
+}
+
+// readRecords reads the log, whose latest record is top.
+func (r *redactor) readRecords(ctx context.Context, log core.StoredLog, top uint64) (err error) {
+	k := r.Kind
+	if r.copied, err = log.Copy(ctx, machinelog.Records(0, top)); err != nil {
+		return core.WrapEngineError(k, r.ID, err)
+	}
+	rest := r.copied.Records
+	return new(core.Replay).Run(ctx, log.In(r.copied), machinelog.Records(r.head.Base, top), func(e *machinelog.Entry) error {
+		env := e.KeepRecord()
+		switch v := env.Version; {
+		case v > k.Packed && !knowsAllOf(k, &env):
+			return fmt.Errorf("%w: record %d was written by the newer version %s: redact with that release, or Purge the machine", savepoint.ErrUnsupported, e.Seq, savepoint.UnpackVersion(v))
+		case k.Patched != nil && r.Game == nil && k.Upcasts(v):
+			return fmt.Errorf("%w: record %d was saved by version %s, and converting it needs the entire game: call Store.Redact of package keep", savepoint.ErrUnsupported, e.Seq, savepoint.UnpackVersion(v))
+		}
+		for rest[0].Seq < e.Seq {
+			rest = rest[1:]
+		}
+		r.records = append(r.records, redactedRecord{&rest[0], env, env})
+		return nil
+	})
+}
+
+// knowsAllOf reports whether the kind has the event and all fields of env, a newer version's record.
+func knowsAllOf(k *core.Kind, env *record.Envelope) bool {
+	_, err := k.Path(savepoint.UnpackVersion(env.Version))
+	lacksFields := k.Untyped() || k.Fields.Lossy || k.Fields.Waiver.LacksFields()
+	lacksEvent := env.Name[0] != '_' && k.Types[env.Name] == nil
+	return err == nil && !lacksFields && !lacksEvent
+}
+
+// listUnredactable lists a record or a snapshot that cannot be redacted, which fails the redaction.
+func (r *redactor) listUnredactable(part string, seq uint64, why error) {
+	r.unredactable = append(r.unredactable, fmt.Sprintf("%s %d (%v)", part, seq, why))
+}
+
+// furtherAdvice returns the remedies for a changed rule, and for a machine that is stored in an
+// older version.
+func (r *redactor) furtherAdvice() (advice string) {
+	if !r.Kind.ReplaysApply() {
+		return ""
+	}
+	if r.diverges {
+		advice = "keep the old rule in a branch on Meta.Version if Apply has changed, "
+	}
+	if r.Kind.Upcasts(r.head.Version) {
+		advice += "migrate the machine first, "
+	}
+	return advice
+}
+
+// unarchive brings the machine's archived records back into the log, if they are to be redacted.
+func (r *redactor) unarchive(ctx context.Context) error {
+	if r.db.Opt.Archive == nil {
+		return nil
+	}
+	if _, err := r.db.AwaitDurable(ctx, r.Kind, r.ID); err != nil {
+		return err
+	}
+	_, h, err := r.db.LogOf(r.Kind, r.ID).ReadHead(ctx)
+	r.floor = h.Base
+	allInLog := r.Game == nil && r.Seqs[0] > h.Base
+	if err != nil || h.Base == 0 || allInLog {
+		return err
+	}
+	u := history.Unarchiver{DB: r.db, Kind: r.Kind, ID: r.ID, Rep: &report.Compact{}}
+	if _, lists := r.db.Opt.Archive.(archive.Lister); !lists && r.Game != nil {
+		// Its segments cannot be deleted, which only matters if they contain the data.
+		if affected, err := r.affectsArchive(ctx, &u); err != nil || !affected {
+			return err
+		}
+	}
+	if err := u.Run(ctx); err != nil && !errors.Is(err, savepoint.ErrNotFound) {
+		return fmt.Errorf("nothing was redacted: fetch the records up to %d from the archive: %w", h.Base, err)
+	}
+	r.floor = u.Rep.Base
+	return nil
+}
+
+// affectsArchive reports whether the callback would change the archived records of a game of
+// package keep.
+func (r *redactor) affectsArchive(ctx context.Context, u *history.Unarchiver) (bool, error) {
+	_, base, err := u.Base(ctx)
+	var segments []*archive.Segment
+	var bases []*record.Snapshot
+	for err == nil && base != nil && base.Seq > 0 {
+		var s *archive.Segment
+		if s, err = u.Get(ctx, base); err != nil {
+			break
+		}
+		end := base.Seq
+		base = new(record.Snapshot)
+		if err := base.Parse(s.Base, r.Kind.KeyOf(r.ID)); err != nil || base.Seq >= end {
+			return true, nil // Unarchiving reports it.
+		}
+		segments = append(segments, s)
+		bases = append(bases, base)
+	}
+	if err != nil && !errors.Is(err, savepoint.ErrNotFound) {
+		return false, fmt.Errorf("nothing was redacted: read the archived records: %w", err)
+	}
+	for i, s := range slices.Backward(segments) {
+		if affected, err := r.affects(ctx, bases[i], s.Records); affected || err != nil {
+			return affected, err
+		}
+	}
+	return false, nil
+}

@@ -1,2 +1,0 @@
-// Package importing adds the records of another database or application.
-package importing

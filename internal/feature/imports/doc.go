@@ -1,0 +1,2 @@
+// Package imports adds the records of another database or application.
+package imports

@@ -1,0 +1,2 @@
+// Package rehearsal tries a release on the stored machines.
+package rehearsal

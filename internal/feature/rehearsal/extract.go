@@ -1,0 +1,252 @@
+package rehearsal
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/config"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/closing"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/extract"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// Extract writes a new database file at path, with which another release can test that it handles
+// the current games; see DB.Rehearse. The file contains:
+//   - the machines in play of all registered kinds, encrypted as they are in this database;
+//   - a snapshot of each machine's latest state, so that the test also checks the latest moves;
+//   - the notes that Register and a replay need;
+//   - a [extract.Manifest].
+//
+// Each machine is consistent, but different machines may be copied at different times. extract
+// delays a write at most for as long as it takes to encode the state of that write's machine.
+func Extract(ctx context.Context, db *core.DB, path string) error {
+	if db.Closed.Load() {
+		return savepoint.ErrClosed
+	}
+	if _, err := os.Lstat(path); err == nil {
+		return savepoint.Outwardf("extract: %s: %w", path, fs.ErrExist)
+	}
+	ctx, cancel := db.Tasks.Bind(ctx)
+	defer cancel(nil)
+
+	idSecret, err := db.Eng.Note(ctx, record.NoteIDs)
+	if err != nil {
+		return savepoint.Outwardf("extract: %w", err)
+	}
+	file, err := core.OpenFile(path, &config.Options{Encryption: db.Opt.Encryption, HideIDs: idSecret != nil, NoCompression: db.Opt.NoCompression, Journal: -1}, nil)
+	if err != nil {
+		return savepoint.Outwardf("extract: %w", err)
+	}
+	x := extractor{db: db, out: extract.NewWriter(SealedEngine(db), file)}
+	if err := errors.Join(x.run(ctx), file.Close()); err != nil {
+		return savepoint.Outwardf("extract: %w", errors.Join(err, os.Remove(path)))
+	}
+	return nil
+}
+
+// SealedEngine returns the engine below the layer that encrypts erasable machines. Reading from it
+// returns those machines still encrypted.
+func SealedEngine(db *core.DB) engine.Engine {
+	if db.Erasure != nil {
+		return db.Erasure.Inner()
+	}
+	return db.Eng
+}
+
+// An extractor holds the state of one call of extract.
+type extractor struct {
+	db       *core.DB
+	out      *extract.Writer
+	manifest extract.Manifest
+}
+
+func (x *extractor) run(ctx context.Context) error {
+	db := x.db
+	kinds, _ := db.Kinds.Named(nil) // named fails only for an unknown name.
+	x.manifest.Unsteady, x.manifest.Closing = map[string][]string{}, extract.Closing{}
+	notes := map[string]bool{record.NoteKinds: true, record.NoteOutside: true, record.NoteDowntime: true, record.NoteProcessors: true}
+	for _, k := range kinds {
+		if err := x.kind(ctx, k); err != nil {
+			return err
+		}
+		x.manifest.Unsteady[k.Stored] = k.NondeterministicEvents()
+		notes[kindnote.Name(k.Name)] = true
+		notes[kindnote.Name(k.Stored)] = true
+		notes[record.NoteRules+k.Stored] = true
+	}
+	// The notes are read last, so that they describe every write that was copied or counted.
+	var err error
+	if x.manifest.Counts, err = db.Eng.Counts(ctx); err != nil {
+		return err
+	}
+	if c, ok := contract.As[engine.Contents](db.Eng); ok {
+		all, err := c.Notes(ctx)
+		if err != nil {
+			return err
+		}
+		for _, name := range all {
+			if strings.HasPrefix(name, record.NoteKind) {
+				notes[name] = true
+			}
+		}
+	}
+	return x.out.Finish(ctx, slices.Sorted(maps.Keys(notes)), &x.manifest)
+}
+
+// kind copies the machines in play of one kind.
+func (x *extractor) kind(ctx context.Context, k *core.Kind) error {
+	ids, err := IdsToRehearse(ctx, x.db, k, true, false)
+	if err != nil {
+		return err
+	}
+	if k.Tails != nil {
+		x.manifest.Closing[k.Stored] = map[string]extract.Loaded{}
+	}
+	for len(ids) > 0 {
+		// Contain runs the loop in its own goroutine, because a function of the kind may call
+		// runtime.Goexit. One goroutine handles many machines, as one for each would be slow.
+		err := parallel.Contain(func() error {
+			for ; len(ids) > 0; ids = ids[1:] {
+				if err := x.machine(ctx, k, ids[0]); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case core.Unreadable(err), errors.Is(err, engine.ErrDamaged), errors.Is(err, parallel.ErrEnded):
+			x.manifest.Omitted = append(x.manifest.Omitted, extract.Omission{Kind: k.Name, ID: ids[0], Why: err.Error()})
+		case !errors.Is(err, savepoint.ErrNotFound):
+			return err
+		}
+		ids = ids[1:]
+	}
+	return nil
+}
+
+// machine copies a machine to the new file if the machine is in play. If the running release cannot
+// load the machine, machine returns that error and copies nothing, so that the release under test
+// is not blamed for the failure.
+func (x *extractor) machine(ctx context.Context, k *core.Kind, id string) error {
+	db := x.db
+	m := extract.Machine{Key: k.KeyOf(id), Kind: k.Number, Schema: k.Packed}
+	stored, h, err := db.LogOf(k, id).ReadHead(ctx)
+	if err == nil {
+		if phase, _ := k.Catalog.Phase(id, &h); h.Deleted || k.Final[phase] {
+			return nil
+		}
+		m.Schema = h.Version
+		m.Token = stored.Token
+		m.Records = stored.Seq - h.Base
+		m.Latest, err = latestSnapshot(ctx, db, k, id, stored.Seq, &h)
+	}
+	if err == nil && k.Tails != nil {
+		err = x.noteClosing(ctx, k, id, &stored, &h)
+	}
+	if err != nil && !core.KeyStoreFailed(err) { // The next release may be able to reach the key store.
+		return err
+	}
+	for n := 1; ; n++ {
+		err := x.out.Copy(ctx, &m)
+		if !errors.Is(err, engine.ErrChanged) || n == core.MaxConflicts {
+			return err
+		}
+	}
+}
+
+// noteClosing adds a machine to the manifest if Close will not store its state.
+func (x *extractor) noteClosing(ctx context.Context, k *core.Kind, id string, stored *engine.Head, h *record.Head) error {
+	if stores, err := (closing.Closing{DB: x.db, Kind: k}).EnsureNoTailAtClose(ctx, id, stored, h); stores || err != nil {
+		return err
+	}
+	loaded := extract.Loaded{Seq: stored.Seq, Version: k.Packed}
+	err := withStateAt(ctx, x.db, k, id, stored.Seq, h.Digest, func(state any) {
+		loaded.State, _ = core.SumState(k, core.EncodeOrNil(k, state))
+	})
+	x.manifest.Closing[k.Stored][id] = loaded
+	return err
+}
+
+// latestSnapshot returns a snapshot of a machine's latest state, like the one that Close would
+// store. h is the machine's head and seq its latest seq. The result is nil if no snapshot is needed
+// or none can be made. It returns an error if the machine cannot be loaded.
+func latestSnapshot(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64, h *record.Head) (*engine.Snapshot, error) {
+	var enc []byte
+	err := withStateAt(ctx, db, k, id, seq, h.Digest, func(state any) {
+		hasTail := savepoint.KeepsEvents(k.Strategy) && h.Snapshot != seq
+		if !hasTail || h.Version != k.Packed || k.DropsFieldsOf(h) {
+			return
+		}
+		if k.Undecodable(k.Value(state)) == nil {
+			enc = core.EncodeOrNil(k, state)
+		}
+	})
+	if enc == nil {
+		return nil, err
+	}
+	m := core.NewMachine(k, id)
+	s := core.NewSnapshot(m, seq, k.Packed, h, enc)
+	s.Time = h.Updated
+	b := s.Append(nil, m.Key)
+	secret, err := db.SecretOf(ctx, m.Key)
+	if err != nil {
+		return nil, nil // The snapshot is optional, and the machine may just have been purged.
+	}
+	if secret != nil {
+		b = secret.SealSnapshot(m.Key, b)
+	}
+	return &engine.Snapshot{Seq: seq, Bytes: b}, nil
+}
+
+// withStateAt calls fn with the state of a machine after record seq. digest is the digest of the
+// records up to seq. It takes the state from the cache if possible, and never adds to the cache. It
+// does not call fn if that state no longer exists, for example because the log has been compacted
+// or redacted since.
+func withStateAt(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64, digest record.Digest, fn func(state any)) error {
+	if m := k.Machines.Find(id); m != nil {
+		if done, err := withLiveState(ctx, db, m, seq, digest, fn); done || err != nil {
+			return err
+		}
+	}
+	return db.Callbacks.Run(func() error {
+		r, _, _, err := db.Rebuild(ctx, k, id, seq, 0)
+		if errors.Is(err, savepoint.ErrCompacted) || errors.Is(err, savepoint.ErrNoPoint) {
+			return nil
+		}
+		if err == nil && r.Head.Digest == digest {
+			fn(r.St)
+		}
+		return err
+	})
+}
+
+// withLiveState calls fn with the live state of m if that is the state after record seq, and
+// reports whether it was.
+func withLiveState(ctx context.Context, db *core.DB, m *core.Machine, seq uint64, digest record.Digest, fn func(state any)) (bool, error) {
+	if err := m.Acquire(ctx, callback.Library); err != nil {
+		return false, err
+	}
+	defer m.Release()
+	hasLiveState := m.Live != nil && !m.Gone && !m.Failed.Load()
+	if !hasLiveState || m.Seq != seq || m.H.Digest != digest {
+		return false, nil
+	}
+	return true, db.Callbacks.Run(func() error {
+		fn(m.Live)
+		return nil
+	})
+}

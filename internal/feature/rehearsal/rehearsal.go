@@ -1,0 +1,415 @@
+package rehearsal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/errs"
+	"github.com/liap-tui/savepoint/internal/feature/feed"
+	"github.com/liap-tui/savepoint/internal/feature/migration"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/extract"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
+	"github.com/liap-tui/savepoint/internal/feature/verification"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/plural"
+	"github.com/liap-tui/savepoint/keystore"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// Rehearse implements Rehearse, and fills in rep.
+func Rehearse(ctx context.Context, db *core.DB, rep *findings.Report) error {
+	if db.Closed.Load() {
+		return savepoint.ErrClosed
+	}
+	r := rehearser{db: db, rep: rep}
+	err := db.Callbacks.Check() // The workers could not detect a callback.
+	if err == nil {
+		err = r.run(ctx)
+	}
+	if err == nil && len(r.rep.Problems) > 0 {
+		err = fmt.Errorf("%w: %w", savepoint.ErrProgram, r.rep.Problems)
+	}
+	if err != nil {
+		return savepoint.Outwardf("rehearse: %w", err)
+	}
+	return nil
+}
+
+// A rehearser holds the state of one Rehearse call.
+type rehearser struct {
+	db       *core.DB
+	rep      *findings.Report
+	unsteady map[string][]string // see extract.Manifest
+	closing  extract.Closing
+}
+
+func (r *rehearser) run(ctx context.Context) error {
+	m, err := extract.ReadManifest(ctx, r.db.Eng)
+	if err != nil {
+		return err
+	}
+	if m != nil {
+		r.unsteady, r.closing = m.Unsteady, m.Closing
+		for _, o := range m.Omitted {
+			r.skip(o.Kind, o.ID, errors.New(o.Why))
+		}
+	}
+	kinds, err := r.db.KindInfos(ctx)
+	if err != nil {
+		return err
+	}
+	for i := range kinds {
+		if k := r.db.Kinds.Find(kinds[i].Name); k != nil {
+			err = r.registered(ctx, k)
+		} else {
+			err = r.unregistered(ctx, &kinds[i])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	r.db.Log.Info("rehearsal finished", "machines", r.rep.Machines, "problems", len(r.rep.Problems), "skipped", len(r.rep.Skipped),
+		"uncompared", r.rep.Uncompared)
+	return nil
+}
+
+func (r *rehearser) problem(kind, id string, err error) {
+	r.rep.Problems = append(r.rep.Problems, findings.Problem{Kind: kind, ID: id, Err: err})
+}
+
+func (r *rehearser) skip(kind, id string, err error) {
+	r.rep.Skipped = append(r.rep.Skipped, findings.Problem{Kind: kind, ID: id, Err: err})
+	r.db.Log.Warn("the rehearsal skipped a machine that cannot be read, so this release was not tested against it", "kind", kind, "id", id, "error", err)
+}
+
+// unregistered adds a problem to the report for a stored kind that the application has not
+// registered, unless all its machines are known to be finished.
+func (r *rehearser) unregistered(ctx context.Context, info *savepoint.KindInfo) error {
+	final, err := r.db.Kinds.FindOrStub(info.Name).Catalog.StoredFinal(ctx)
+	n := info.Machines
+	for _, phase := range final {
+		n -= info.Phases[phase]
+	}
+	if n <= 0 || err != nil || r.db.LeftByRollback(ctx, info.Name) {
+		return err
+	}
+	advice := "register it, or list it in FormerNames if it was renamed; if this is a rollback, " + kindnote.CommandAdvice
+	if problems, ok := r.db.Kinds.Rejected.Load(info.Name); ok {
+		advice = "Register rejected it: " + strings.Join(problems.([]string), "; ")
+	}
+	r.problem(info.Name, "", fmt.Errorf("the kind is not registered, but %d of its machines may be in play: %s", n, advice))
+	return nil
+}
+
+// registered rehearses the machines in play of one kind.
+func (r *rehearser) registered(ctx context.Context, k *core.Kind) error {
+	if hidden := k.Fields.Hidden; len(hidden) > 0 {
+		r.problem(k.Name, "", fmt.Errorf("this release would lose %s: unset %s (Options.AcceptLostFields) to see how to keep the values, "+
+			"or accept the loss%s", strings.Join(hidden, ", "), kindnote.AcceptVariable, r.db.Kinds.Accepted.Advice(k.Name, k.Fields.Lost)))
+	}
+	ids, err := IdsToRehearse(ctx, r.db, k, r.db.Opt.ReadOnly, true)
+	if err != nil {
+		return err
+	}
+	trials := make([]trial, len(ids))
+	unsteady := map[string]bool{}
+	for _, name := range slices.Concat(k.NondeterministicEvents(), r.unsteady[k.Stored]) {
+		unsteady[name] = true
+	}
+	keyFailures := 0
+	err = parallel.Do(ctx, max(1, runtime.GOMAXPROCS(0)/2), len(ids), func(i int) (t trial, err error) {
+		err = r.db.Callbacks.Run(func() error { return t.run(ctx, r, k, ids[i]) })
+		return t, err
+	}, func(i int, t trial, err error) error {
+		if errors.Is(err, parallel.ErrEnded) {
+			err = fmt.Errorf("%w: %w", savepoint.ErrProgram, err)
+		}
+		if err != nil && !core.Unreadable(err) && !errors.Is(err, savepoint.ErrNotFound) {
+			return err
+		}
+		if core.KeyStoreFailed(err) {
+			keyFailures++
+			if keyFailures > 1 { // A single failure may be one corrupt key.
+				return err
+			}
+		}
+		trials[i] = t
+		trials[i].err = err
+		for _, name := range t.Outcomes {
+			unsteady[name] = true
+		}
+		return context.Cause(ctx)
+	})
+	if err != nil {
+		return err
+	}
+	r.judge(k, ids, trials, unsteady)
+	return r.finished(ctx, k)
+}
+
+// finished warns of what the release means for the finished machines of a kind.
+func (r *rehearser) finished(ctx context.Context, k *core.Kind) error {
+	if k.AsStored && r.db.Opt.ReadOnly { // A writable database runs this check in the background.
+		id, problem, err := k.Catalog.FirstStaleFinished(ctx)
+		if problem != "" {
+			r.warn(k.Name, id, errors.New(problem+" once this release runs"))
+		}
+		return err
+	}
+	counts, err := extract.WithSourceCounts(r.db.Eng).Counts(ctx)
+	if n := k.Catalog.LongWait(counts); n > 0 {
+		r.warn(k.Name, "", fmt.Errorf("the first lists of version %s may wait until %d finished machines have been rebuilt: set Kind.FinalAsStored", k.Version, n))
+		r.db.Catalog.MarkAdvised(k.Stored)
+	}
+	return err
+}
+
+func (r *rehearser) warn(kind, id string, err error) {
+	r.rep.Warnings = append(r.rep.Warnings, findings.Problem{Kind: kind, ID: id, Err: err})
+	r.db.Log.Warn("the rehearsal found that this release affects how finished machines are listed", "kind", kind, "id", id, "problem", err)
+}
+
+// judge adds the results for the machines of one kind to the report. trials[i] is the result for
+// ids[i], and unsteady holds the names of the events that are known to be nondeterministic.
+func (r *rehearser) judge(k *core.Kind, ids []string, trials []trial, unsteady map[string]bool) {
+	var keyless []int
+	withKey := 0
+	advised := map[string]bool{} // Many machines usually share one cause.
+	for i := range trials {
+		t := &trials[i]
+		switch {
+		case errors.Is(t.err, savepoint.ErrProgram): // It may wrap any of the errors below.
+		case errors.Is(t.err, savepoint.ErrNotFound):
+			continue
+		case errors.Is(t.err, keystore.ErrNoKey):
+			keyless = append(keyless, i)
+			continue
+		case core.Damaged(t.err):
+			r.skip(k.Name, ids[i], t.err)
+			continue
+		}
+		r.rep.Machines++
+		if t.sealed {
+			withKey++
+		}
+		if err := t.verdict(unsteady); err != nil {
+			if remedy := r.remedy(k, t, err); remedy != "" && !advised[remedy] {
+				err, advised[remedy] = fmt.Errorf("%w; what to do: %s", err, remedy), true
+			}
+			if errors.Is(err, errs.ErrKeyStore) { // Otherwise it would look like a newer Kind.Version.
+				err = fmt.Errorf("%w: %w", keystore.ErrNoKey, err)
+			}
+			r.problem(k.Name, ids[i], err)
+		} else if t.Change == nil && (t.Uncompared || len(t.Differences) > 0) {
+			r.rep.Uncompared++
+		}
+	}
+	r.warnOfRules(k, ids, trials)
+	if len(keyless) > withKey {
+		r.problem(k.Name, "", fmt.Errorf("the encryption keys of %d of %s in play cannot be read; check Options.KeyStore or KEY_STORE_URL: %w",
+			len(keyless), plural.Count(len(keyless)+withKey, "machine"), trials[keyless[0]].err))
+		return
+	}
+	for _, i := range keyless {
+		r.skip(k.Name, ids[i], trials[i].err)
+	}
+}
+
+// IdsToRehearse returns the sorted IDs of the machines in play. The result may include other
+// machines too. If load is set, it first builds the catalog's set of them if necessary, and a
+// writable database then stores that set. If reopened is set, the result includes the finished
+// machines that a migration may put back in play.
+func IdsToRehearse(ctx context.Context, db *core.DB, k *core.Kind, load, reopened bool) (ids []string, err error) {
+	if ids, ok, err := k.Catalog.InPlayIDs(ctx, load, reopened); ok || err != nil {
+		return ids, err
+	}
+	// Reading the heads as they are stored needs no keys.
+	err = SealedEngine(db).Scan(ctx, k.KeyOf(""), "", 0, func(key string, stored engine.Head) error {
+		_, id, _ := core.SplitKey(key)
+		var h record.Head
+		if stored.Err == nil && h.Parse(stored.Bytes, key) == nil {
+			if phase, known := k.Catalog.Phase(id, &h); h.Deleted || (known && k.Final[phase]) {
+				return nil
+			}
+		} else if phase, deleted, ok := record.PeekPhase(stored.Bytes); ok && (deleted || k.Final[string(phase)]) {
+			return nil
+		}
+		ids = append(ids, id)
+		return nil
+	})
+	slices.Sort(ids)
+	return ids, err
+}
+
+// A trial holds the result of rehearsing one machine.
+type trial struct {
+	verification.TrialFindings
+	err     error
+	exposed bool                           // its last moves may get other rules; see compareTail
+	sealed  bool                           // the machine has its own key
+	stale   bool                           // err is about the stored phase or labels, and includes its remedy
+	cause   verification.SuspectDivergence // what verdict has found
+	version uint64                         // of the kind, as stored in the head
+}
+
+// run rehearses a machine. It returns ErrNotFound if the machine is not in play, and a
+// *CorruptError only if stored bytes are corrupt.
+func (t *trial) run(ctx context.Context, r *rehearser, k *core.Kind, id string) error {
+	db, err := r.db, t.replay(ctx, r, k, id)
+	if c, ok := errors.AsType[*savepoint.CorruptError](err); ok && c.Part != "head" && c.Part != "chain" && intact(ctx, db.LogOf(k, id)) {
+		err = &savepoint.ProgramError{Kind: k.Name, ID: id, Part: c.Part, Seq: c.Seq, Why: c.Why}
+	}
+	if p, ok := errors.AsType[*savepoint.ProgramError](err); ok && p.Part == "event" && k.ReplaysApply() {
+		if cause := db.OtherProcessor(ctx, k, id, p.Seq-1, p.Seq); cause != "" {
+			err = fmt.Errorf("%w%s", err, cause)
+		}
+	}
+	if db.Erasure == nil {
+		return err
+	}
+	// The phase of an erasable machine is readable without its key.
+	stored, _ := machinelog.Log{Source: SealedEngine(db), Key: k.KeyOf(id)}.Head(ctx) // replay has reported any error.
+	t.sealed = record.Encrypted(stored.Bytes)
+	if phase, deleted, _ := record.PeekPhase(stored.Bytes); core.KeyMissing(err) && (deleted || k.Final[string(phase)]) {
+		return savepoint.ErrNotFound
+	}
+	return err
+}
+
+// intact reports whether the base, all snapshots and all records of a machine can be read, without
+// using the kind's types. If they can, a failure to decode them is a fault in the application, not
+// corruption.
+func intact(ctx context.Context, l core.StoredLog) bool {
+	head, h, err := l.ReadHead(ctx)
+	if err != nil {
+		return false
+	}
+	first := h.Base
+	if !savepoint.KeepsEvents(l.Kind.Strategy) {
+		first = head.Seq
+	}
+	based := false
+	_, err = l.Walk(ctx, machinelog.Snapshots(head.Seq), func(e *machinelog.Entry) error {
+		based = based || e.Seq == first
+		return e.Err
+	})
+	if err != nil || !based {
+		return false
+	}
+	_, err = l.Walk(ctx, machinelog.Records(first, head.Seq).Complete().Gaps(h.Gaps), func(e *machinelog.Entry) error {
+		if e.GivenUp {
+			return nil
+		}
+		return e.Err
+	})
+	return err == nil
+}
+
+// replay does the work of run. It may report an error from the application's decoders as
+// corruption, which run then corrects.
+func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id string) error {
+	db := r.db
+	stored, h, err := db.LogOf(k, id).ReadHead(ctx)
+	if err != nil {
+		return err
+	}
+	if h.Deleted {
+		return savepoint.ErrNotFound
+	}
+	// A rebuild of engine.All would also update what List knows about the machine.
+	s, err := db.RebuildUnchecked(ctx, k, id, stored.Seq)
+	if err != nil {
+		if k.Final[h.Phase] && core.IsProgramError(err) { // As in List, the stored phase counts.
+			return savepoint.ErrNotFound
+		}
+		return err
+	}
+	head := core.PublicHead(k, id, s.Seq, &s.Head)
+	db.RenamePhase(k, &head, &s.St)
+	if head.Deleted || k.Final[head.Phase] {
+		return savepoint.ErrNotFound
+	}
+	if err := migration.TryFunctions(db, k, head, s); err != nil {
+		return fmt.Errorf("after record %d: %w", s.Seq, functionError{err})
+	}
+	if savepoint.KeepsEvents(k.Strategy) {
+		err = core.RetryRewritten(ctx, func() error {
+			*t = trial{version: h.Version, TrialFindings: verification.TrialFindings{Closing: r.storesAtClose(k, id, &h)}}
+			v := verification.Verifier{DB: db, Kind: k, Rep: &report.Verify{Kind: k.Name, ID: id}, Trial: &t.TrialFindings}
+			err := v.Verify(ctx)
+			t.Uncompared = t.Uncompared || v.Agreed < v.Rep.Head
+			if err == nil && v.Agreed < v.Rep.Head && len(t.Differences) == 0 {
+				r.compareTail(k, id, s, t)
+			}
+			return err
+		})
+	}
+	if err != nil || len(t.Differences) > 0 || !feed.CanBeStale(k, &s.Head) || s.Seq != s.Stored.Seq {
+		return err
+	}
+	if want, err := feed.ListedAs(db, k, id, s.Seq, &s.Head, &s.St); err == nil {
+		if problem := want.Problem(k.Catalog, &s.Head); problem != "" {
+			t.stale = true
+			return functionError{fmt.Errorf("after record %d: %s", s.Seq, problem)}
+		}
+	}
+	return nil
+}
+
+// functionError makes an error match ErrProgram without changing its text.
+type functionError struct{ error }
+
+func (e functionError) Unwrap() []error {
+	return []error{savepoint.ErrProgram, savepoint.WithoutRefusal(e.error)}
+}
+
+// verdict returns the machine's first problem, or nil. It ignores a divergence that a
+// nondeterministic event can explain. unsteady holds the names of those events.
+func (t *trial) verdict(unsteady map[string]bool) error {
+	if t.err != nil {
+		return t.err
+	}
+	for _, d := range t.Differences {
+		if !slices.ContainsFunc(d.Events, func(name string) bool { return unsteady[name] }) {
+			t.cause = d
+			if d.Err != nil {
+				return d.Err
+			}
+			return fmt.Errorf("%s (events since the last stored state: %s)", d.String(), strings.Join(d.Events, ", "))
+		}
+	}
+	return nil
+}
+
+// remedy says what to do about err, the result of verdict. It returns "" if err already says so.
+func (r *rehearser) remedy(k *core.Kind, t *trial, err error) string {
+	switch {
+	case t.stale || t.cause.Moved || core.UnknownVersion(err):
+		return ""
+	case t.cause.Declared && t.version <= k.Packed:
+		return r.unstoredRemedy(k)
+	case len(t.cause.Added) > 0:
+		return fmt.Sprintf(errs.NewFields, strings.Join(t.cause.Added, ", "))
+	case errors.As(err, new(*savepoint.MigrationError)):
+		return errs.FailedMigration
+	case errors.Is(err, savepoint.ErrShape):
+		return errs.Misfit
+	case k.Fields.Lossy || t.version > k.Packed:
+		return errs.ChangedByLoss
+	case t.err != nil || errors.Is(err, savepoint.ErrProgram):
+		return errs.FailedFunction
+	case k.Upcasts(t.version):
+		return errs.ChangedByMigration
+	}
+	return errs.ChangedApply
+}

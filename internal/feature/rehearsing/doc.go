@@ -1,2 +1,0 @@
-// Package rehearsing tries a release on the stored machines.
-package rehearsing

@@ -1,2 +1,0 @@
-// Package retaining compacts and expires machines.
-package retaining

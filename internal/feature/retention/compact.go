@@ -1,0 +1,530 @@
+package retention
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/erasure"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/verification"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/storage/snapshots"
+	"github.com/liap-tui/savepoint/internal/text/plural"
+	"github.com/liap-tui/savepoint/internal/threshold"
+	"github.com/liap-tui/savepoint/report"
+)
+
+func Compact(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (*report.Compact, error) {
+	start := time.Now()
+	rep := &report.Compact{Kind: k.Name, ID: id}
+	if err := db.Writable(); err != nil {
+		return rep, err
+	}
+	if !savepoint.KeepsEvents(k.Strategy) {
+		return rep, fmt.Errorf("%w: the SnapshotOnly strategy keeps no records; use SnapshotPolicy to limit the number of snapshots", savepoint.ErrUnsupported)
+	}
+	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
+		return rep, err
+	}
+	err := core.RetryRewritten(ctx, func() error {
+		to, seen, err := history.ResolvePoint(ctx, db, k, id, p)
+		if err == nil {
+			err = compactTo(ctx, db, k, id, seen.Number, to, rep)
+		}
+		if errors.Is(err, core.ErrPurged) { // The point has to be found again in the new machine.
+			return core.ErrRewritten
+		}
+		return err
+	})
+	rep.Took = time.Since(start)
+	return rep, err
+}
+
+// compactTo removes a machine's records up to and including the seq to, one segment at a time. See
+// planCompaction for number.
+func compactTo(ctx context.Context, db *core.DB, k *core.Kind, id string, number, to uint64, rep *report.Compact) error {
+	for n := 1; ; {
+		c, err := planCompaction(ctx, db, k, id, number, to, rep)
+		if c == nil && err == nil {
+			return nil
+		}
+		if err == nil {
+			err = c.push(ctx)
+		}
+		if err == nil {
+			err = c.wait(ctx)
+		}
+		if err == nil {
+			continue // with the next segment
+		}
+		if !errors.Is(err, savepoint.ErrConflict) || n >= core.MaxConflicts {
+			return err
+		}
+		if !core.WaitAfterConflict(ctx, n) {
+			return err
+		}
+		n++
+	}
+}
+
+// segmentBytes is the approximate size of the records that one compaction removes.
+var segmentBytes = threshold.New("savepoint.segmentBytes", 16<<20, 256)
+
+// reasonCompacted is the Reason stored in a snapshot that compaction has made the base of a log.
+const reasonCompacted = record.SnapshotCompacted
+
+// A compaction removes one segment of records from the start of a machine's log, and stores the
+// state after that segment as the new base. It is planned without the machine's lock. If the log
+// has been rewritten in the meantime (see logVersion), push fails with errRewritten.
+type compaction struct {
+	db   *core.DB
+	kind *core.Kind
+	id   string
+	rep  *report.Compact
+
+	version  core.LogVersion // the log version that the plan is based on
+	written  core.LogVersion // the log version after the compaction
+	byPolicy bool            // planned by retention
+	expired  bool            // a snapshot that contains removed records is not kept for a rollback
+	from     uint64          // the old base
+	to       uint64          // the new base
+	base     record.Snapshot // the snapshot at to
+	bytes    uint64          // size of the records in (from, to]
+
+	contradicted bool // the replay to the wanted base failed or is not what was played, which may be a fault
+
+	records   []archive.Record // to be removed
+	before    []byte           // the snapshot at from
+	snapshots []uint64         // to be removed
+	archived  *archive.Segment // identifies what the archive has stored; nil if nothing
+
+	m   *core.Machine
+	ack *core.Ack // of the write; nil until it is pushed
+}
+
+// planCompaction prepares the removal of a machine's records up to the given seq (to). If they do
+// not fit in one segment, the plan covers only the first segment. When planCompaction returns, the
+// new base has been verified and the archive has stored the records. It returns nil if there is
+// nothing to remove.
+//
+// number is the engine.Head.Number that the machine had when the caller chose which records to
+// remove. If the number has changed, the machine has been purged since, and the error is errPurged.
+func planCompaction(ctx context.Context, db *core.DB, k *core.Kind, id string, number, to uint64, rep *report.Compact) (*compaction, error) {
+	m, err := db.AwaitDurable(ctx, k, id)
+	if err != nil {
+		return nil, err
+	}
+	c := &compaction{db: db, kind: k, id: id, rep: rep, to: to, m: m}
+	v := &verification.Verifier{DB: db, Kind: k, M: m, Compacts: true, Rep: &report.Verify{Kind: k.Name, ID: id}}
+	if err := v.EncodeLive(ctx); err != nil {
+		return nil, err
+	}
+	log := db.LogOf(k, id)
+	snaps, err := v.Snapshots(ctx)
+	if err != nil {
+		return nil, log.Explain(ctx, v.Start, err)
+	}
+	if v.Start.Number != number {
+		return nil, core.ErrPurged
+	}
+	c.version = v.Start
+	c.from = v.Head.Base
+	rep.Base = c.from
+	c.to = beforeGap(c.to, v.Head.Gaps)
+	if c.to <= c.from || c.to > v.Rep.Head {
+		return nil, nil
+	}
+	err = log.Explain(ctx, c.version, c.plan(ctx, snaps, v))
+	if err != nil || c.to <= c.from {
+		return nil, err
+	}
+	if err = c.archive(ctx); err != nil {
+		// A concurrent Redact or Purge may have caused the failure, because those calls also delete
+		// unfinished segments. They hold the machine's lock until their write is durable, so after
+		// this wait, explain can detect them.
+		_, _ = db.AwaitDurable(ctx, k, id)
+	}
+	return c, log.Explain(ctx, c.version, err)
+}
+
+// plan reads the records, builds the new base and verifies that nothing would be lost.
+func (c *compaction) plan(ctx context.Context, snaps []record.Snapshot, v *verification.Verifier) error {
+	if err := c.chooseSegment(ctx, snaps, v.Head.Gaps); err != nil {
+		return err
+	}
+	if c.to <= c.from && !c.contradicted {
+		return nil
+	}
+	if err := v.CompareAll(ctx, snaps); err != nil {
+		return err
+	}
+	if err := checkAgreement(v.Rep, "a replay of the log"); err != nil || c.to <= c.from {
+		return err
+	}
+	if err := c.noteRevision(ctx); err != nil {
+		return err
+	}
+	return c.proveBase(ctx, snaps, v)
+}
+
+// chooseSegment reads the first segment of the records up to c.to, and builds the base after it. If
+// only a stored snapshot can become that base (see makeBase) and the segment contains none, it
+// tries a segment of twice the size.
+func (c *compaction) chooseSegment(ctx context.Context, snaps []record.Snapshot, gaps record.Gaps) error {
+	wanted := c.to
+	reached := c.from
+	for limit := segmentBytes; ; {
+		c.to = wanted
+		c.records = nil
+		c.bytes = 0
+		if err := c.readRecords(ctx, gaps, limit); err != nil {
+			return err
+		}
+		end := c.to
+		limit = 2 * max(limit, int(c.bytes))
+		if err := c.makeBase(ctx, snaps); err != nil {
+			return err
+		}
+		foundBase := c.to > c.from
+		cannotGrow := end == wanted || end == reached
+		if foundBase || cannotGrow {
+			return nil
+		}
+		reached = end // If the next segment ends here too, the engine allows no more records.
+	}
+}
+
+// readRecords copies about maxBytes of the records to be removed, and sets c.to to the last one.
+func (c *compaction) readRecords(ctx context.Context, gaps record.Gaps, maxBytes int) error {
+	more := false
+	most := math.MaxInt
+	if limit := c.db.Eng.Limits().MaxItems; limit > 0 {
+		most = limit - history.RestoreItems
+	}
+	log := c.db.LogOf(c.kind, c.id)
+	_, err := log.Walk(ctx, machinelog.Records(0, c.to).Gaps(gaps), func(e *machinelog.Entry) error {
+		needed := e.Seq > c.from && !e.GivenUp
+		full := c.bytes >= uint64(maxBytes) || len(c.records) >= most
+		switch {
+		case e.Err != nil && e.Bytes == nil && !needed: // It is removed with the others.
+			return nil
+		case e.Err != nil:
+			return log.Lost(e)
+		case full && needed && !gaps.Has(e.Seq-1):
+			more = true
+			return engine.Stop
+		}
+		c.records = append(c.records, archive.Record{Seq: e.Seq, Pos: e.Pos, Bytes: slices.Clone(e.Bytes)})
+		if e.Seq > c.from {
+			c.bytes += uint64(len(e.Bytes))
+		}
+		return nil
+	})
+	if err != nil {
+		return core.WrapEngineError(c.kind, c.id, err)
+	}
+	if more {
+		c.to = c.records[len(c.records)-1].Seq
+	}
+	return nil
+}
+
+// makeBase builds the new base from the state after record c.to. In some cases a newly encoded
+// state would differ from the original, so the latest snapshot at or before c.to becomes the base
+// instead:
+//   - Another version of the kind wrote the record. Only a migration may store that state in this
+//     version's form.
+//   - What is stored contradicts its replay, because it was played under other rules.
+//   - The machine is deleted, and this release cannot rebuild its state.
+//   - The application's type may lack some of the machine's stored fields.
+//   - The state violates Kind.Normalized.
+func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) error {
+	k := c.kind
+	endsOther := func(e *record.Envelope) bool { return k.Fields.Lossy && e.Reason == core.ReasonMigrated }
+	if byOther, err := history.HasAfter(ctx, c.db.LogOf(k, c.id), c.to, endsOther); err != nil {
+		return core.WrapEngineError(k, c.id, err)
+	} else if byOther {
+		c.useSnapshot(snaps)
+		return nil
+	}
+	r, _, tried, err := c.db.Rebuild(ctx, k, c.id, c.to, 0)
+	if err == nil {
+		err = history.CheckPast(ctx, c.db, k, c.id, r)
+	}
+	if core.IsProgramError(err) || errors.Is(err, core.ErrOtherRules) {
+		c.contradicted = !core.UnknownVersion(err)
+		c.useSnapshot(snaps)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if len(tried) > 0 {
+		return fmt.Errorf("nothing was removed: the state after record %d cannot be rebuilt from the closest snapshot at or before that record: %s", c.to, tried[0])
+	}
+	otherVersion := k.Upcasts(r.Head.Version) || r.Head.Version > k.Packed
+	lacksFields := k.DropsFieldsOf(&r.Latest) || (k.Fields.Lossy && r.Latest.StateSeq < c.to)
+	encodesFaithfully := !otherVersion && !r.StandIn && !lacksFields
+	if encodesFaithfully && r.Unwalked {
+		encodesFaithfully = k.CheckDeclaration(c.id, nil, k.Value(r.St))
+	}
+	if !encodesFaithfully {
+		c.useSnapshot(snaps)
+		return nil
+	}
+	if err := k.Undecodable(k.Value(r.St)); err != nil {
+		return fmt.Errorf("nothing was removed: a snapshot of the state after record %d could not be loaded again: %w", c.to, err)
+	}
+	enc, err := k.Encode(k.Value(r.St))
+	if err != nil {
+		return err
+	}
+	c.base = *r.Snapshot(c.m, enc)
+	c.base.Time = core.Micros(c.db.Opt.Now())
+	c.base.Reason = reasonCompacted
+	c.base.Pinned = true
+	c.base.Bytes = 0
+	return nil
+}
+
+// useSnapshot makes the latest snapshot at or before c.to the new base.
+func (c *compaction) useSnapshot(snaps []record.Snapshot) {
+	for i := range snaps {
+		if snaps[i].Seq <= c.to {
+			c.base = snaps[i]
+		}
+	}
+	c.to = c.base.Seq
+	c.base.Pinned = true
+	c.base.Bytes = 0
+	c.records = slices.DeleteFunc(c.records, func(a archive.Record) bool {
+		if a.Seq > c.to && a.Seq > c.from {
+			c.bytes -= uint64(len(a.Bytes))
+		}
+		return a.Seq > c.to
+	})
+}
+
+// noteRevision sets c.base.Saved if record c.to saved a revision. The base has to keep that fact,
+// because the record itself is about to be removed.
+func (c *compaction) noteRevision(ctx context.Context) error {
+	env, pos, err := c.db.LogOf(c.kind, c.id).In(&machinelog.Copy{Records: c.records}).Record(ctx, c.to)
+	if pos > 0 {
+		c.base.Saved = env.Revision != 0
+	}
+	return err
+}
+
+// proveBase replays from the encoded new base and compares the results with all later snapshots and
+// with the head.
+func (c *compaction) proveBase(ctx context.Context, snaps []record.Snapshot, v *verification.Verifier) error {
+	var base record.Snapshot
+	if err := base.Parse(c.base.Append(nil, c.m.Key), c.m.Key); err != nil {
+		return err
+	}
+	after := []record.Snapshot{base}
+	for i := range snaps {
+		switch s := &snaps[i]; {
+		case s.Seq == c.from:
+			c.before = s.Append(nil, c.m.Key)
+		case s.Seq > c.to:
+			after = append(after, *s)
+		}
+	}
+	proof := &verification.Verifier{DB: v.DB, Kind: c.kind, M: v.M, Compacts: true, Head: v.Head, Live: v.Live, Rep: &report.Verify{Head: v.Rep.Head}}
+	if err := proof.CompareAll(ctx, after); err != nil {
+		return fmt.Errorf("nothing was removed: replay from record %d: %w", c.to, err)
+	}
+	return checkAgreement(proof.Rep, fmt.Sprintf("a replay from record %d", c.to))
+}
+
+// beforeGap returns the last seq before the gap that contains the given seq. If no gap contains
+// that seq, beforeGap returns it unchanged.
+func beforeGap(to uint64, gaps record.Gaps) uint64 {
+	if g, ok := gaps.At(to); ok {
+		return g.From - 1
+	}
+	return to
+}
+
+// checkAgreement returns an error if a replay found a divergence.
+func checkAgreement(rep *report.Verify, what string) error {
+	if len(rep.Divergences) == 0 {
+		return nil
+	}
+	return fmt.Errorf("nothing was removed: %s differs from what is stored: %s", what, rep.Divergences[0])
+}
+
+// archive stores the records that the compaction removes in Options.Archive.
+func (c *compaction) archive(ctx context.Context) error {
+	if !c.db.Opt.Archives() {
+		c.base.Removed = record.Discarded
+		if was := new(record.Snapshot); was.Parse(c.before, c.m.Key) == nil && was.Removed == record.Archived {
+			return history.RememberArchived(ctx, c.db, c.kind, c.id)
+		}
+		return nil
+	}
+	c.base.Removed = record.Archived
+	s := &archive.Segment{Kind: c.kind.Stored, ID: c.id, After: c.from, To: c.to,
+		Digest: fmt.Sprintf("%x", c.base.Digest), Owner: c.db.Claim.HexTag(), Base: c.before, Records: c.records}
+	sealed, err := c.db.SealSegment(ctx, s)
+	if err == nil {
+		err = history.PutSegment(ctx, c.db.Opt.Archive, sealed)
+	}
+	if err != nil {
+		return fmt.Errorf("nothing was removed: the archive failed to store records %d to %d: %w", c.from+1, c.to, err)
+	}
+	c.archived = &archive.Segment{Kind: s.Kind, ID: s.ID, After: s.After, To: s.To, Digest: s.Digest, Owner: s.Owner}
+	c.rep.Segments++
+	return nil
+}
+
+// push queues the write with the new base and the removal. It takes the machine's lock.
+func (c *compaction) push(ctx context.Context) error {
+	c.db.Projections.BeforeRemoval(ctx)
+	ack := core.NewAck(core.OpCompact, time.Now())
+	err := c.db.Rewrite(ctx, c.kind.At(c.id), core.Rewriting{NoWait: true, Queue: func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
+		if c.byPolicy && c.db.Retainer.IsSpared(m.Key) { // Unarchive was called after the machine was examined.
+			return nil, core.ErrRewritten
+		}
+		w, h, err := c.engineWrite(ctx)
+		if err != nil {
+			return nil, err
+		}
+		c.m = m
+		c.ack = c.db.PushHead(m, h, w, ack)
+		return ack, nil
+	}})
+	return c.abandon(ctx, err)
+}
+
+// abandon cleans up after the compaction's write has ended with err, and returns err. If the write
+// lost a race with Redact or Purge, abandon deletes the segment that the compaction has already
+// archived. That segment contains the data that Redact or Purge was meant to erase.
+func (c *compaction) abandon(ctx context.Context, err error) error {
+	lostRace := errors.Is(err, savepoint.ErrConflict) || errors.Is(err, savepoint.ErrNotFound)
+	if c.archived == nil || !lostRace {
+		return err
+	}
+	c.rep.Segments--
+	if why := erasure.DeleteIfStale(context.WithoutCancel(ctx), c.db, c.kind, c.archived); why != nil {
+		return fmt.Errorf("a concurrent write stopped the compaction, and its copy of records %d to %d remains in the archive; if that write was a Redact or Purge, repeat it: %w",
+			c.from+1, c.to, why)
+	}
+	return err
+}
+
+// engineWrite reads the machine's stored head, and returns the engine write that performs the
+// compaction and the head after that write. The machine must be locked.
+func (c *compaction) engineWrite(ctx context.Context) (w engine.Write, _ *record.Head, err error) {
+	var older []snapshots.Entry
+	var tails []uint64 // the snapshots that contain expired records
+	head, h, err := c.db.LogOf(c.kind, c.id).Read(ctx, machinelog.Snapshots(c.to), func(e *machinelog.Entry) error {
+		switch {
+		case e.Err != nil:
+		case e.Seq < c.to:
+			older = append(older, snapshots.EntryOf(e.Snapshot))
+			if c.expired && record.IsStateTail(e.Snapshot.State) {
+				tails = append(tails, e.Seq)
+			}
+		default:
+			c.base.Tags = e.Snapshot.Tags
+			c.base.Outcome.Events = e.Snapshot.Outcome.Events
+			c.base.Reason = c.base.OwnReason() + e.Snapshot.RollbackLabel() // See draft.takeSetAside.
+		}
+		return nil
+	})
+	if err != nil {
+		return w, nil, err
+	}
+	var drop []uint64
+	successors := append(older, snapshots.EntryOf(&c.base))[1:]
+	for i, next := range successors {
+		o := &older[i]
+		// The snapshot after a nondeterministic event (see isOutcome) is needed as long as the
+		// event's record can be restored from the archive.
+		obsolete := len(o.Tags) == 1 && core.IsOutcome(o.Tags) && c.archived == nil && o.Seq >= c.from
+		forRollback := o.ForRollback(&next) && !slices.Contains(tails, o.Seq)
+		keptByTag := len(o.Tags) > 0 && !obsolete
+		if !forRollback && !keptByTag {
+			drop = append(drop, o.Seq)
+		}
+	}
+	if c.version.Check(&head, &h) != nil || beforeGap(c.to, h.Gaps) != c.to {
+		return w, nil, core.ErrRewritten
+	}
+	c.snapshots = drop
+	h.Base = c.to
+	h.Bytes -= min(h.Bytes, c.bytes)
+	if h.Snapshot < c.to {
+		h.Snapshot = c.to
+		h.SnapshotTime = c.base.Time
+	}
+	w = core.WriteRewritten(&head, h.Digest, h.Digest)
+	c.written = core.VersionOf(&engine.Head{Number: head.Number, Token: w.Token}, &h)
+	w.Drop = drop
+	w.TrimTo = c.to
+	w.Snapshots = []engine.Snapshot{{Seq: c.to, Bytes: c.base.Append(nil, c.m.Key)}}
+	return w, &h, c.db.Fits(&w, core.BytesOf(&w))
+}
+
+// wait waits until the write is durable and counts what was removed.
+func (c *compaction) wait(ctx context.Context) error {
+	if _, err := c.ack.Wait(ctx); err != nil {
+		return c.abandon(ctx, err)
+	}
+	if err := c.db.DropUnused(ctx, c.m); err != nil {
+		return err
+	}
+	c.rep.Base = c.to
+	return c.countRemoved(ctx)
+}
+
+// countRemoved adds what the engine removed to the report. It returns an error if the engine kept
+// any of the records.
+func (c *compaction) countRemoved(ctx context.Context) error {
+	left := map[uint64]bool{}
+	kept := 0
+	head, err := c.db.LogAt(c.m.Key).Walk(ctx, machinelog.Snapshots(c.to-1).AndRecords(c.to).Raw().DespiteHead(), func(e *machinelog.Entry) error {
+		if !e.IsSnapshot {
+			left[e.Seq] = true
+		} else if slices.Contains(c.snapshots, e.Seq) {
+			kept++
+		}
+		return nil
+	})
+	var h record.Head
+	rewritten := errors.Is(err, engine.ErrChanged)
+	if err == nil && h.Parse(head.Bytes, c.m.Key) == nil {
+		rewritten = core.VersionOf(&head, &h) != c.written
+	}
+	switch {
+	case rewritten: // A later Unarchive, or a new machine with this ID, has stored them.
+		left = nil
+		kept = 0
+	case err != nil:
+		return err
+	}
+	records := 0
+	for i := range c.records {
+		if !left[c.records[i].Seq] {
+			records++
+			c.rep.Bytes += int64(len(c.records[i].Bytes))
+		}
+	}
+	c.rep.Records += records
+	c.rep.Snapshots += len(c.snapshots) - kept
+	if n := len(c.records) - records; n > 0 {
+		return fmt.Errorf("the compaction is incomplete: %s up to record %d %s not removed", plural.Count(n, "record"), c.to, plural.Pick(n, "was", "were"))
+	}
+	return nil
+}

@@ -1,0 +1,2 @@
+// Package retention compacts and expires machines.
+package retention

@@ -1,0 +1,266 @@
+package retention
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/erasure"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/retention/retainer"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/keystore"
+	"github.com/liap-tui/savepoint/report"
+)
+
+func PreviewExpiry(ctx context.Context, db *core.DB, purgeAfter time.Duration, rep *report.Expiry) error {
+	if err := db.Callbacks.Check(); err != nil { // The workers could not detect a nested call.
+		return err
+	}
+	kinds, err := db.KindInfos(ctx)
+	if err != nil {
+		return err
+	}
+	limited := purgeAfter > 0 || db.Opt.Retention.PurgeAfter > 0
+	for i := range kinds {
+		k := db.Kinds.FindOrStub(kinds[i].Name)
+		final, err := k.Catalog.StoredFinal(ctx)
+		if err != nil {
+			return err
+		}
+		limit := cmp.Or(purgeAfter, k.Retention.PurgeAfter)
+		lacksTypes := db.Kinds.StoreOf(k.Name) == nil || k.Untyped()
+		lacksFinalPhases := db.Opt.ReadOnly && len(k.Final) == 0 && len(final) > 0
+		switch {
+		case lacksTypes, lacksFinalPhases:
+			rep.Skipped = append(rep.Skipped, k.Name)
+		case limit > 0 && k.Retention.PurgeAfter >= 0:
+			limited = true
+			if err := db.Retainer.Preview(ctx, k.Catalog, limit, retained{db, k}, rep); err != nil {
+				return err
+			}
+		}
+	}
+	if !limited && len(rep.Skipped) < len(kinds) {
+		return errors.New("Retention.PurgeAfter (PURGE_AFTER_DAYS) is not set: specify the age to try")
+	}
+	return nil
+}
+
+func (r retained) MayExpire() bool { return !r.kind.Untyped() && r.kind.Rollback.Load() == nil }
+
+// BeginPurge empties the archive before the file, unlike Purge, whose caller can retry. After a
+// crash or an outage, the machine thus still exists, and leads the next pass to what is left.
+func (r retained) BeginPurge(ctx context.Context, c *retainer.Candidate, dryRun bool) (*retainer.Purge, error) {
+	db := r.db
+	k := r.kind
+	p := &expiredPurge{retained: r, machine: c, dryRun: dryRun}
+	if c.Interrupted {
+		return &retainer.Purge{Finish: p.finish}, nil
+	}
+	// The list comes first, so that it cannot contain records from after the confirmation.
+	proof := erasure.OwnershipProofOf(ctx, db, k, c.ID)
+	segments, err := r.segmentsOf(ctx, c.ID, proof)
+	if err != nil {
+		return nil, err
+	}
+	err = db.Rewrite(ctx, k.At(c.ID), core.Rewriting{DryRun: true, Queue: func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
+		if _, err := p.confirm(ctx, m); err != nil || dryRun {
+			return nil, err
+		}
+		var err error
+		p.emptied, err = r.deleteUnlisted(ctx, c.ID)
+		return nil, err
+	}})
+	if errors.Is(err, errInPlay) {
+		return nil, nil
+	}
+	if err == nil {
+		err = r.checkArchivedDeletable(ctx, c, segments)
+	}
+	if err == nil && !dryRun {
+		err = errors.Join(erasure.ForgetMirroredBefore(ctx, db, k.KeyOf(c.ID), proof), erasure.ForgetDamagesOf(ctx, db, k, c.ID))
+	}
+	if err == nil && !dryRun && len(segments) > 0 {
+		p.emptied = true
+		err = r.deleteListed(ctx, segments)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the machine has expired, but was not purged: %w", err)
+	}
+	return &retainer.Purge{Segments: len(segments), Finish: p.finish}, nil
+}
+
+// An expiredPurge removes a machine for RetentionPolicy.PurgeAfter.
+type expiredPurge struct {
+	retained
+	machine   *retainer.Candidate
+	dryRun    bool
+	emptied   bool     // it has deleted archived records
+	confirmed [16]byte // the token of the head with which the machine was found to be finished
+}
+
+// errInPlay means that the current code does not consider a machine finished.
+var errInPlay = fmt.Errorf("%w: the machine is in play", engine.ErrChanged)
+
+// errNewlyFinal means that a machine is finished, but a later pass has to purge it.
+var errNewlyFinal = fmt.Errorf("%w: the machine's phase has only just become final", engine.ErrChanged)
+
+// confirm returns the head of the locked machine, or an error unless the machine is still as old as
+// the pass has found it, and is finished according to the current code.
+func (p *expiredPurge) confirm(ctx context.Context, m *core.Machine) (engine.Head, error) {
+	db := p.db
+	k := p.kind
+	c := p.machine
+	head, err := db.LogAt(m.Key).Head(ctx)
+	keyless := c.Interrupted && errors.Is(err, keystore.ErrNoKey)
+	confirmedBefore := head.Token == p.confirmed && head.Token != [16]byte{}
+	switch {
+	case err != nil && !keyless:
+		return head, err
+	case head.Number != c.Number, head.Seq != c.Seq:
+		return head, core.ErrRewritten
+	case !p.dryRun && p.isExempt(m):
+		return head, core.ErrRewritten
+	case keyless, confirmedBefore:
+		return head, nil
+	}
+	var h record.Head
+	if err := h.Parse(head.Bytes, m.Key); err != nil {
+		return head, core.Corrupt(k, m.ID, "head", head.Seq, err)
+	}
+	if h.Base != c.Base {
+		return head, core.ErrRewritten
+	}
+	if !h.Deleted {
+		r, _, _, err := db.Rebuild(ctx, k, m.ID, engine.All, 0)
+		if err == nil && r.Stored.Number != c.Number {
+			err = core.ErrRewritten
+		}
+		if err == nil {
+			h.Phase, err = p.currentPhase(&r.St)
+		}
+		if err != nil {
+			return head, fmt.Errorf("cannot confirm that it is finished, so repair it or call Purge: %w", err)
+		}
+	}
+	if !k.Ended(&h) {
+		return head, errInPlay
+	}
+	if !h.Deleted && c.NewlyFinal[h.Phase] {
+		return head, errNewlyFinal
+	}
+	p.confirmed = head.Token
+	return head, nil
+}
+
+// isExempt reports whether m, or all of its kind, may not expire at the moment.
+func (p *expiredPurge) isExempt(m *core.Machine) bool {
+	return p.db.Retainer.IsSpared(m.Key) || !p.MayExpire()
+}
+
+// currentPhase returns what the application's Phase function says of a replayed state. A document
+// of package keep contains the phase that it was saved with, so its game has to be decoded.
+func (p *expiredPurge) currentPhase(st *any) (_ string, err error) {
+	k := p.kind
+	if k.Patched == nil || !k.Phases {
+		return p.db.PhaseOfRebuilt(k, p.machine.ID, st)
+	}
+	defer savepoint.Guard("Phase", &err)
+	game, err := k.Patched.Game(k.Value(*st))
+	if err != nil {
+		return "", err
+	}
+	return k.Patched.Phase(game), nil
+}
+
+// finish implements retainer.Purge.Finish. It does not call kind.tellKeepRemoving: a new struct of
+// package keep that is about to take over the ID must still be saved.
+func (p *expiredPurge) finish(ctx context.Context) error {
+	db := p.db
+	k := p.kind
+	id := p.machine.ID
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	ctx = db.Committing // A purge that is queued has to be completed in memory too.
+	var putBack func() error
+	err := db.Rewrite(ctx, k.At(id), core.Rewriting{Durable: func(m *core.Machine) { erasure.ForgetPurged(db, m) }, Queue: func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
+		head, err := p.confirm(ctx, m)
+		if err != nil {
+			return nil, err
+		}
+		return erasure.QueuePurge(ctx, db, m, &head, time.Now(), func() (err error) {
+			putBack, err = db.Erasure.WithdrawKey(ctx, m.Key, &head)
+			return err
+		})
+	}})
+	if err == nil {
+		return k.Catalog.ForgetPurged(ctx, id)
+	}
+	if putBack != nil {
+		if err := putBack(); err != nil {
+			return err
+		}
+	}
+	if errors.Is(err, savepoint.ErrConflict) {
+		err = core.ErrRewritten
+	}
+	if p.emptied { // It stays, without its expired records.
+		unmarked := p.markDiscarded(ctx, id, p.machine.Number, p.machine.Base)
+		if errors.Is(err, engine.ErrChanged) {
+			return cmp.Or(unmarked, err)
+		}
+	}
+	return err
+}
+
+func (r retained) DropSnapshots(ctx context.Context, c *retainer.Candidate, seqs []uint64) (n int, err error) {
+	if most := r.db.Eng.Limits().MaxItems; most > 0 {
+		seqs = seqs[:min(len(seqs), most-history.RestoreItems)]
+	}
+	err = r.rewriteSnapshots(ctx, c.ID, c.Number, func(log core.StoredLog, h *record.Head, w *engine.Write) error {
+		_, err := log.Walk(ctx, machinelog.Snapshots(h.Base).Raw(), func(e *machinelog.Entry) error {
+			if e.Seq < h.Base && slices.Contains(seqs, e.Seq) {
+				w.Drop = append(w.Drop, e.Seq)
+			}
+			return nil
+		})
+		n = len(w.Drop)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return n, nil
+}
+
+// rewriteSnapshots locks a machine, and stores or drops the snapshots that change adds to w.
+func (r retained) rewriteSnapshots(ctx context.Context, id string, number uint64, change func(log core.StoredLog, h *record.Head, w *engine.Write) error) error {
+	err := r.db.Rewrite(ctx, r.kind.At(id), core.Rewriting{Queue: func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
+		log := r.db.LogOf(r.kind, id)
+		head, h, err := log.ReadHead(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if head.Number != number || !r.MayExpire() {
+			return nil, core.ErrRewritten
+		}
+		w := core.WriteRewritten(&head, h.Digest, h.Digest)
+		if err := change(log, &h, &w); err != nil || len(w.Drop)+len(w.Snapshots) == 0 {
+			return nil, err
+		}
+		return r.db.PushHead(m, &h, w, core.NewAck(core.OpCompact, time.Now())), nil
+	}})
+	if errors.Is(err, savepoint.ErrConflict) {
+		return core.ErrRewritten
+	}
+	return err
+}

@@ -1,2 +1,0 @@
-// Package timer computes, fires and postpones one machine's timer.
-package timer

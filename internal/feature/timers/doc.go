@@ -1,0 +1,2 @@
+// Package timers computes, fires and postpones one machine's timer.
+package timers
