@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/liap-tui/savepoint/admin"
@@ -37,7 +38,7 @@ func serveAdmin(db *core.DB) {
 			return migrateForAdmin(ctx, db, m)
 		},
 		Verify: func(ctx context.Context, kind, id string) (*report.Verify, error) {
-			k, err := db.Kinds.Served(kind)
+			k, err := servedKind(db, kind)
 			if err != nil {
 				return nil, err
 			}
@@ -58,7 +59,7 @@ func serveAdmin(db *core.DB) {
 		return s, err
 	}
 	var err error
-	if db.Admin, err = listen(); err == nil {
+	if lifecycleOf(db).admin, err = listen(); err == nil {
 		return
 	}
 	db.Log.Error("cannot create the admin socket: the command-line tool cannot inspect the database while it is open", "path", db.Path, "error", err)
@@ -79,11 +80,11 @@ func serveAdmin(db *core.DB) {
 
 // migrateForAdmin runs Migrate for a client of the admin socket.
 func migrateForAdmin(ctx context.Context, db *core.DB, m admin.Migration) (admin.Migrated, error) {
-	k, err := db.Kinds.Served(db.Kinds.FindOrStub(m.Kind).Stored)
+	k, err := servedKind(db, db.Kinds.FindOrStub(m.Kind).Stored)
 	if err != nil {
 		return admin.Migrated{}, err
 	}
-	rep, err := migration.MigrateKind(ctx, db, k, core.MigrateOptions{To: savepoint.V(m.To[0], m.To[1], m.To[2]), AcceptLoss: m.AcceptLoss, Reason: m.Reason, Actor: record.ActorAdmin})
+	rep, err := migration.MigrateKind(ctx, db, k, migration.MigrateOptions{To: savepoint.V(m.To[0], m.To[1], m.To[2]), AcceptLoss: m.AcceptLoss, Reason: m.Reason, Actor: record.ActorAdmin})
 	sent := admin.Migrated{To: [3]uint16{rep.To.Major, rep.To.Minor, rep.To.Patch}, Machines: rep.Machines, Migrated: rep.Migrated, Behind: rep.Behind,
 		Reinstated: rep.Reinstated, Lost: rep.Lost, Played: rep.Played}
 	for _, failure := range rep.Failed {
@@ -126,4 +127,14 @@ func closeAdmin(db *core.DB, s *admin.Server) {
 	if err := s.Close(); err != nil {
 		db.Log.Warn("the admin socket could not be removed: the next start replaces it", "path", db.Path, "error", err)
 	}
+}
+
+// servedKind returns the registered kind with the given stored name, for a request from the admin
+// socket.
+func servedKind(db *core.DB, stored string) (*core.Kind, error) {
+	k := db.Kinds.FindStored(stored)
+	if k == nil {
+		return nil, fmt.Errorf("%w: the server has not registered kind %.60q", savepoint.ErrUnsupported, stored)
+	}
+	return k, nil
 }

@@ -17,6 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/erasure/shredding"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/migration"
+	"github.com/liap-tui/savepoint/internal/feature/registration"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
 	"github.com/liap-tui/savepoint/internal/feature/timers"
@@ -28,6 +30,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
@@ -69,8 +72,16 @@ func (b Bridged) OpenProjection(name string) (any, error) {
 	return s, savepoint.Outward(err)
 }
 
-func (b Bridged) LeaveRollbacks()  { b.DB.Kinds.LeaveRollbacks = true }
-func (b Bridged) SuccessorFailed() { b.DB.Kinds.Resumed = true }
+func (b Bridged) LeaveRollbacks()  { migration.LeaveRollbacks(b.DB) }
+func (b Bridged) SuccessorFailed() { migration.SuccessorFailed(b.DB) }
+
+func (b Bridged) Probe(notes map[string][]byte, register func() error) ([]repair.PreviousKind, error) {
+	return registration.Probe(b.DB, notes, register)
+}
+
+func (b Bridged) LackedUnused(ctx context.Context, notes map[string][]byte) map[string][]string {
+	return registration.LackedUnused(ctx, b.DB, notes)
+}
 
 func (b Bridged) SetHandoverError(err error) {
 	b.DB.Health.SetSocketError("handover", "no new release can take over", err)
@@ -251,7 +262,7 @@ func (b Bridged) ScrubOnce() {
 }
 
 func (b Bridged) CheckNormalized(kind string) { b.DB.Kinds.Find(kind).Normal.Testing.Store(true) }
-func (b Bridged) CheckAllRules(kind string)   { b.DB.Kinds.Find(kind).AllRules.Store(true) }
+func (b Bridged) CheckAllRules(kind string)   { verification.CheckAllRules(b.DB.Kinds.Find(kind)) }
 func (b Bridged) SetLargeKind(machines int64) { b.DB.Catalog.SetLargeKind(machines) }
 func (b Bridged) FixSeed(seed *uint64)        { b.DB.Seed.Value.Store(seed) }
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"time"
 
+	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
@@ -18,16 +18,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/remote/offsite"
 	"github.com/liap-tui/savepoint/internal/remote/ownership"
 	"github.com/liap-tui/savepoint/internal/remote/sealing"
-	"github.com/liap-tui/savepoint/internal/run/async"
 	"github.com/liap-tui/savepoint/internal/run/budget"
 	"github.com/liap-tui/savepoint/internal/run/callback"
-	"github.com/liap-tui/savepoint/internal/run/queue"
 	"github.com/liap-tui/savepoint/internal/run/task"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
-	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/succession"
-	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
@@ -59,19 +55,6 @@ func openEngine(ctx context.Context, db *core.DB) error {
 		db.Eng = e
 	}
 	return nil
-}
-
-// openNotes sets db.notes.
-func openNotes(db *core.DB) {
-	db.Notes = notes.Store{Log: db.Log, Engine: notes.BetweenCommits{
-		Engine: db.Eng, Commits: &db.Storing, MayWait: db.Callbacks.CheckAlone,
-		Checkpoint: func() (await func()) {
-			if file := db.FileEngine(); file != nil {
-				return file.RunningCheckpoint()
-			}
-			return nil
-		},
-	}}
 }
 
 // limitHeap keeps the checkpoints of a file from exhausting a small container. After a crash, the
@@ -262,38 +245,25 @@ func OpenContext(ctx context.Context, path string, opts *config.Options) (*core.
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
-	db := &core.DB{Path: path, Opt: opts.WithDefaults(), Above: upcalls{}}
-	accepted, err := db.Opt.Acceptance().WithEnv()
+	opt := opts.WithDefaults()
+	accepted, err := opt.Acceptance().WithEnv()
 	if err != nil {
 		return nil, err
 	}
-	db.File = beside.Locate(atomicfile.Abs(path))
-	db.Dir = filepath.Dir(db.File.Home())
-	db.Opt.AcceptLostFields, db.Opt.AcceptLossOf = accepted.All, accepted.Named
+	opt.AcceptLostFields, opt.AcceptLossOf = accepted.All, accepted.Named
+	db := core.New(path, opt, upcalls{})
 	if db.Opt.ReadOnly { // Otherwise prepareSideFiles does it.
 		findArchive(db)
 	}
-	db.Logs, db.Log = async.NewLog(db.Opt.Logger)
-	db.Opt.Logger = db.Log // also for the engine
-	db.Tasks = task.NewGroup(db.Log)
-	db.Background = db.Tasks.Context()
 	if err := openEngine(ctx, db); err != nil {
 		db.Backup.Leave()
-		db.Logs.Flush(context.Background())
+		db.FlushLog(context.Background())
 		return nil, err
 	}
 	prepareSideFiles(db)
 	encryptMachines(db, path)
-	db.Callbacks = callback.NewMarks(db.Opt.Waiting)
-	openNotes(db)
-	db.Report.Clean = true
-	if r, ok := contract.As[engine.Reporter](db.Eng); ok {
-		db.Report = r.OpenReport()
-	}
-	openProjections(db)
-	db.Metrics = core.NewMetrics()
-	db.Metrics.Size.Local = db.Opt.Engine == nil
-	if err = db.ReadEras(); err == nil {
+	if err = db.UseEngine(); err == nil {
+		openProjections(db)
 		err = joinOutside(ctx, db)
 	}
 	if err != nil {
@@ -302,20 +272,13 @@ func OpenContext(ctx context.Context, path string, opts *config.Options) (*core.
 		if db.Opt.Engine == nil { // the caller closes its own engine
 			err = errors.Join(err, db.Eng.Close())
 		}
-		db.Logs.Flush(context.Background())
+		db.FlushLog(context.Background())
 		return nil, savepoint.Outwardf("open %s: %w", path, err)
 	}
-	db.Committing, db.EndCommits = context.WithCancel(context.Background())
 	db.Owner, _ = contract.As[engine.Owner](db.Eng)
-	db.Timeout = core.NewEngineTimeout(db.Eng)
 	openServices(db)
-	initKinds(&db.Kinds, db)
 	inherit(ctx, db)
-	db.Cache = core.NewCache(db.Opt.Cache, db.KeepSums)
-	db.Quarantine.Init()
-	db.Hooks = core.NewHooks(&db.Opt, db.Log, db.Kinds.MachineOf)
-	db.Committer.Env, db.Committer.Began = db.CommitEnv(), db.Metrics.Start
-	db.Queue = queue.New(db.Opt.Queue, db.Opt.QueueBytes, db.Committer.CommitGroup)
+	db.Start()
 	config.WarnUnusedVariables(ctx, opts, db.Log)
 	warnIgnoredOptions(ctx, db, opts)
 	startServices(db)
@@ -325,3 +288,12 @@ func OpenContext(ctx context.Context, path string, opts *config.Options) (*core.
 	}
 	return db, nil
 }
+
+// lifecycle is attached to a database, and connects Open with Register and Shutdown.
+type lifecycle struct {
+	warm    map[string]*core.Kind // warmStart.kinds, without those that are registered; guarded by Kinds.Registering
+	admin   *admin.Server         // nil if there is none
+	closing callback.Lock         // serializes Shutdown
+}
+
+func lifecycleOf(db *core.DB) *lifecycle { return core.Attached[lifecycle](db) }

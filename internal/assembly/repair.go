@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/feature/recovery"
+	"github.com/liap-tui/savepoint/internal/feature/registration"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
@@ -36,7 +37,7 @@ func (b Bridged) Repair(ctx context.Context, q repair.Request) (r repair.Result,
 		r.Segment, err = lookUpSegment(ctx, b.DB, &q)
 		return r, err
 	case repair.NextNotes:
-		return repair.Result{Notes: nextNotes(&b.DB.Kinds), Pending: migration.PendingRollbacks(ctx, b.DB)}, nil
+		return repair.Result{Notes: registration.NextNotes(b.DB), Pending: migration.PendingRollbacks(ctx, b.DB)}, nil
 	}
 	k := b.DB.Kinds.Find(b.DB.Kinds.FindOrStub(q.Kind).Name)
 	if k == nil {

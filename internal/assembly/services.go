@@ -13,15 +13,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/erasure"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
+	"github.com/liap-tui/savepoint/internal/feature/registration"
 	"github.com/liap-tui/savepoint/internal/feature/retention/retainer"
 	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
 	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/run/task"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
-	"github.com/liap-tui/savepoint/internal/service/health"
 	"github.com/liap-tui/savepoint/internal/service/maintain"
-	"github.com/liap-tui/savepoint/internal/service/outdated"
 	"github.com/liap-tui/savepoint/internal/service/projection"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
@@ -33,15 +32,13 @@ func openServices(db *core.DB) {
 	openMaintainer(db)
 	openRetainer(db)
 	openUptime(db)
-	db.Outdated = outdated.NewTracker(db.Tasks, db.Log)
-	db.Health = health.New(db.Opt.Health, db.Metrics.Start)
 }
 
 // startServices starts the background work of an open database. A new job is started here.
 // Shutdown needs no change, because it stops all tasks by their stage.
 func startServices(db *core.DB) {
 	logCrash(db)
-	db.Tasks.Start(task.Task{Name: "look for unregistered kinds", After: registerWithin, Run: func(ctx context.Context) error { return warnUnregistered(ctx, db) },
+	db.Tasks.Start(task.Task{Name: "look for unregistered kinds", After: registerWithin, Run: func(ctx context.Context) error { return registration.WarnUnregistered(ctx, db) },
 		Failure: "the kinds in the database cannot be listed, so the check for machines of unregistered kinds was skipped"})
 	if store, ok := verification.Scrubbed(db); ok && db.Opt.ScrubEvery > 0 {
 		db.Tasks.Go("scrub the file", func(ctx context.Context) { db.Scrub.Run(ctx, store) })
@@ -69,6 +66,9 @@ func startServices(db *core.DB) {
 		db.Tasks.Go("poll", db.Notifier.Poll)
 	}
 }
+
+// registerWithin is how soon after Open the application is expected to register its kinds.
+const registerWithin = time.Minute
 
 // openCatalog creates the database's catalog.
 func openCatalog(db *core.DB) {

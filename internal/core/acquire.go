@@ -319,7 +319,7 @@ func (db *DB) load(ctx context.Context, m *Machine) error {
 	if err := m.AwaitQueued(ctx); err != nil { // A Purge may still be queued after its caller stopped waiting.
 		return err
 	}
-	if err := db.Quarantine.refuse(m.Kind, m.ID); err != nil {
+	if err := db.Quarantine.Refuse(m.Kind.Name, m.ID); err != nil {
 		return err
 	}
 	start := time.Now()
@@ -341,7 +341,7 @@ func (db *DB) load(ctx context.Context, m *Machine) error {
 	if err != nil {
 		return db.CannotRebuild(m.Kind, m.ID, err)
 	}
-	db.Quarantine.Remove(m.Kind, m.ID)
+	db.Unquarantine(m.Kind, m.ID)
 	for _, a := range tried {
 		db.Log.Warn("machine rebuilt from a fallback, such as an older snapshot, because some of its stored data could not be used: the machine works, but check it with Store.Verify", "kind", m.Kind.Name, "id", m.ID, "attempt", a.String())
 	}

@@ -44,18 +44,18 @@ func (db *DB) CommitEnv() commitEnv {
 				advice = "stop this server, and keep its file, which may contain moves that the backup lacks"
 			}
 			db.Log.Error("writing has stopped: "+advice, "path", db.Path, "error", cause)
-			db.Hooks.stopped(cause)
+			db.Hooks.Stopped(cause)
 		},
 		committed: db.Metrics.group,
 		stored: func(s *step, result *engine.Result) {
 			db.Metrics.stored(s, result)
-			db.Hooks.stored(s)
+			db.reportStored(s)
 			db.Mirrors.Stored(s.first)
 			db.Mirrors.Stored(s.writes)
 		},
 		resolving: func(a *Ack, err error, now time.Time) {
 			db.Metrics.wrote(a, err, now)
-			db.Hooks.resolved(a, err, now)
+			db.reportResolved(a, err, now)
 		},
 		notify:    db.Notifier.Committed,
 		machineOf: db.Kinds.MachineOf,

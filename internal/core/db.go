@@ -3,12 +3,11 @@ package core
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 
-	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/config"
+	"github.com/liap-tui/savepoint/internal/core/quarantine"
 	"github.com/liap-tui/savepoint/internal/feature/erasure/shredding"
 	"github.com/liap-tui/savepoint/internal/feature/retention/retainer"
 	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
@@ -24,6 +23,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/task"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
 	"github.com/liap-tui/savepoint/internal/service/health"
+	"github.com/liap-tui/savepoint/internal/service/hooks"
 	"github.com/liap-tui/savepoint/internal/service/maintain"
 	"github.com/liap-tui/savepoint/internal/service/notify"
 	"github.com/liap-tui/savepoint/internal/service/outdated"
@@ -44,9 +44,9 @@ type DB struct {
 	storage
 	core
 	services
+	attachments
 
-	Closed  atomic.Bool
-	Closing callback.Lock // serializes Shutdown
+	Closed atomic.Bool
 }
 
 // storage is the engine, and what Open has found out about it. It does not change afterwards.
@@ -75,12 +75,11 @@ type core struct {
 	Kinds      KindRegister
 	Cache      *cache
 	Late       lateSums
-	Quarantine quarantine
+	Quarantine *quarantine.Set
 	Callbacks  *callback.Marks
 
 	Seed        fixedSeed
 	lastTxAlone atomic.Bool // the latest DB.Update wrote to only one machine; see guessJoint
-	Imported    sync.Once   // records the first import since Open
 
 	Queue      *queue.Queue[*step] // passes steps from the calling goroutines to the committer
 	Committer  committer
@@ -111,6 +110,5 @@ type services struct {
 
 	Metrics *metrics
 	Health  *health.Judge
-	Hooks   *hooks        // nil if there are none
-	Admin   *admin.Server // nil if there is none
+	Hooks   *hooks.Caller // nil if there are none
 }

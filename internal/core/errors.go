@@ -3,11 +3,9 @@ package core
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/savepoint"
-	"github.com/liap-tui/savepoint/internal/service/outdated"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -29,27 +27,6 @@ func isProgramFault(err error) bool {
 // cannot read it.
 func IsProgramError(err error) bool {
 	return errors.Is(err, savepoint.ErrNewer) || errors.Is(err, savepoint.ErrNoMigration) || errors.Is(err, savepoint.ErrProgram)
-}
-
-// CannotRebuild records that a machine's latest state cannot be rebuilt. It returns the error for
-// callers: a *QuarantineError if stored bytes are corrupt, otherwise err.
-func (db *DB) CannotRebuild(k *Kind, id string, err error) error {
-	id = strings.Clone(id)
-	known := db.Quarantine.has(k, id)
-	defer func() {
-		if !known && db.Quarantine.has(k, id) {
-			db.Hooks.quarantined(k.Name, id, err)
-		}
-	}()
-	switch {
-	case Damaged(err):
-		err = db.Quarantine.add(k, id, err)
-		db.Log.Error("machine quarantined: its stored data is corrupt, so it cannot be used until Store.Recover repairs it; other machines keep working", "kind", k.Name, "id", id, "error", err)
-	case errors.Is(err, savepoint.ErrProgram) && !outdated.Is(err):
-		db.Quarantine.addFault(k, id, err)
-		db.Log.Error("the application cannot rebuild a machine: the stored data is intact, but the machine cannot be used until the application's code is fixed", "kind", k.Name, "id", id, "error", err)
-	}
-	return err
 }
 
 // WrapEngineError converts an engine error about a machine to the library's error type.

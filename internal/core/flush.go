@@ -176,7 +176,7 @@ func (db *DB) failUnsaved(m *Machine, why error) bool {
 	for _, a := range acks {
 		now := time.Now()
 		db.Metrics.wrote(a, why, now)
-		db.Hooks.resolved(a, why, now)
+		db.reportResolved(a, why, now)
 		a.resolve(why)
 	}
 	return len(acks) > 0

@@ -237,8 +237,7 @@ func (k *Kind) TellKeepPurged(id string) {
 
 // CloseKeep tells package keep that the database has closed.
 func (db *DB) CloseKeep() {
-	kinds, _ := db.Kinds.Named(nil)
-	for _, k := range kinds {
+	for _, k := range db.Kinds.All() {
 		if k.Patched != nil && k.Patched.Closed != nil {
 			k.Patched.Closed()
 		}
@@ -247,8 +246,7 @@ func (db *DB) CloseKeep() {
 
 // unsavedGames describes the games of package keep that are being played without being saved.
 func (db *DB) unsavedGames() (texts []string) {
-	kinds, _ := db.Kinds.Named(nil)
-	for _, k := range kinds {
+	for _, k := range db.Kinds.All() {
 		if k.Patched != nil && k.Patched.Unsaved != nil {
 			texts = append(texts, k.Patched.Unsaved()...)
 		}

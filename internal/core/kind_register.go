@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -12,65 +11,68 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/extract"
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
-	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/upcast"
 )
 
-// KindRegister holds the registered kinds, and maintains a note in the file that describes each
-// kind.
+// A KindRegister holds the registered kinds. It is safe for concurrent use.
 type KindRegister struct {
-	Warm map[string]*Kind // warmStart.kinds, without those that are registered; guarded by registering
+	Engine      engine.Engine    // the database's; in an extract, it has the counts of the source
+	Registering callback.Lock    // held by Register; guards the notes of the kinds
+	Unnoted     kindnote.Pending // the notes that are stored before the next write to their kinds
 
-	Eng      engine.Engine
-	Notes    notes.Store
-	Log      *slog.Logger
-	Catalog  *catalog.Catalog
-	ReadOnly bool // notes are read and compared, but not written
-	Shared   bool // other processes also register kinds, so notes are stored immediately
+	catalog      *catalog.Catalog
+	unregistered atomic.Pointer[[]string] // kinds that only the file has; set a while after Open
 
-	Accepted kindnote.Acceptance
-	Probe    map[string][]byte // not nil during bridge.DB.Probe, whose notes it holds
-
-	LeaveRollbacks bool // see bridge.DB.LeaveRollbacks
-	Resumed        bool // see bridge.DB.SuccessorFailed
-
-	Registering callback.Lock // held by Register; guards the notes
-	Unnoted     kindnote.Pending
-
-	Unregistered atomic.Pointer[[]string] // kinds that only the file has; set a while after Open
-	Rejected     sync.Map                 // a kind's name to the Problems of its latest KindError
-
-	Mu     sync.Mutex // guards the maps
-	ByName map[string]*Registered
-	ByKey  map[string]*Kind // by the name in the keys of their machines
+	mu     sync.Mutex // guards the maps
+	byName map[string]*registered
+	byKey  map[string]*Kind // by the name in the keys of their machines
 }
 
-// Registered is a kind and its Store.
-type Registered struct {
-	Kind  *Kind
-	Store any // *Store[S]
+// registered is a kind and its Store.
+type registered struct {
+	kind  *Kind
+	store any // *Store[S]
+}
+
+func (r *KindRegister) init(db *DB) {
+	r.Engine = db.Eng
+	if db.Opt.ReadOnly {
+		r.Engine = extract.WithSourceCounts(db.Eng)
+	}
+	r.catalog = db.Catalog
+	r.byName = map[string]*registered{}
+	r.byKey = map[string]*Kind{}
+}
+
+// Add publishes a kind and its *Store[S]. The caller holds Registering.
+func (r *KindRegister) Add(k *Kind, store any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.byName[k.Name] = &registered{k, store}
+	r.byKey[k.Stored] = k
 }
 
 // Find returns the registered kind of a name, or nil.
 func (r *KindRegister) Find(name string) *Kind {
-	r.Mu.Lock()
-	defer r.Mu.Unlock()
-	if known := r.ByName[name]; known != nil {
-		return known.Kind
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if known := r.byName[name]; known != nil {
+		return known.kind
 	}
 	return nil
 }
 
 // StoreOf returns the *Store[S] of a registered kind, or nil.
 func (r *KindRegister) StoreOf(name string) any {
-	r.Mu.Lock()
-	defer r.Mu.Unlock()
-	if known := r.ByName[name]; known != nil {
-		return known.Store
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if known := r.byName[name]; known != nil {
+		return known.store
 	}
 	return nil
 }
@@ -79,35 +81,47 @@ func (r *KindRegister) StoreOf(name string) any {
 // returns a stub without cached machines or functions, whose records can be read but whose states
 // cannot be rebuilt.
 func (r *KindRegister) FindOrStub(name string) *Kind {
-	r.Mu.Lock()
-	defer r.Mu.Unlock()
-	if known := r.ByName[name]; known != nil {
-		return known.Kind
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if known := r.byName[name]; known != nil {
+		return known.kind
 	}
-	if k := r.ByKey[name]; k != nil {
+	if k := r.byKey[name]; k != nil {
 		return k
 	}
 	return &Kind{KindNames: KindNames{Name: name, Stored: name}, Migrations: new(upcast.Graph), Machines: noMachines,
-		Catalog: r.Catalog.Unregistered(name)}
+		Catalog: r.catalog.Unregistered(name)}
 }
 
 // noMachines is the empty machine table that all unregistered kinds share.
 var noMachines = new(MachineTable)
 
-// Has reports whether a stored name belongs to a registered kind.
-func (r *KindRegister) Has(stored string) bool {
-	r.Mu.Lock()
-	defer r.Mu.Unlock()
-	return r.ByKey[stored] != nil
+// FindStored returns the registered kind that has the given stored name, or nil.
+func (r *KindRegister) FindStored(stored string) *Kind {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.byKey[stored]
 }
+
+// Has reports whether a stored name belongs to a registered kind.
+func (r *KindRegister) Has(stored string) bool { return r.FindStored(stored) != nil }
+
+// All returns the registered kinds, in no particular order.
+func (r *KindRegister) All() []*Kind {
+	all, _ := r.Named(nil) // It fails only for a name.
+	return all
+}
+
+// ReportUnregistered makes Stats list the given kinds of the file until they are registered.
+func (r *KindRegister) ReportUnregistered(names []string) { r.unregistered.Store(&names) }
 
 // MachineOf splits an engine key into the kind's name and the machine's ID. For a registered kind
 // that was renamed, it returns the current name rather than the one in the key.
 func (r *KindRegister) MachineOf(key string) (kind, id string, ok bool) {
 	kind, id, ok = SplitKey(key)
-	r.Mu.Lock()
-	defer r.Mu.Unlock()
-	if k := r.ByKey[kind]; k != nil {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if k := r.byKey[kind]; k != nil {
 		kind = k.Name
 	}
 	return kind, id, ok
@@ -116,18 +130,18 @@ func (r *KindRegister) MachineOf(key string) (kind, id string, ok bool) {
 // Named returns the registered kinds with the given names, or all of them if names is empty. An
 // unregistered name is an error.
 func (r *KindRegister) Named(names []string) (out []*Kind, err error) {
-	r.Mu.Lock()
-	defer r.Mu.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, name := range names {
-		known := r.ByName[name]
+		known := r.byName[name]
 		if known == nil {
 			return nil, fmt.Errorf("savepoint: kind %q is not registered", name)
 		}
-		out = append(out, known.Kind)
+		out = append(out, known.kind)
 	}
 	if len(names) == 0 {
-		for _, known := range r.ByName {
-			out = append(out, known.Kind)
+		for _, known := range r.byName {
+			out = append(out, known.kind)
 		}
 	}
 	return out, nil
@@ -165,7 +179,7 @@ func (db *DB) kindNames(ctx context.Context) ([]string, error) {
 // avoids a final scan past the last kind, which can be slow: to be sure that there is no further
 // key, the engine may check all machines.
 func (r *KindRegister) StoredNames(ctx context.Context) (names []string, err error) {
-	counts, err := r.Eng.Counts(ctx)
+	counts, err := r.Engine.Counts(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -177,7 +191,7 @@ func (r *KindRegister) StoredNames(ctx context.Context) (names []string, err err
 	var after string
 	for hasCorruptHeads || len(names) < len(counted) {
 		found := false
-		err := r.Eng.Scan(ctx, "", after, 1, func(key string, _ engine.Head) error {
+		err := r.Engine.Scan(ctx, "", after, 1, func(key string, _ engine.Head) error {
 			kind, _, ok := SplitKey(key)
 			found = true
 			after = key
@@ -244,16 +258,4 @@ func (db *DB) KindInfos(ctx context.Context) ([]savepoint.KindInfo, error) {
 		out = append(out, info)
 	}
 	return out, nil
-}
-
-// Served returns the kind with the given stored name, for serving requests from the
-// admin socket. It returns an error if the kind is not registered.
-func (r *KindRegister) Served(stored string) (*Kind, error) {
-	r.Mu.Lock()
-	defer r.Mu.Unlock()
-	k := r.ByKey[stored]
-	if k == nil {
-		return nil, fmt.Errorf("%w: the server has not registered kind %.60q", savepoint.ErrUnsupported, stored)
-	}
-	return k, nil
 }

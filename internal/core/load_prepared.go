@@ -2,9 +2,14 @@ package core
 
 import (
 	"context"
+	"sync"
+	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/run/task"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -12,6 +17,71 @@ import (
 type PreparedState struct {
 	*RebuiltState
 	Sum record.StateSum
+}
+
+// PrepareStates rebuilds as many of the given machines of an extract as fit in *room bytes, and
+// reduces *room. It reports whether another database may adopt the states. That is not so if the
+// audits have found something, which that database has to find itself by loading the machines.
+func (db *DB) PrepareStates(ctx context.Context, k *Kind, ids []string, room *int64) (adoptable bool) {
+	if most := db.Opt.Cache.Machines; most > 0 {
+		ids = ids[:min(len(ids), most)]
+	}
+	k.Prepared = new(sync.Map)
+	for _, id := range ids {
+		if *room <= 0 || ctx.Err() != nil {
+			break
+		}
+		_ = db.Callbacks.Run(func() error { // A machine that fails here is loaded from the file.
+			p, err := db.prepareState(ctx, k, id)
+			if err == nil && p.Head.Digest != (record.Digest{}) {
+				k.Prepared.Store(id, p)
+				*room -= MachineBytes + codec.MemoryOf(k.Value(p.St)) + int64(cap(p.Enc)) + p.Tail.Size() + SizeOfKeys(p.Keys)
+			}
+			return err
+		})
+	}
+	return !k.Mutations.Found.Load() && len(k.Fields.Left()) == 0
+}
+
+// prepareState rebuilds a machine as a load from the original file would. It skips the snapshot
+// that only the extract has, which lacks the idempotency keys.
+func (db *DB) prepareState(ctx context.Context, k *Kind, id string) (p PreparedState, err error) {
+	stored, h, err := db.LogOf(k, id).ReadHead(ctx)
+	if err != nil {
+		return p, err
+	}
+	a := NewAttempt(db, RebuildTarget{Kind: k, ID: id, To: stored.Seq})
+	defer a.Free()
+	if p.RebuiltState, err = a.FromSnapshotOf(ctx, max(h.Snapshot, h.Base)); err != nil {
+		return p, err
+	}
+	enc, err := k.Encode(k.Value(p.St))
+	if err == nil {
+		p.Sum, err = SumState(k, enc)
+	}
+	return p, err
+}
+
+// preloadAfter is how long after Register the unused prepared states move to the cache, which
+// limits their memory from then on. The players have reconnected by that time.
+const preloadAfter = 5 * time.Second
+
+// AdoptPrepared gives k, which is being registered, the states that were prepared for the same kind
+// in an extract.
+func (db *DB) AdoptPrepared(k, rehearsed *Kind) {
+	k.Prepared = rehearsed.Prepared
+	db.Tasks.Start(task.Task{Name: "cache the prepared states of " + k.Name, After: preloadAfter, Stage: task.BeforeWrites, Run: func(ctx context.Context) error {
+		defer k.Prepared.Clear()
+		y := db.Catalog.NewYielder()
+		return parallel.Contain(func() error {
+			k.Prepared.Range(func(id, _ any) bool {
+				y.Yield()
+				db.Preload(ctx, k, id.(string))
+				return ctx.Err() == nil
+			})
+			return nil
+		})
+	}})
 }
 
 // Preload loads a machine into the cache if it has a prepared state.

@@ -128,7 +128,7 @@ func (db *DB) PushDraft(ctx context.Context, d *Draft, ack *Ack) (*Ack, error) {
 	}
 	migrated := d.first
 	d.publish(ack)
-	db.Hooks.addWriteReport(ack, d.M, withFirst(migrated, d.Made.events))
+	db.addWriteReport(ack, d.M, withFirst(migrated, d.Made.events))
 	d.M.setQueued(&w, ack)
 	ack.head = d.M.head()
 	ack.kind = d.M.Kind
@@ -175,7 +175,7 @@ func (db *DB) PushPurge(m *Machine, head *engine.Head, start time.Time) *Ack {
 	ack.kind = m.Kind
 	ack.digest = PurgeDigest(head.Number)
 	m.latest.Store(ack)
-	db.Hooks.addWriteReport(ack, m, nil)
+	db.addWriteReport(ack, m, nil)
 	db.pushWrite(ack, m, engine.Write{Machine: m.Key, Expect: head.Seq, Was: head.Token, Purge: true}, 0)
 	return ack
 }

@@ -144,22 +144,6 @@ func (m *Machine) Exists() bool { return m.Seq > 0 && !m.H.Deleted }
 // Idle reports whether none of the machine's writes is queued or unsaved.
 func (m *Machine) Idle() bool { return m.pending.Load() == 0 && m.Unsaved == nil }
 
-// SnapshotAtClose reports whether Close has to store a snapshot of the machine.
-func (m *Machine) SnapshotAtClose() bool {
-	k := m.Kind
-	wanted := savepoint.ByPolicy(k.Strategy) && k.Policy.OnClose == savepoint.On
-	hasNewRecords := m.written && m.Seq > m.H.Snapshot
-	return wanted && hasNewRecords && k.CanSnapshot(&m.H) // An import writes records of other versions too.
-}
-
-// SumAtClose reports whether Close has to store a digest of the machine's state. That includes a
-// machine that this process has only loaded, whose digest a crash may have kept from being stored.
-// Such a machine is skipped if the application's type lacks some of the stored fields.
-func (m *Machine) SumAtClose() bool {
-	loadedWithLoss := !m.written && m.Kind.Fields.Lossy
-	return !loadedWithLoss && HeadNeedsSum(m.Kind, m.Seq, &m.H)
-}
-
 // head returns the public head at the latest record.
 func (m *Machine) head() savepoint.Head {
 	h := PublicHead(m.Kind, m.ID, m.Seq, &m.H)

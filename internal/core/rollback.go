@@ -37,13 +37,6 @@ type Rollback struct {
 	Writes  atomic.Int64 // counts the writes that were admitted
 }
 
-// A SuspendedRollback is a Restore that Register has canceled. Close repeats it unless the process
-// has written to the kind, because the older release must still start after a tool has run.
-type SuspendedRollback struct {
-	Opt MigrateOptions
-	Pos uint64 // the database's last position after that
-}
-
 // goesBack reports whether the draft's rollback applies to its records.
 func (d *Draft) goesBack() bool {
 	addsRecords := d.Seq > d.M.Seq
@@ -276,16 +269,4 @@ func (k *Kind) DropsFieldsOf(h *record.Head) bool {
 // the loss, so a release that has the fields again does not get them back from a replay.
 func (k *Kind) restates(h *record.Head) bool {
 	return k.DropsFieldsOf(h) && savepoint.KeepsEvents(k.Strategy)
-}
-
-// MigrateOptions is converted from the type of the root package, which documents it.
-type MigrateOptions struct {
-	To            savepoint.Version
-	AcceptLoss    bool
-	Restore       bool
-	TakeBack      bool
-	Workers       int
-	Progress      func(done, total int)
-	DryRun        bool
-	Reason, Actor string
 }

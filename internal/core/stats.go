@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/histogram"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/health"
+	"github.com/liap-tui/savepoint/internal/service/hooks"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -81,13 +82,13 @@ func (db *DB) Stats() report.Stats {
 		s.Queue.Committing = time.Since(m.Start) - time.Duration(since)
 	}
 	s.Log.Dropped, s.Log.Failed = db.Logs.Lost()
-	s.Hooks.Dropped, s.Hooks.Failed = db.Hooks.lost()
+	s.Hooks.Dropped, s.Hooks.Failed = db.Hooks.Lost()
 	s.Timers = db.timerStats()
 	s.Retention = db.Retainer.Stats()
 	s.Mirrors = db.Mirrors.Stats()
 	s.StaleListed, _ = db.Catalog.StaleMachines()
-	s.Quarantined, s.Unusable = db.Quarantine.count()
-	if names := db.Kinds.Unregistered.Load(); names != nil {
+	s.Quarantined, s.Unusable = db.Quarantine.Count()
+	if names := db.Kinds.unregistered.Load(); names != nil {
 		s.Unregistered = slices.DeleteFunc(slices.Clone(*names), db.Kinds.Has)
 	}
 	size, silent := m.Size.Read(func(ctx context.Context) (engine.Size, error) {
@@ -128,7 +129,7 @@ func (db *DB) CheckHealth() report.Health {
 	c.Reasons = append(c.Reasons, db.Outdated.Reasons()...)
 	for _, h := range db.Opt.Hooks {
 		if h.Health != nil {
-			c.Reasons = append(c.Reasons, AskHook(db.Log, "Health", h.Health)...)
+			c.Reasons = append(c.Reasons, hooks.Ask(db.Log, "Health", h.Health)...)
 		}
 	}
 	return db.Health.Health(c, time.Now())
@@ -137,8 +138,7 @@ func (db *DB) CheckHealth() report.Health {
 // timerStats returns Stats.Timers.
 func (db *DB) timerStats() map[string]report.TimerStats {
 	all := map[string]report.TimerStats{}
-	kinds, _ := db.Kinds.Named(nil)
-	for _, k := range kinds {
+	for _, k := range db.Kinds.All() {
 		if k.Timer != nil && !k.Untyped() {
 			all[k.Name] = k.Timers.Stats(db.Opt.Now(), db.Metrics.Start)
 		}

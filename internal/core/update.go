@@ -91,7 +91,7 @@ func (tx *Tx) run(start time.Time, fn func(*Tx) error) (result *Ack, failure err
 	if err != nil {
 		if !runsAgain {
 			for _, d := range tx.drafts {
-				db.Hooks.refused(d.M, opAcross, start, err)
+				db.reportRefused(d.M, opAcross, start, err)
 			}
 		}
 		return nil, err
@@ -178,7 +178,7 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 		migrated := d.first
 		d.publish(s.ack)
 		if !onlyRead {
-			tx.db.Hooks.addWriteReport(s.ack, d.M, withFirst(migrated, d.Made.events))
+			tx.db.addWriteReport(s.ack, d.M, withFirst(migrated, d.Made.events))
 		}
 		d.M.setQueued(&s.writes[i], s.ack)
 		d.addMigrationTo(s)

@@ -91,7 +91,7 @@ func (db *DB) DraftAndQueue(ctx context.Context, r Request, fn func(*Draft) erro
 	if decided && mayWait {
 		premises = db.premisesOf(m)
 	}
-	db.Hooks.refused(m, r.Op, start, err)
+	db.reportRefused(m, r.Op, start, err)
 	return nil, d.errorf(r.Op.phrase(), err)
 }
 
@@ -296,7 +296,7 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 	migrated := d.first
 	d.publish(ack)
 	if d.key.earlier == nil && !empty {
-		db.Hooks.addWriteReport(ack, m, withFirst(migrated, d.Made.events))
+		db.addWriteReport(ack, m, withFirst(migrated, d.Made.events))
 	}
 	m.setQueued(w, ack)
 	ack.head = PublicHead(m.Kind, m.ID, m.Seq, &m.H)
@@ -328,7 +328,7 @@ func (d *Draft) publishUnsaved(ack *Ack) {
 	m := d.M
 	d.askTimer()
 	d.publish(ack)
-	db.Hooks.addWriteReport(ack, m, d.Made.events)
+	db.addWriteReport(ack, m, d.Made.events)
 	ack.head = m.head()
 	ack.kind = m.Kind
 	ack.digest = m.H.Digest

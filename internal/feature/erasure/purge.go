@@ -69,7 +69,7 @@ func purge(ctx context.Context, db *core.DB, k *core.Kind, id string, game repai
 
 // ForgetPurged removes what this process knows about a locked machine whose purge is durable.
 func ForgetPurged(db *core.DB, m *core.Machine) {
-	db.Quarantine.Remove(m.Kind, m.ID)
+	db.Unquarantine(m.Kind, m.ID)
 	m.Kind.Timers.Purged(m.ID)
 	m.Kind.TellKeepPurged(m.ID)
 }

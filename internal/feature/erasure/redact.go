@@ -50,7 +50,7 @@ func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Reda
 		err = errors.Join(archiveErr, mirrorErr)
 	}
 	if err == nil && r.head != nil { // The log replays, and the cause of an earlier failure may quote it.
-		db.Quarantine.Remove(k, id)
+		db.Unquarantine(k, id)
 	}
 	if r.head != nil { // The state has changed without a draft.
 		k.Timers.Recheck(id)

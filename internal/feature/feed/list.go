@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/core"
@@ -217,18 +218,38 @@ func CanBeStale(k *core.Kind, h *record.Head) bool {
 	return !k.Upcasts(h.Version) && !k.Untyped()
 }
 
+// staleChecks is attached to a kind, and decides which of its rebuilds are checked for a stale head.
+type staleChecks struct {
+	started   atomic.Bool
+	rebuilds  sampling.Counter
+	migrating atomic.Int32 // see ExpectStale
+}
+
+// StartStaleChecks enables the checks of CheckRebuilt. Register calls it once it has corrected the
+// phases that a rollback left.
+func StartStaleChecks(k *core.Kind) { core.Attached[staleChecks](k).started.Store(true) }
+
+// ExpectStale suspends the check of the heads that FinalAsStored trusts, until resume is called.
+// Migrate loads such machines in order to correct them.
+func ExpectStale(k *core.Kind) (resume func()) {
+	checks := core.Attached[staleChecks](k)
+	checks.migrating.Add(1)
+	return func() { checks.migrating.Add(-1) }
+}
+
 // CheckRebuilt checks whether the phase and labels in a machine's head agree with r, its freshly
 // rebuilt latest state. For package keep, the check costs an extra decoding and encoding of the
 // game, so only the kind's first rebuilds are checked, and those that FinalAsStored affects.
 func CheckRebuilt(db *core.DB, k *core.Kind, id string, r *core.RebuiltState) {
 	checkDerived(db, k, id, &r.Latest, &r.St)
+	checks := core.Attached[staleChecks](k)
 	switch {
-	case !k.Stale.Watching.Load():
+	case !checks.started.Load():
 	case k.Catalog.TrustsOlder(&r.Latest):
-		if k.Stale.Migrating.Load() == 0 {
+		if checks.migrating.Load() == 0 {
 			checkListed(db, k, id, r.Seq, &r.Latest, &r.St)
 		}
-	case CanBeStale(k, &r.Latest) && (k.Patched == nil || sampling.KeepRebuilds.First(&k.Stale.Rebuilds)):
+	case CanBeStale(k, &r.Latest) && (k.Patched == nil || sampling.KeepRebuilds.First(&checks.rebuilds)):
 		checkListed(db, k, id, r.Seq, &r.Latest, &r.St)
 	}
 }

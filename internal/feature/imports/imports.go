@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec/edit"
@@ -22,7 +23,7 @@ func Put(ctx context.Context, db *core.DB, kind, id string, r *bridge.Record) (*
 		return nil, err
 	}
 	k := kinds[0]
-	db.Imported.Do(func() { db.Projections.RecordImport(ctx) })
+	core.Attached[firstImport](db).Do(func() { db.Projections.RecordImport(ctx) })
 	seed, computed := r.Seed, r.Unknown == nil
 	ack, err := putOnce(ctx, db, k, id, r)
 	if err != nil && computed && isRejectedMove(r.Unknown) { // Now it is stored without being applied.
@@ -31,6 +32,9 @@ func Put(ctx context.Context, db *core.DB, kind, id string, r *bridge.Record) (*
 	}
 	return ack, err
 }
+
+// firstImport is attached to a database, and records the first import since Open.
+type firstImport struct{ sync.Once }
 
 func putOnce(ctx context.Context, db *core.DB, k *core.Kind, id string, r *bridge.Record) (*core.Ack, error) {
 	ack, err := db.DraftAndQueue(ctx, core.Request{Address: k.At(id), Op: core.OpAppend, Opt: savepoint.DefaultWriteOptions}, func(d *core.Draft) error {

@@ -203,11 +203,11 @@ func NoteRelease(db *core.DB, k *core.Kind) {
 			return
 		}
 	}
-	r, err := kindnote.NoteStart(db.Background, db.Eng, db.Notes, k.Stored, k.KeyOf(""), k.Number, kindnote.Upgrade{Version: k.Packed, Time: core.Micros(db.Opt.Now())}, db.Kinds.Resumed)
+	r, err := kindnote.NoteStart(db.Background, db.Eng, db.Notes, k.Stored, k.KeyOf(""), k.Number, kindnote.Upgrade{Version: k.Packed, Time: core.Micros(db.Opt.Now())}, Resumed(db))
 	if err != nil {
 		db.Log.Warn("cannot record the start of a kind's version: if it was being rolled back, run migrate without -to", "kind", k.Name, "error", err)
 	}
-	if r == nil || db.Opt.Shared || db.Kinds.LeaveRollbacks {
+	if r == nil || db.Opt.Shared || leavesRollbacks(db) {
 		return
 	}
 	m := &Migrator{DB: db, Kind: k, rep: new(savepoint.MigrateReport), starting: true}
@@ -219,16 +219,15 @@ func NoteRelease(db *core.DB, k *core.Kind) {
 		return
 	}
 	db.Log.Warn("the newer version has started again, which cancels its rollback: repeat the rollback before you start the older release", "kind", k.Name, "reinstated", m.rep.Reinstated)
-	if pos, err := db.Catalog.LastPosition(db.Background); err == nil && r.From == k.Packed && !db.Kinds.Resumed {
-		k.Suspended.Store(&core.SuspendedRollback{Opt: core.MigrateOptions{To: savepoint.UnpackVersion(r.To), Restore: r.Restore, TakeBack: r.Restore, AcceptLoss: r.AcceptLoss}, Pos: pos})
+	if pos, err := db.Catalog.LastPosition(db.Background); err == nil && r.From == k.Packed && !Resumed(db) {
+		core.Attached[kindStart](k).suspended.Store(&suspendedRollback{opt: MigrateOptions{To: savepoint.UnpackVersion(r.To), Restore: r.Restore, TakeBack: r.Restore, AcceptLoss: r.AcceptLoss}, pos: pos})
 	}
 }
 
 // CloseRollbacks leaves the rollbacks of all kinds ready for the next process.
 func CloseRollbacks(ctx context.Context, db *core.DB, handsOver bool) {
-	kinds, _ := db.Kinds.Named(nil) // fails only for a name
-	for _, k := range kinds {
-		if s := k.Suspended.Swap(nil); s != nil && !handsOver {
+	for _, k := range db.Kinds.All() {
+		if s := core.Attached[kindStart](k).suspended.Swap(nil); s != nil && !handsOver {
 			if err := repeatRollback(ctx, db, k, s); err != nil {
 				db.Log.Warn("cannot repeat the rollback that Register canceled: repeat it before you start the older release", "kind", k.Name, "error", err)
 			}
@@ -238,14 +237,14 @@ func CloseRollbacks(ctx context.Context, db *core.DB, handsOver bool) {
 }
 
 // repeatRollback rolls the kind back again, unless it has been written to.
-func repeatRollback(ctx context.Context, db *core.DB, k *core.Kind, s *core.SuspendedRollback) error {
-	setRollback(db, k, &core.Rollback{To: s.Opt.To, NoDown: true}) // TakeBack must not discard a late move.
+func repeatRollback(ctx context.Context, db *core.DB, k *core.Kind, s *suspendedRollback) error {
+	setRollback(db, k, &core.Rollback{To: s.opt.To, NoDown: true}) // TakeBack must not discard a late move.
 	_ = db.FlushUnchecked(ctx)                                     // See rollBack.
 	for h, err := range heads.Scan(ctx, db.Eng, k.KeyOf(""), "", 0) {
-		if err != nil || h.Raw.Pos > s.Pos {
+		if err != nil || h.Raw.Pos > s.pos {
 			setRollback(db, k, nil)
 			return err
 		}
 	}
-	return (&Migrator{DB: db, Kind: k, Opt: s.Opt, rep: new(savepoint.MigrateReport)}).run(ctx)
+	return (&Migrator{DB: db, Kind: k, Opt: s.opt, rep: new(savepoint.MigrateReport)}).run(ctx)
 }

@@ -29,8 +29,8 @@ import (
 func (m *Migrator) call(ctx context.Context) (*savepoint.MigrateReport, error) {
 	k := m.Kind
 	m.rep = &savepoint.MigrateReport{Kind: k.Name, To: m.Opt.To, DryRun: m.Opt.DryRun}
-	k.Stale.Migrating.Add(1)
-	defer k.Stale.Migrating.Add(-1)
+	resume := feed.ExpectStale(k)
+	defer resume()
 	start := time.Now()
 	err := m.run(ctx)
 	m.rep.Took = time.Since(start)
@@ -75,7 +75,7 @@ const maxChanges = 100
 type Migrator struct {
 	DB   *core.DB
 	Kind *core.Kind
-	Opt  core.MigrateOptions
+	Opt  MigrateOptions
 	rep  *savepoint.MigrateReport
 
 	releases kindnote.Releases    // as they were when the call began
@@ -108,7 +108,7 @@ func (m *Migrator) run(ctx context.Context) (err error) {
 		return err
 	}
 	if !m.Opt.DryRun {
-		m.Kind.Suspended.Store(nil)
+		core.Attached[kindStart](m.Kind).suspended.Store(nil)
 	}
 	switch {
 	case m.Opt.DryRun:
@@ -462,7 +462,7 @@ func twice(m *upcast.Migration, b []byte, way func(*upcast.Migration, savepoint.
 }
 
 // MigrateKind implements Store.Migrate.
-func MigrateKind(ctx context.Context, db *core.DB, k *core.Kind, o core.MigrateOptions) (*savepoint.MigrateReport, error) {
+func MigrateKind(ctx context.Context, db *core.DB, k *core.Kind, o MigrateOptions) (*savepoint.MigrateReport, error) {
 	config.OrDefault(&o.To, k.Version)
 	return (&Migrator{DB: db, Kind: k, Opt: o}).call(ctx)
 }

@@ -120,7 +120,7 @@ func (h *handback) planServed(db *core.DB, k *core.Kind, info *savepoint.KindInf
 	}
 	h.From, h.Reopened = k.Packed, map[string]int{}
 	h.migrator = &Migrator{DB: db, Kind: k, previous: h.previous,
-		Opt: core.MigrateOptions{To: to, AcceptLoss: true, DryRun: q.DryRun, Reason: q.Reason, Actor: q.Actor}}
+		Opt: MigrateOptions{To: to, AcceptLoss: true, DryRun: q.DryRun, Reason: q.Reason, Actor: q.Actor}}
 	for phase := range k.Final {
 		if n := info.Phases[phase]; n > 0 && to.Major == k.Version.Major && !slices.Contains(h.previous.Final, phase) {
 			h.Reopened[phase] = int(n)
@@ -327,7 +327,7 @@ func storeConsent(ctx context.Context, db *core.DB, kind string, c *kindnote.Con
 		return err
 	}
 	defer r.Registering.Release()
-	return r.Unnoted.StoreConsent(ctx, r.Eng, r.Notes.Engine, kind, c)
+	return r.Unnoted.StoreConsent(ctx, r.Engine, db.Notes.Engine, kind, c)
 }
 
 // withdrawConsent reduces the stored consent of a kind to what this release needs itself.
@@ -336,8 +336,9 @@ func withdrawConsent(ctx context.Context, db *core.DB, k *core.Kind) error {
 	if err != nil || k.Untyped() || n.Consent() == nil || reflect.DeepEqual(n.Consent(), Consent(k)) {
 		return err
 	}
-	if db.Kinds.LeaveRollbacks && k.RollbackTime != k.PriorRollbackTime { // Register has taken this tool for the previous release.
-		if err := kindnote.RollbackTime.Of(k.Stored).Write(ctx, db.Notes, k.PriorRollbackTime); err != nil {
+	prior := core.Attached[kindStart](k).priorRollbackTime
+	if leavesRollbacks(db) && k.RollbackTime != prior { // Register has taken this tool for the previous release.
+		if err := kindnote.RollbackTime.Of(k.Stored).Write(ctx, db.Notes, prior); err != nil {
 			return err
 		}
 	}
@@ -348,8 +349,7 @@ func withdrawConsent(ctx context.Context, db *core.DB, k *core.Kind) error {
 // it cannot read. See [repair.Result].
 func PendingRollbacks(ctx context.Context, db *core.DB) map[string]string {
 	names := map[string]string{}
-	kinds, _ := db.Kinds.Named(nil) // fails only for a name
-	for _, k := range kinds {
+	for _, k := range db.Kinds.All() {
 		pending := k.Rollback.Load() != nil
 		if r, err := kindnote.ReadReleases(ctx, db.Notes, k.Stored); err == nil && r.Rollback != nil {
 			pending = pending || r.Rollback.From <= k.Packed

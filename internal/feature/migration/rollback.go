@@ -162,8 +162,7 @@ func GoBack(ctx context.Context, d *core.Draft) error {
 
 // Rollbacks returns the rollbacks of all kinds that have one.
 func Rollbacks(db *core.DB) (all []*core.Rollback) {
-	kinds, _ := db.Kinds.Named(nil) // fails only for a name
-	for _, k := range kinds {
+	for _, k := range db.Kinds.All() {
 		if r := k.Rollback.Load(); r != nil && !r.Canceling {
 			all = append(all, r)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/hooks"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/heads"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
@@ -115,7 +116,7 @@ type recoverer struct {
 func (r *recoverer) run(ctx context.Context) error {
 	return r.db.Rewrite(ctx, r.kind.At(r.id), core.Rewriting{DryRun: r.opt.DryRun, Queue: r.recoverHeld, Durable: func(m *core.Machine) {
 		m.CountRecovery()
-		r.db.Quarantine.Remove(r.kind, r.id)
+		r.db.Unquarantine(r.kind, r.id)
 		r.db.Log.Info("machine recovered", "kind", r.kind.Name, "id", r.id, "report", r.rep.String())
 	}})
 }
@@ -144,7 +145,7 @@ func (r *recoverer) recoverHeld(ctx context.Context, m *core.Machine) (ack *core
 		return nil, err
 	}
 	if r.rep.Status == report.Healthy {
-		r.db.Quarantine.Remove(r.kind, r.id)
+		r.db.Unquarantine(r.kind, r.id)
 		m.Forget()
 		m.SetRebuilt(r.db, found)
 		r.db.Metrics.Latency[core.OpRecover].Add(r.rep.Took)
@@ -183,7 +184,7 @@ func (r *recoverer) noteViolations(s *core.RebuiltState) error {
 		if err != nil {
 			return err
 		}
-		r.rep.Violations = append(r.rep.Violations, core.AskHook(r.db.Log, "Violations", func() []string { return h.Violations(state) })...)
+		r.rep.Violations = append(r.rep.Violations, hooks.Ask(r.db.Log, "Violations", func() []string { return h.Violations(state) })...)
 	}
 	return nil
 }
@@ -522,7 +523,7 @@ func (r *AllRecoverer) check(ctx context.Context, k *core.Kind, id string) (*rep
 			db.Log.Warn("the first attempt to rebuild a machine failed, so it was rebuilt from other data, such as an older snapshot: the machine is usable, but check it with Store.Verify", "kind", k.Name, "id", id, "attempt", tried[0].String())
 		}
 		if !s.Head.Deleted {
-			db.Quarantine.Remove(k, id)
+			db.Unquarantine(k, id)
 		}
 		return nil, nil
 	}

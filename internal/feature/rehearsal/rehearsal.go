@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
+	"github.com/liap-tui/savepoint/internal/feature/registration"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal/extract"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
 	"github.com/liap-tui/savepoint/internal/feature/verification"
@@ -104,8 +105,8 @@ func (r *rehearser) unregistered(ctx context.Context, info *savepoint.KindInfo) 
 		return err
 	}
 	advice := "register it, or list it in FormerNames if it was renamed; if this is a rollback, " + kindnote.CommandAdvice
-	if problems, ok := r.db.Kinds.Rejected.Load(info.Name); ok {
-		advice = "Register rejected it: " + strings.Join(problems.([]string), "; ")
+	if problems, ok := registration.Rejected(r.db, info.Name); ok {
+		advice = "Register rejected it: " + strings.Join(problems, "; ")
 	}
 	r.problem(info.Name, "", fmt.Errorf("the kind is not registered, but %d of its machines may be in play: %s", n, advice))
 	return nil
@@ -115,7 +116,7 @@ func (r *rehearser) unregistered(ctx context.Context, info *savepoint.KindInfo) 
 func (r *rehearser) registered(ctx context.Context, k *core.Kind) error {
 	if hidden := k.Fields.Hidden; len(hidden) > 0 {
 		r.problem(k.Name, "", fmt.Errorf("this release would lose %s: unset %s (Options.AcceptLostFields) to see how to keep the values, "+
-			"or accept the loss%s", strings.Join(hidden, ", "), kindnote.AcceptVariable, r.db.Kinds.Accepted.Advice(k.Name, k.Fields.Lost)))
+			"or accept the loss%s", strings.Join(hidden, ", "), kindnote.AcceptVariable, r.db.Opt.Acceptance().Advice(k.Name, k.Fields.Lost)))
 	}
 	ids, err := IdsToRehearse(ctx, r.db, k, r.db.Opt.ReadOnly, true)
 	if err != nil {

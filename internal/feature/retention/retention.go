@@ -55,7 +55,7 @@ func (r retained) MayMigrate() bool {
 }
 
 func (r retained) Migrate(ctx context.Context, id string) error {
-	m := migration.Migrator{DB: r.db, Kind: r.kind, Opt: core.MigrateOptions{To: r.kind.Version, Reason: "retention"}}
+	m := migration.Migrator{DB: r.db, Kind: r.kind, Opt: migration.MigrateOptions{To: r.kind.Version, Reason: "retention"}}
 	_, err := m.Migrate(ctx, id)
 	return err
 }

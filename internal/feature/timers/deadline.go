@@ -102,7 +102,7 @@ func NextTimer(d *core.Draft) core.DraftTimer {
 		return core.DraftTimer{Outcome: core.TimerUnknown}
 	}
 	if k := d.M.Kind; k.Patched != nil {
-		if active, ok := k.Expiring.Load(d.M.ID); ok {
+		if active, ok := core.Attached[expiring](k).byID.Load(d.M.ID); ok {
 			if f := active.(*firing); !f.deadline.IsZero() && !f.deadline.Equal(due) {
 				f.replaced.Store(true)
 			}

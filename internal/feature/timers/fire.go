@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -53,6 +54,11 @@ type firing struct {
 	replaced atomic.Bool
 }
 
+// expiring is attached to a kind of package keep.
+type expiring struct {
+	byID sync.Map // the *firing that may call the function of keep.Store.RunTimers
+}
+
 // Fire appends the event of a timer if it is due in the machine's current state. Otherwise it
 // schedules the next check.
 func (t timed) Fire(ctx context.Context, r *scheduler.Run, c *scheduler.Check) (events int, err error) {
@@ -62,8 +68,8 @@ func (t timed) Fire(ctx context.Context, r *scheduler.Run, c *scheduler.Check) (
 	}
 	f := firing{timed: t, run: r, queue: &t.kind.Timers, Check: c}
 	if t.expire != nil {
-		t.kind.Expiring.Store(c.ID, &f)
-		defer t.kind.Expiring.Delete(c.ID)
+		core.Attached[expiring](t.kind).byID.Store(c.ID, &f)
+		defer core.Attached[expiring](t.kind).byID.Delete(c.ID)
 	}
 	err = f.write(ctx)
 	if err == nil && !f.overdue.IsZero() {

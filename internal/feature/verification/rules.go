@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
+	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/history"
@@ -33,7 +35,7 @@ func (m *rulesMet) meet(k *core.Kind, e *record.Envelope) {
 // fault: a version or a rollback has declared other rules, and a stored state keeps loads from
 // replaying the record.
 func (v *Verifier) excuseDifference(ctx context.Context, seq uint64) bool {
-	if v.Kind.AllRules.Load() {
+	if v.checksAllRules() {
 		return false
 	}
 	declared := v.declared || (v.Compacts && v.Kind.Ended(&v.Head))
@@ -87,7 +89,7 @@ func (v *Verifier) noteChange(seq uint64, how ...string) {
 // same rules for all versions. They may be the only trace of what was played. base is the seq at
 // which the log starts.
 func (v *Verifier) compareCopies(ctx context.Context, base uint64) error {
-	if !v.Kind.AllRules.Load() || !v.Kind.ReplaysApply() || len(v.Rep.Divergences) > 0 {
+	if !v.checksAllRules() || !v.Kind.ReplaysApply() || len(v.Rep.Divergences) > 0 {
 		return nil
 	}
 	for seq := base + 1; seq <= v.Rep.Head; {
@@ -103,3 +105,14 @@ func (v *Verifier) compareCopies(ctx context.Context, base uint64) error {
 	}
 	return nil
 }
+
+// kindChecks is attached to a kind.
+type kindChecks struct {
+	allRules atomic.Bool // see CheckAllRules
+	doubted  sync.Once   // warns that the games of package keep may not fit their schemas
+}
+
+// CheckAllRules makes verification demand the same rules of all versions of a kind, for a test.
+func CheckAllRules(k *core.Kind) { core.Attached[kindChecks](k).allRules.Store(true) }
+
+func (v *Verifier) checksAllRules() bool { return core.Attached[kindChecks](v.Kind).allRules.Load() }

@@ -138,7 +138,7 @@ func (v *Verifier) checkGame(ctx context.Context, log *slog.Logger) error {
 				break
 			}
 			// The file knows neither Kind.Without nor the types that wrote imported games.
-			k.Doubted.Do(func() {
+			core.Attached[kindChecks](k).doubted.Do(func() {
 				log.Warn("games differ from the stored schema, and may not load: to find out, run this command from your own binary, with cli.KeepKind",
 					"kind", k.Name, "first", v.M.ID, "problem", m.Problem)
 			})
@@ -610,7 +610,7 @@ func (v *Verifier) addDivergence(ctx context.Context, to uint64, stored string, 
 		}
 	}
 	d.What += v.reassurance(to)
-	if v.declared && v.Trial == nil && !v.Kind.AllRules.Load() {
+	if v.declared && v.Trial == nil && !v.checksAllRules() {
 		d.What += v.DB.TailAdvice(v.Kind, &v.Head)
 	}
 	v.report(ctx, d, added...)

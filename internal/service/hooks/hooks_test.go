@@ -1,4 +1,4 @@
-package core
+package hooks
 
 import (
 	"log/slog"
@@ -15,7 +15,7 @@ import (
 // A full queue drops only the calls of the frequent hooks.
 func TestHooks_DropOnlyFrequentCalls(t *testing.T) {
 	var got []string
-	x := &hooks{log: slog.Default(), queue: async.NewQueue(0, func(int64, int64) {}), all: []config.Hooks{{
+	x := &Caller{log: slog.Default(), queue: async.NewQueue(0, func(int64, int64) {}), all: []config.Hooks{{
 		Committed:   func(report.Write) { got = append(got, "Committed") },
 		Refused:     func(report.Write) { got = append(got, "Refused") },
 		Snapshot:    func(report.Snapshot) { got = append(got, "Snapshot") },
@@ -23,12 +23,12 @@ func TestHooks_DropOnlyFrequentCalls(t *testing.T) {
 		Quarantined: func(kind, id string, _ error) { got = append(got, "Quarantined "+kind+" "+id) },
 		Stopped:     func(error) { got = append(got, "Stopped") },
 	}}}
-	committedHook.call(x, report.Write{})
-	refusedHook.call(x, report.Write{})
-	snapshotHook.call(x, report.Snapshot{})
+	x.Committed(report.Write{})
+	x.Refused(report.Write{})
+	x.Snapshot(report.Snapshot{})
 	x.Recovered(&report.Recover{Status: report.Failed})
-	x.quarantined("bell", "a", savepoint.ErrCorrupt)
-	x.stopped(savepoint.ErrStopped)
+	x.Quarantined("bell", "a", savepoint.ErrCorrupt)
+	x.Stopped(savepoint.ErrStopped)
 	x.Flush(t.Context())
 	require.Equal(t, []string{"Recovered", "Quarantined bell a", "Stopped"}, got)
 }

@@ -1,4 +1,4 @@
-package assembly
+package closing
 
 import (
 	"context"
@@ -14,8 +14,7 @@ import (
 
 // allTails returns the tails.Keeper of each kind that has one.
 func allTails(db *core.DB) (all []*tails.Keeper) {
-	kinds, _ := db.Kinds.Named(nil) // fails only for a name
-	for _, k := range kinds {
+	for _, k := range db.Kinds.All() {
 		if k.Tails != nil {
 			all = append(all, k.Tails)
 		}
@@ -39,9 +38,9 @@ func evictedTails(db *core.DB) (n int) {
 	return n
 }
 
-// reportUnstored reports that machines may lack their snapshot at Close, for the given reason, which
+// ReportUnstored reports that machines may lack their snapshot at Close, for the given reason, which
 // may be nil. It returns an error if that has to cancel a handover. leaving may be nil.
-func reportUnstored(db *core.DB, why error, leaving *succession.Leaving) error {
+func ReportUnstored(db *core.DB, why error, leaving *succession.Leaving) error {
 	if why == nil || len(allTails(db)) == 0 {
 		return nil
 	}
@@ -62,8 +61,8 @@ func coverTails(ctx context.Context, db *core.DB) error {
 	})
 }
 
-// noteTailsStored spares the next start the search for missing snapshots.
-func noteTailsStored(ctx context.Context, db *core.DB) {
+// NoteTailsStored spares the next start the search for missing snapshots.
+func NoteTailsStored(ctx context.Context, db *core.DB) {
 	for _, t := range allTails(db) {
 		t.Closed(ctx)
 	}

@@ -1,0 +1,262 @@
+package core
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/liap-tui/savepoint/admin"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/config"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/upcast"
+)
+
+// A KindSpec is a Kind of the root package without its type parameter.
+type KindSpec struct {
+	Given   reflect.Value // the Kind itself
+	State   reflect.Type
+	Funcs   KindFuncs
+	Patched *bridge.Patched
+
+	Name                                string
+	FormerNames, Without, Final         []string
+	Version                             savepoint.Version
+	Migrations                          []upcast.Migration
+	Legal                               map[string][]string
+	Strategy                            savepoint.Strategy
+	Snapshot                            config.SnapshotPolicy
+	Retention                           config.RetentionPolicy
+	Revisions                           savepoint.RevisionNaming
+	OnConflict                          savepoint.ConflictPolicy
+	Erasable, Normalized, FinalAsStored bool
+}
+
+// NewKind also returns any reasons why the kind cannot be registered.
+func NewKind(k *KindSpec) (u *Kind, problems []string) {
+	u = &Kind{
+		KindNames:  KindNames{Name: k.Name, Stored: k.Name, Former: k.FormerNames},
+		Version:    k.Version,
+		Strategy:   k.Strategy,
+		Policy:     k.Snapshot,
+		Retention:  k.Retention,
+		revisions:  k.Revisions,
+		onConflict: k.OnConflict,
+		Erasable:   k.Erasable,
+		Final:      setOf(k.Final),
+		AsStored:   k.FinalAsStored,
+		State:      k.State,
+		KindFuncs:  k.Funcs,
+		Patched:    k.Patched,
+	}
+	u.Normal.declared = k.Normalized
+	u.Fields.Without = setOf(k.Without)
+	return u, u.deriveFields(k.Given, k.Legal, k.Migrations)
+}
+
+func setOf(texts []string) map[string]bool {
+	set := map[string]bool{}
+	for _, text := range texts {
+		set[text] = true
+	}
+	return set
+}
+
+// deriveFields computes the derived fields of the kind and returns any reasons why it cannot be
+// registered.
+func (k *Kind) deriveFields(given reflect.Value, legal map[string][]string, migrations []upcast.Migration) (problems []string) {
+	k.byType = map[reflect.Type]*EventType{}
+	k.Types = map[string]*EventType{}
+	k.Given = fieldsOf(given)
+	if k.Version == (savepoint.Version{}) {
+		k.Version = savepoint.V(1, 0, 0)
+	}
+	k.Packed = savepoint.PackVersion(k.Version)
+	if legal != nil {
+		k.Legal = map[string]map[string]bool{}
+		for from, tos := range legal {
+			k.Legal[from] = setOf(tos)
+		}
+	}
+
+	problem := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
+	k.validate(problem)
+	for events := given.FieldByName("Events").MapRange(); events.Next(); {
+		k.addEvent(events.Key().String(), events.Value().Interface(), problem)
+	}
+	problems = append(problems, k.examineTypes()...)
+	k.Migrations = upcast.NewGraph(migrations, problem)
+	k.Migrations.Check(k.Version, func(event string) bool { return k.Types[event] != nil }, problem)
+	return problems
+}
+
+// fieldsOf returns the fields of a Kind except Name, Version, Events and Migrations. A function is
+// represented by the address of its code.
+func fieldsOf(v reflect.Value) map[string]any {
+	fields := map[string]any{}
+	for i := range v.NumField() {
+		name := v.Type().Field(i).Name
+		f := v.Field(i)
+		switch {
+		case name == "Name" || name == "Version" || name == "Events" || name == "Migrations":
+		case f.Kind() == reflect.Func:
+			fields[name] = f.Pointer()
+		default:
+			fields[name] = f.Interface()
+		}
+	}
+	return fields
+}
+
+var nameRule = fmt.Sprintf("use 1 to %d bytes of UTF-8 without control characters", maxID)
+
+// validate reports problems with the kind. It does not check events or migrations.
+func (k *Kind) validate(problem func(string, ...any)) {
+	if err := checkName(k.Name); err != nil {
+		problem("kind name %q: %v: %s", k.Name, err, nameRule)
+	}
+	for _, name := range k.Former {
+		if err := checkName(name); err != nil {
+			problem("FormerNames: %q: %v: %s", name, err, nameRule)
+		}
+	}
+	if err := savepoint.ValidateStrategy(k.Strategy); err != nil {
+		problem("%v", err)
+	}
+	if !k.Phases && len(k.Final) > 0 {
+		problem("Final lists phases, but the kind has no Phase function: set Kind.Phase, or remove Final")
+	}
+	if err := validateConflictPolicy(k.onConflict, k.Merge != nil); err != nil {
+		problem("%v", err)
+	}
+	if k.revisions > savepoint.HashedRevisions {
+		problem("unknown revision naming %d: set Kind.Revisions to one of the RevisionNaming constants", uint8(k.revisions))
+	}
+}
+
+// examineTypes returns one line for each reason why the state or the events cannot be stored. If
+// there is none, it sets the kind's settler.
+func (k *Kind) examineTypes() []string {
+	var found []codec.Problem
+	examine := func(in string, t reflect.Type) {
+		for _, p := range codec.Examine(t) {
+			p.In = in
+			found = append(found, p)
+		}
+	}
+	examine("state", k.State)
+	for _, name := range slices.Sorted(maps.Keys(k.Types)) {
+		t := k.Types[name].Typ
+		if t.Kind() == reflect.Pointer {
+			t = t.Elem()
+		}
+		examine(fmt.Sprintf("event %q:", name), t)
+	}
+	if len(found) == 0 {
+		k.settler = codec.SettlerOf(k.State)
+		k.Cloner = codec.CopierOf(k.State)
+	}
+	return codec.Describe(found)
+}
+
+// SetDefaults fills in the kind's unset fields from the options, and returns any conflicts between
+// the two.
+func (k *Kind) SetDefaults(o *config.Options) (problems []string) {
+	config.OrDefault(&k.Strategy, o.Strategy)
+	k.Spread = k.Policy.Keep == 0 && o.DefaultKeep && savepoint.KeepsEvents(k.Strategy)
+	k.Adaptive = k.Policy.Events == 0 && o.DefaultEvents
+	k.Policy = k.Policy.Or(o.Snapshot)
+	if k.Retention.ArchiveAfter > 0 && !savepoint.KeepsEvents(k.Strategy) {
+		problems = append(problems, "Retention.ArchiveAfter is set, but a kind with strategy "+k.Strategy.String()+" keeps no records to archive: remove ArchiveAfter, or use the Hybrid strategy")
+	}
+	if k.Retention.ArchiveAfter == 0 && !o.Archives() { // Without a file, there is no default archive.
+		k.Retention.ArchiveAfter = config.DefaultRetentionPolicy.ArchiveAfter
+	}
+	k.Retention = k.Retention.Or(o.Retention)
+	_, served := o.Engine.(*admin.Client) // The server decrypts what it sends.
+	if k.Erasable && o.KeyStore == nil && !(served && o.ReadOnly) {
+		problems = append(problems, "Erasable is set, but there is no Options.KeyStore for the keys of its machines: set Options.KeyStore or KEY_STORE_URL")
+	}
+	if problems == nil && k.Retention.ArchiveAfter > 0 && !o.Archives() {
+		problems = append(problems, "Retention.ArchiveAfter is set, but there is no Options.Archive: set one, or set Options.Retention.ArchiveAfter to use a directory next to the file")
+	}
+	return problems
+}
+
+// Mismatches describes how u, a kind that is being registered a second time, differs from its first
+// registration, k. Functions are compared only by their code, because the variables that a closure
+// captures cannot be inspected.
+func (k *Kind) Mismatches(u *Kind) []string {
+	if k.State != u.State {
+		return []string{fmt.Sprintf("it is already registered with state type %s, not %s", k.State, u.State)}
+	}
+	if k.Patched != nil && u.Patched != nil && k.Patched.Shape != u.Patched.Shape {
+		return []string{"it is already registered with a different game type, or with different fields skipped"}
+	}
+	if k.Version != u.Version {
+		return []string{fmt.Sprintf("it is already registered with version %s, not %s", k.Version, u.Version)}
+	}
+	var problems []string
+	for name, t := range u.Types {
+		if old := k.Types[name]; old == nil || old.Typ != t.Typ {
+			problems = append(problems, fmt.Sprintf("it is already registered with a different type, or none, for event %q", name))
+		}
+	}
+	if len(problems) == 0 && len(k.Types) != len(u.Types) {
+		problems = append(problems, "it is already registered with more events")
+	}
+	for _, field := range slices.Sorted(maps.Keys(k.Given)) {
+		if !reflect.DeepEqual(k.Given[field], u.Given[field]) {
+			problems = append(problems, fmt.Sprintf("it is already registered with a different %s", field))
+		}
+	}
+	return problems
+}
+
+// Bind gives the kind its part of the database with which it is being registered.
+func (k *Kind) Bind(db *DB) {
+	k.Machines = new(MachineTable)
+	k.Callbacks = db.Callbacks
+	k.Timeout = db.Timeout
+	k.Seed = &db.Seed
+}
+
+// SetDroppers configures which fields may be skipped when states and events are decoded.
+func (k *Kind) SetDroppers() {
+	k.Fields.Drop = k.Fields.Dropper(k.Name, "")
+	for name, t := range k.Types {
+		t.Drop = k.Fields.Dropper(k.Name, name)
+	}
+}
+
+// PlanWrites decides what the writes of a kind need, so that each write does not have to ask.
+// Register calls it once the kind's settings and audits are known.
+func (k *Kind) PlanWrites() {
+	surface := codec.SurfaceOf(k.State)
+	for _, t := range k.Types {
+		switch {
+		case k.Patched != nil:
+			t.direct = true // A patch is immutable.
+		case flat(t.Typ):
+			t.copier = codec.FlatCopierOf(t.Typ) // The caller may reuse the memory of its strings.
+			t.direct = t.copier == nil
+		default:
+			t.copier = codec.SliceCopierOf(t.Typ)
+		}
+		if k.Patched == nil && !t.settled {
+			t.sharing.surface = surface
+		}
+		t.audited = t.audit.auditor != nil || t.audit.sharing != nil || k.audit.state != nil
+	}
+	if k.Labels != nil {
+		k.derive = append(k.derive, (*Draft).setLabels)
+	}
+	if k.Timer != nil {
+		k.derive = append(k.derive, func(d *Draft) error {
+			d.askTimer()
+			return nil
+		})
+	}
+}

@@ -1,0 +1,103 @@
+package core
+
+import (
+	"fmt"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+)
+
+// PhaseOf returns the phase of a value.
+func (k *Kind) PhaseOf(value any) (p string, err error) {
+	defer savepoint.Guard("Phase", &err)
+	return k.Phase(value), nil
+}
+
+// LearnPhases collects the phases that a machine of a kind with Legal may be in.
+func (k *Kind) LearnPhases() {
+	k.InPhases.Store(engine.OtherPhases, true)
+	for from, tos := range k.Legal {
+		k.InPhases.Store(from, true)
+		for to := range tos {
+			k.InPhases.Store(to, true)
+		}
+	}
+	if phase, err := k.FirstPhase(); err == nil {
+		k.InPhases.Store(phase, true)
+	}
+}
+
+// FirstPhase returns the phase of the state that New returns.
+func (k *Kind) FirstPhase() (phase string, err error) {
+	err = k.Callbacks.Run(func() error {
+		enc, err := k.First()
+		if err != nil {
+			return err
+		}
+		st, err := k.Decode(enc)
+		if err == nil {
+			phase, err = k.PhaseOf(k.Value(st))
+		}
+		return err
+	})
+	return phase, err
+}
+
+// Allowed reports whether Legal allows a phase transition.
+func (k *Kind) Allowed(from, to string) bool {
+	return from == to || k.Legal == nil || k.Legal[from][to] || k.leavesNewerPhase(from, to)
+}
+
+// leavesNewerPhase reports whether a transition leads from a phase of a release that was rolled back
+// to one that Legal lists.
+func (k *Kind) leavesNewerPhase(from, to string) bool {
+	return k.Fields.Waiver != nil && !k.KnowsPhase(from) && k.KnowsPhase(to)
+}
+
+// KnowsPhase reports whether Legal mentions a phase.
+func (k *Kind) KnowsPhase(phase string) bool {
+	_, known := k.InPhases.Load(phase)
+	return known
+}
+
+// setUpcastPhase updates the phase in the head of an upcast state, because migrations may rename
+// phases.
+func (k *Kind) setUpcastPhase(h *savepoint.Head, value any) {
+	if phase, err := k.PhaseOf(value); err == nil {
+		h.Phase = phase
+	}
+}
+
+// checkUpcastPhase returns an error if migrations have left a value in a phase that Legal does
+// not know.
+func (k *Kind) checkUpcastPhase(value any) error {
+	if k.Legal == nil {
+		return nil
+	}
+	phase, err := k.PhaseOf(value)
+	if err != nil {
+		return err
+	}
+	if k.KnowsPhase(phase) {
+		return nil
+	}
+	if k.Fields.AnyPhase {
+		_, logged := k.InPhases.LoadOrStore(phase, true)
+		if !logged {
+			k.Fields.Log.Warn("migrations leave machines in a phase that the application does not know, so those machines are stuck in that phase: list the phase in Kind.Legal, or rename it in the state migration", "kind", k.Name, "phase", phase)
+		}
+		return nil
+	}
+	return fmt.Errorf("the migrated state is in phase %q, which Legal does not list, so the machine could never leave that phase: list the phase, or rename it in the state migration", phase)
+}
+
+// RenamePhase recomputes the phase in h if the state was upcast, because migrations may rename
+// phases.
+func (db *DB) RenamePhase(k *Kind, h *savepoint.Head, st *any) {
+	if !h.Upcast {
+		return
+	}
+	if phase, err := db.PhaseOfRebuilt(k, h.ID, st); err == nil {
+		h.Phase = phase
+	}
+}

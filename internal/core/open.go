@@ -1,0 +1,77 @@
+package core
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/config"
+	"github.com/liap-tui/savepoint/internal/core/quarantine"
+	"github.com/liap-tui/savepoint/internal/run/async"
+	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/queue"
+	"github.com/liap-tui/savepoint/internal/run/task"
+	"github.com/liap-tui/savepoint/internal/service/health"
+	"github.com/liap-tui/savepoint/internal/service/hooks"
+	"github.com/liap-tui/savepoint/internal/service/outdated"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/storage/notes"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/sys/beside"
+)
+
+// A database is opened in three steps, between which package assembly adds the engine and the
+// services: New, DB.UseEngine and DB.Start.
+
+// New returns a database that has no engine yet. opt must have its defaults.
+func New(path string, opt config.Options, above Upcalls) *DB {
+	db := &DB{Path: path, Opt: opt, Above: above}
+	db.Quarantine = quarantine.New()
+	db.File = beside.Locate(atomicfile.Abs(path))
+	db.Dir = filepath.Dir(db.File.Home())
+	db.Logs, db.Log = async.NewLog(opt.Logger)
+	db.Opt.Logger = db.Log // also for the engine
+	db.Tasks = task.NewGroup(db.Log)
+	db.Background = db.Tasks.Context()
+	return db
+}
+
+// UseEngine reads what the engine has found on opening, and makes the notes available.
+func (db *DB) UseEngine() error {
+	db.Callbacks = callback.NewMarks(db.Opt.Waiting)
+	db.openNotes()
+	db.Report.Clean = true
+	if r, ok := contract.As[engine.Reporter](db.Eng); ok {
+		db.Report = r.OpenReport()
+	}
+	db.Metrics = NewMetrics()
+	db.Metrics.Size.Local = db.Opt.Engine == nil
+	return db.ReadEras()
+}
+
+// openNotes sets db.Notes.
+func (db *DB) openNotes() {
+	db.Notes = notes.Store{Log: db.Log, Engine: notes.BetweenCommits{
+		Engine: db.Eng, Commits: &db.Storing, MayWait: db.Callbacks.CheckAlone,
+		Checkpoint: func() (await func()) {
+			if file := db.FileEngine(); file != nil {
+				return file.RunningCheckpoint()
+			}
+			return nil
+		},
+	}}
+}
+
+// Start starts the cache and the committer. The services must exist by then.
+func (db *DB) Start() {
+	db.Committing, db.EndCommits = context.WithCancel(context.Background())
+	db.Timeout = NewEngineTimeout(db.Eng)
+	db.Outdated = outdated.NewTracker(db.Tasks, db.Log)
+	db.Health = health.New(db.Opt.Health, db.Metrics.Start)
+	db.Kinds.init(db)
+	db.Cache = NewCache(db.Opt.Cache, db.KeepSums)
+	db.Hooks = hooks.New(db.Opt.Hooks, db.Log)
+	db.Committer.Env = db.CommitEnv()
+	db.Committer.Began = db.Metrics.Start
+	db.Queue = queue.New(db.Opt.Queue, db.Opt.QueueBytes, db.Committer.CommitGroup)
+}

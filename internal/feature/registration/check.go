@@ -1,0 +1,281 @@
+package registration
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sort"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/migration"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/text/plural"
+	"github.com/liap-tui/savepoint/keystore"
+)
+
+// Check compares a kind with its note in the database, and completes the kind from that note. If the
+// kind cannot read what is stored, the error is usually a *KindError. The caller holds
+// db.Kinds.Registering.
+func Check(db *core.DB, k *core.Kind) error {
+	r := &checker{db: db, accepted: db.Opt.Acceptance(), probe: core.Attached[probing](db).notes}
+	for n := 1; ; n++ {
+		err := r.compareAndNote(db.Committing, k)
+		changedByOtherProcess := errors.Is(err, kindnote.ErrChanged)
+		if !changedByOtherProcess || n >= core.MaxConflicts {
+			return err
+		}
+	}
+}
+
+// A checker holds the state of one call of Check. With Options.ReadOnly it writes no note. With
+// Options.Shared it stores a note immediately, because other processes also register kinds.
+type checker struct {
+	db       *core.DB
+	accepted kindnote.Acceptance
+	probe    map[string][]byte // see probing
+}
+
+// compareAndNote checks a kind against its note in the file, and sets the kind's number. Changes to
+// the note are stored with the first write to a machine of the kind.
+func (r *checker) compareAndNote(ctx context.Context, k *core.Kind) error {
+	n, there, err := r.findNote(ctx, k)
+	if next := r.probe[k.Stored]; err == nil && next != nil {
+		n, err = kindnote.Parse(next)
+	}
+	if err == nil && n.Number == 0 {
+		n.Number, err = kindnote.NextNumber(ctx, r.db.Notes, r.db.Opt.ReadOnly)
+	}
+	if err != nil {
+		if _, refused := errors.AsType[*savepoint.KindError](err); refused {
+			return err
+		}
+		return savepoint.Outwardf("register %q: %w", k.Name, err)
+	}
+	k.Number = n.Number
+	k.IsNew = !there
+	k.RolledBack = n.Version > k.Packed || core.ImportedUntyped(&n)
+	k.Fields.Old = n.Old
+	k.Fields.Log = r.db.Log
+	k.Fields.Waiver = r.waiverFor(k, &n)
+	k.Fields.Accept = r.accepted.All || r.accepted.Mentions(k.Name) || k.Fields.Waiver != nil
+	k.Fields.AnyPhase = r.accepted.All
+	trimmed := r.withoutObsolete(ctx, k, n)
+	retired := trimmed != nil && !r.db.Opt.Shared
+	if retired {
+		n = *trimmed
+	}
+	k.Fields.Stored = n.Shapes
+	var problems []string
+	checks := []func(context.Context, *core.Kind, *kindnote.Note) ([]string, error){
+		r.checkVersions, r.checkEvents, r.checkSuccession, r.checkFields, r.checkGraphs, r.checkPhases, r.checkWaived,
+	}
+	for _, check := range checks {
+		found, err := check(ctx, k, &n)
+		if err != nil {
+			return savepoint.Outwardf("register %q: %w", k.Name, err)
+		}
+		sort.Strings(found)
+		problems = append(problems, found...)
+	}
+	if len(problems) > 0 {
+		r.completeAdvice(k, problems)
+		if trimmed != nil && r.db.Opt.Shared {
+			problems[len(problems)-1] += ifSharedAndEmpty
+		}
+		return &savepoint.KindError{Kind: k.Name, Problems: problems, Mismatch: !k.IsNew}
+	}
+	if k.RollbackTime, err = r.recordRollbackTime(ctx, k, &n); err != nil { // The checks must not rely on kind.readsAs.
+		return savepoint.Outwardf("register %q: %w", k.Name, err)
+	}
+	k.SetDroppers()
+	var changed bool
+	k.Shape, changed = addShapes(k, &n)
+	if !k.Untyped() {
+		changed = n.SetWriter(ownShapes(k), k.Fields.Lost, migration.Consent(k)) || changed
+	} else if !there {
+		n.AddGraph(core.UnknownGraph, k.Packed)
+	}
+	k.Fields.Stored = n.Shapes
+	if r.db.Opt.ReadOnly {
+		return nil
+	}
+	if changed || retired || !there {
+		err = r.db.Kinds.Unnoted.Add(k.Stored, &n)
+		if err == nil && r.db.Opt.Shared {
+			err = r.db.Kinds.Unnoted.StoreKind(ctx, r.db.Notes.Engine, k.Number)
+		}
+	}
+	if err == nil {
+		err = r.noteRenamed(ctx, k)
+	}
+	if err != nil {
+		return savepoint.Outwardf("register %q: %w", k.Name, err)
+	}
+	return nil
+}
+
+// addShapes adds the kind's version and types to a note. It returns the number of the state's shape
+// and reports whether the note changed.
+func addShapes(k *core.Kind, n *kindnote.Note) (shape uint32, changed bool) {
+	events := map[string]reflect.Type{}
+	for name, t := range k.Types {
+		events[name] = t.Typ
+	}
+	shape, changed = n.Add(k.Packed, k.State, events)
+	if k.Patched != nil && !k.Patched.Untyped {
+		changed = n.AddGraph(k.Patched.Shape, k.Packed) || changed
+	}
+	return shape, changed
+}
+
+// ownShapes returns a note with only the kind's current version and types.
+func ownShapes(k *core.Kind) *kindnote.Note {
+	n := &kindnote.Note{Events: map[string]string{}, Last: map[string]uint64{}}
+	addShapes(k, n)
+	return n
+}
+
+// checkVersions rejects a kind if stored machines have a newer version than the kind, or an older
+// version from which there is no migration path.
+func (r *checker) checkVersions(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
+	counts, err := engine.Versions(ctx, r.db.Kinds.Engine, k.Number, k.Packed)
+	for _, v := range core.InOrder(counts) {
+		_, err := k.Path(savepoint.UnpackVersion(v))
+		if errors.Is(err, savepoint.ErrNewer) && k.Fields.Waiver.Probes() { // The running release will convert them.
+			continue
+		}
+		if errors.Is(err, savepoint.ErrNewer) {
+			if savepoint.UnpackVersion(v).Major > k.Version.Major {
+				err = fmt.Errorf(`%w; to roll back, %s, or run "migrate <file.db> -kind %s -to %s" with the newer binary`, err, kindnote.CommandAdvice, k.Name, k.Version)
+			} else {
+				err = r.newerMinor(ctx, k, n, savepoint.UnpackVersion(v))
+			}
+			return nil, fmt.Errorf("the database has %s of version %s: %w", plural.Count(counts[v], "machine"), savepoint.UnpackVersion(v), err)
+		}
+		if err != nil {
+			advice := "add a migration, or keep the major version if you only added fields"
+			if last, ok := k.Migrations.LastStartBefore(savepoint.UnpackVersion(v)); ok {
+				advice = fmt.Sprintf("add a migration, or change From from %s to %s, which covers both, even if that version was rolled back", last, savepoint.UnpackVersion(v))
+			}
+			problems = append(problems, fmt.Sprintf("the database has %s of version %s, but the application declares %s, and there is no migration path between them: %s", plural.Count(counts[v], "machine"), savepoint.UnpackVersion(v), k.Version, advice))
+		}
+	}
+	return problems, err
+}
+
+// newerMinor returns the error for machines of a newer minor version. To find the fields that the
+// operator would have to accept, it changes k, which must not be registered afterwards.
+func (r *checker) newerMinor(ctx context.Context, k *core.Kind, n *kindnote.Note, stored savepoint.Version) error {
+	k.Fields.Accept = true
+	// The version is the reason to report. Any others follow once it is accepted.
+	_, _ = r.checkEvents(ctx, k, n)
+	_, _ = r.checkFields(ctx, k, n)
+	_, _ = r.checkGraphs(ctx, k, n)
+	advice := kindnote.CommandAdvice
+	if !k.Fields.LacksEvent {
+		advice = kindnote.RollbackAdvice + " of any added fields" + r.accepted.Advice(k.Name, k.Fields.Lost)
+	}
+	return fmt.Errorf("%w: the data has version %s, but the application has %s: to roll back, %s", savepoint.ErrNewer, stored, k.Version, advice)
+}
+
+// checkEvents rejects a kind that lacks an event for which records are stored, unless a migration
+// renames or drops the event. It reads all records of the kind only if a previously registered
+// event is missing and has no migration.
+func (r *checker) checkEvents(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
+	counts := map[string]int{}
+	for name := range n.Events {
+		if k.Types[name] != nil {
+			continue
+		}
+		outgrown := k.Outgrown(name, n.Last[name])
+		if waived := (!outgrown || n.Last[name] > k.Packed) && k.Fields.Waiver.Event(name); !outgrown && !waived {
+			counts[name] = 0
+		}
+	}
+	if len(counts) == 0 {
+		return nil, nil
+	}
+	var keys []string
+	prefix := k.KeyOf("")
+	if err := r.db.Kinds.Engine.Scan(ctx, prefix, "", 0, func(key string, _ engine.Head) error {
+		keys = append(keys, key)
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+	there := map[string]bool{}
+	complete := true // False if a machine was skipped for lack of its key; it could contain the event.
+	for _, key := range keys {
+		log := machinelog.Log{Source: r.db.Kinds.Engine, Key: key}
+		if _, err := log.Walk(ctx, machinelog.Records(0, engine.All).DespiteHead(), func(e *machinelog.Entry) error {
+			if env := e.Record; env != nil {
+				if _, lost := counts[env.Name]; lost {
+					there[env.Name] = true
+					if !k.Takes(env.Version, env.Name) {
+						counts[env.Name]++
+					}
+				}
+			}
+			return nil
+		}); errors.Is(err, keystore.ErrNoKey) {
+			complete = false
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	for name, c := range counts {
+		if c > 0 {
+			k.Fields.LacksEvent = true
+			problems = append(problems, fmt.Sprintf("the database has %s of event %q, which the kind does not list: list it, or add migrations that rename or drop it; if this is a rollback, %s", plural.Count(c, "record"), name, kindnote.CommandAdvice))
+		} else if complete && !there[name] {
+			delete(n.Events, name)
+			delete(n.Last, name)
+		}
+	}
+	return problems, nil
+}
+
+// checkPhases rejects a kind whose Legal omits a phase that machines are in, because they could
+// never leave it. After a rollback to this version, it ignores the machines of this and older
+// versions, because the engine may still count them under the newer version's phase names.
+func (r *checker) checkPhases(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
+	if k.Legal == nil {
+		return nil, nil
+	}
+	k.LearnPhases()
+	if w := k.Fields.Waiver; w != nil && !w.Probes() {
+		for _, phase := range slices.DeleteFunc(slices.Clone(w.Given.Phases), k.KnowsPhase) {
+			w.Phase(phase) // No machine may be in it now, but an undo can return there.
+		}
+	}
+	counts, err := r.db.Kinds.Engine.Counts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	stuck := map[string]int64{}
+	for _, c := range counts {
+		if c.Kind != k.Number || c.Deleted || k.KnowsPhase(c.Phase) || k.Upcasts(c.Schema) {
+			continue
+		}
+		if !k.Fields.Waiver.Phase(c.Phase) && !(k.RolledBack && c.Schema <= k.Packed) {
+			stuck[c.Phase] += c.Machines
+		}
+	}
+	for phase, n := range stuck {
+		if k.Fields.AnyPhase {
+			r.db.Log.Warn("machines are in a phase that the application does not know, so they cannot leave it: list the phase in Kind.Legal, or rename it in a state migration", "kind", k.Name, "phase", phase, "machines", n)
+			continue
+		}
+		problems = append(problems, fmt.Sprintf("the database has %s in phase %q, which Legal does not list, so %s: list the phase, or add a state migration that renames it", plural.Count(n, "machine"), phase, plural.Pick(n, "it could never leave that phase", "they could never leave it")))
+		problems[len(problems)-1] += "; if this is a rollback, " + kindnote.CommandAdvice
+		if k.Fields.Accept && !k.Fields.LacksEvent {
+			problems[len(problems)-1] += ", or also set " + kindnote.AcceptVariable + "=true"
+		}
+	}
+	return problems, nil
+}

@@ -1,0 +1,208 @@
+package registration
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/codec/graph"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/migration"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// This file checks which stored fields a kind would lose, or would take for fields of its own.
+
+// checkFields rejects a kind that would lose fields that may be stored in the file.
+func (r *checker) checkFields(_ context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
+	lost, err := n.LostFields(readerOf(k).readsUnchanged, k.Fields.Without)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range lost {
+		if f.What != codec.Gone || !r.acceptLoss(k, f.String(), "type", f.From) {
+			problems = append(problems, f.Problem())
+		}
+	}
+	inMessages, err := n.LostMessageFields(readerOf(k).readsMessages, k.Fields.Without)
+	for _, f := range inMessages {
+		if !r.acceptLoss(k, f.Path, "name", f.Name) {
+			problems = append(problems, f.Problem()+ifRollback)
+		}
+	}
+	return problems, err
+}
+
+// ifRollback ends a problem about a lost field that may have been either removed by this release or
+// added by a newer one.
+const ifRollback = "; if this is a rollback, " + kindnote.RollbackAdvice
+
+// acceptLoss records that a kind lacks a stored field, and reports whether the operator has
+// accepted that. If so, it lets the kind drop the field, and logs the consequences with attrs.
+func (r *checker) acceptLoss(k *core.Kind, field string, attrs ...any) bool {
+	k.Fields.Lost = migration.AppendNew(k.Fields.Lost, field)
+	waived, why := k.Fields.Waiver.Field(field), "AcceptLossOf is set"
+	switch {
+	case waived:
+		why = "the command rollback has accepted that"
+	case !r.accepted.Covers(k.Name, field):
+		return false
+	case r.accepted.Blanket(k.Name):
+		why = "AcceptLostFields is set"
+	}
+	k.Fields.Without[field], k.Fields.Lossy = true, true
+	key, text := "field", "this release lacks a stored field; "+why+", so machines lose the field at their next write"
+	if !isField(k, field) {
+		key, text = "name", "this release lacks a registered type or external value; "+why+", so it loads as nil, and machines lose it at their next write"
+	}
+	if k.Patched == nil && savepoint.KeepsEvents(k.Strategy) && !waived {
+		text += ", and replays are wrong if the newer Apply used it"
+	}
+	r.db.Log.Warn(text, append([]any{"kind", k.Name, key, field}, attrs...)...)
+	return true
+}
+
+// isField reports whether a name from Kind.Without refers to a field, and not to a registered type
+// or an external value.
+func isField(k *core.Kind, name string) bool {
+	_, isType := codec.VariantOfPath(name[max(0, strings.LastIndex(name, ".(")+1):]) // It may follow an event's name.
+	return !isType && !slices.ContainsFunc(k.Fields.Stored, func(s kindnote.Shape) bool {
+		return s.Event == record.GraphShape && graph.NilIfLost(s.Text, name)
+	})
+}
+
+// completeAdvice adds the setting that accepts all of a kind's lost fields to the last problem that
+// suggests accepting one. If the kind would not start with that setting, it removes the suggestions.
+func (r *checker) completeAdvice(k *core.Kind, problems []string) {
+	for i, problem := range slices.Backward(problems) {
+		if k.Fields.LacksEvent {
+			problems[i] = strings.Replace(problem, kindnote.RollbackAdvice, kindnote.CommandAdvice, 1)
+		} else if strings.HasSuffix(problem, kindnote.RollbackAdvice) {
+			problems[i] += r.accepted.Advice(k.Name, k.Fields.Lost)
+			return
+		}
+	}
+}
+
+// checkSuccession compares a kind with the previous release. It rejects fields that take the names
+// of retired ones, and records the new losses that a blanket acceptance hides. It must run before
+// any loss is accepted.
+func (r *checker) checkSuccession(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
+	if k.Untyped() {
+		return nil, nil
+	}
+	for _, s := range n.Successions(ownShapes(k), readerOf(k).readsUnchanged) {
+		if r.accepted.Blanket(k.Name) {
+			for _, field := range slices.DeleteFunc(goneSince(k, s.Previous), s.Accepted) {
+				k.Fields.Hidden = migration.AppendNew(k.Fields.Hidden, field)
+			}
+		}
+		what := "the state"
+		if s.Now.Event != "" && s.Now.Event != record.GraphShape {
+			what = fmt.Sprintf("event %q", s.Now.Event)
+		}
+		for _, field := range slices.DeleteFunc(reusedIn(k, &s), s.Accepted) {
+			problems = append(problems, fmt.Sprintf("%s: the new field %s would get the stored values of an earlier field of that name: "+
+				"choose a different name, or add a migration of %[1]s", what, field))
+		}
+	}
+	if len(problems) > 0 && !r.db.Opt.Shared && r.isEmpty(ctx, k) {
+		return nil, nil
+	}
+	return problems, nil
+}
+
+// reusedIn returns the new fields that would be decoded from retired ones. A shape that cannot be
+// read is left for the other checks to report.
+func reusedIn(k *core.Kind, s *kindnote.Succession) (fields []string) {
+	for _, earlier := range s.Earlier {
+		var paths []string
+		if s.Now.Event == record.GraphShape {
+			if _, t := readerOf(k).readsUnchanged("", earlier.Versions[0]); t != nil {
+				paths, _ = k.Patched.Codec.ReusedFields(earlier.Text, s.Previous.Text)
+			}
+		} else if !strings.HasPrefix(s.Now.Event, record.MessagesShape) { // Messages store no names.
+			paths, _ = codec.ReusedFields(earlier.Text, s.Previous.Text, s.Now.Text)
+		}
+		for _, path := range paths {
+			fields = migration.AppendNew(fields, s.Field(path))
+		}
+	}
+	return fields
+}
+
+// goneSince returns the fields of a shape with one version that the kind would lose. A shape that
+// cannot be read is left for the other checks to report.
+func goneSince(k *core.Kind, s kindnote.Shape) (fields []string) {
+	if s.Event == record.GraphShape {
+		losses, _ := k.GraphLosses(s.Versions[0], []string{s.Text})
+		for _, loss := range losses {
+			if loss.Severity == graph.Fatal {
+				fields = append(fields, loss.Name)
+			}
+		}
+		return fields
+	}
+	n := kindnote.Note{Shapes: []kindnote.Shape{s}}
+	lost, _ := n.LostFields(readerOf(k).readsUnchanged, k.Fields.Without)
+	for _, f := range lost {
+		fields = append(fields, f.String())
+	}
+	inMessages, _ := n.LostMessageFields(readerOf(k).readsMessages, k.Fields.Without)
+	for _, f := range inMessages {
+		fields = append(fields, f.Path)
+	}
+	return fields
+}
+
+// checkGraphs checks a kind of package keep against the stored shapes of its game type. It returns
+// a problem for each piece of stored data that the current types would lose.
+func (r *checker) checkGraphs(_ context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
+	if k.Patched == nil || k.Patched.Untyped {
+		return nil, nil
+	}
+	k.Warnings = nil
+	if k.Tolerant() {
+		for _, doubt := range k.Patched.Doubts {
+			k.Warnings = append(k.Warnings, graph.Loss{Problem: doubt, Severity: graph.Tolerated})
+		}
+	} else {
+		problems = slices.Clone(k.Patched.Doubts)
+	}
+	shapes := map[uint64][]string{}
+	for _, s := range n.Shapes {
+		for _, version := range s.Versions {
+			if s.Event == record.GraphShape && s.Text != core.UnknownGraph {
+				shapes[version] = append(shapes[version], s.Text)
+			}
+		}
+	}
+	for _, version := range slices.Sorted(maps.Keys(shapes)) {
+		losses, err := k.GraphLosses(version, shapes[version])
+		if err != nil {
+			return nil, fmt.Errorf("%w: cannot read the stored schema of the games: %w", savepoint.ErrCorrupt, err)
+		}
+		for _, loss := range losses {
+			if loss.Severity == graph.Fatal && loss.Name != "" {
+				loss.Problem += ifRollback
+			}
+			switch {
+			case loss.Severity == graph.Unnamed:
+				k.Patched.Codec.WatchExternal(loss.Name)
+			case loss.Severity == graph.Notable && version != k.Packed:
+			case loss.Severity != graph.Fatal:
+				k.Warnings = append(k.Warnings, loss)
+			case loss.Name != "" && r.acceptLoss(k, loss.Name):
+				k.Patched.AcceptLoss(loss.Name)
+			case !slices.Contains(problems, loss.Problem):
+				problems = append(problems, loss.Problem)
+			}
+		}
+	}
+	return problems, nil
+}

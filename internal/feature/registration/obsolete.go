@@ -1,0 +1,59 @@
+package registration
+
+import (
+	"context"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// withoutObsolete returns the note of a kind without the stored shapes that conflict with its
+// types, if the kind has no machines, and otherwise nil. The other shapes stay, because a rollback
+// uses them. The command rollback keeps all of them, because the running release may yet create a
+// machine.
+func (r *checker) withoutObsolete(ctx context.Context, k *core.Kind, n kindnote.Note) *kindnote.Note {
+	if len(n.Shapes) == 0 || r.probe != nil || k.Untyped() || !r.isEmpty(ctx, k) {
+		return nil
+	}
+	if retired := n.Retire(func(n *kindnote.Note) bool { return conflictsWith(k, n) }); !retired {
+		return nil
+	}
+	return &n
+}
+
+// isEmpty reports whether a kind is known to have no machines. Deleted and archived machines count,
+// because their records can still be read.
+func (r *checker) isEmpty(ctx context.Context, k *core.Kind) bool {
+	counts, err := r.db.Kinds.Engine.Counts(ctx)
+	mayBelong := func(c engine.Count) bool { return c.Kind == k.Number || c.Kind == 0 } // Kind 0 counts corrupt heads.
+	if err != nil || slices.ContainsFunc(counts, mayBelong) {
+		return false
+	}
+	found := false // A corrupt head may not be counted at all.
+	err = r.db.Kinds.Engine.Scan(ctx, k.KeyOf(""), "", 1, func(string, engine.Head) error {
+		found = true
+		return nil
+	})
+	return err == nil && !found
+}
+
+// conflictsWith reports whether Register would object to a note with one shape of one version. A
+// shape that cannot be read is left for Register to report.
+func conflictsWith(k *core.Kind, n *kindnote.Note) bool {
+	if s := n.Shapes[0]; s.Event == record.GraphShape {
+		if k.Patched == nil { // The kind no longer belongs to package keep.
+			return true
+		}
+		losses, _ := k.GraphLosses(s.Versions[0], []string{s.Text})
+		return len(losses) > 0
+	}
+	fields, _ := n.LostFields(readerOf(k).readsUnchanged, k.Fields.Without)
+	inMessages, _ := n.LostMessageFields(readerOf(k).readsMessages, k.Fields.Without)
+	return len(fields)+len(inMessages) > 0
+}
+
+// ifSharedAndEmpty ends the problems of a kind that has no machines in a shared database.
+const ifSharedAndEmpty = "; the kind has no machines, but its stored types apply because of Options.Shared (see savepoint.Register)"
