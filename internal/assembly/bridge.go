@@ -208,7 +208,7 @@ func (b Bridged) Decode(kind string, encoded []byte) (any, error) {
 
 func (b Bridged) MayWait() error { return savepoint.Outward(b.DB.Callbacks.Check()) }
 
-func (b Bridged) UnderTest(kind string) bool { return b.DB.Kinds.Find(kind).Normal.Testing.Load() }
+func (b Bridged) UnderTest(kind string) bool { return b.DB.Kinds.Find(kind).UnderTest() }
 
 func (b Bridged) CheckReader(kind, id string, r *bridge.Reader, state any, call func()) {
 	feed.CheckSee(b.DB, b.DB.Kinds.Find(kind), id, r, state, call)
@@ -261,12 +261,12 @@ func (b Bridged) ScrubOnce() {
 	b.DB.Scrub.Run(context.Background(), store)
 }
 
-func (b Bridged) CheckNormalized(kind string) { b.DB.Kinds.Find(kind).Normal.Testing.Store(true) }
+func (b Bridged) CheckNormalized(kind string) { b.DB.Kinds.Find(kind).CheckNormalized() }
 func (b Bridged) CheckAllRules(kind string)   { verification.CheckAllRules(b.DB.Kinds.Find(kind)) }
 func (b Bridged) SetLargeKind(machines int64) { b.DB.Catalog.SetLargeKind(machines) }
-func (b Bridged) FixSeed(seed *uint64)        { b.DB.Seed.Value.Store(seed) }
+func (b Bridged) FixSeed(seed *uint64)        { b.DB.FixSeed(seed) }
 
-func (b Bridged) SpendDigestBudget(kind string) { b.DB.Kinds.Find(kind).Digests.Spend(0, 1<<50) }
+func (b Bridged) SpendDigestBudget(kind string) { b.DB.Kinds.Find(kind).SpendDigestBudget() }
 
 // The code below describes a database and its options to package protection, which checks deploys.
 

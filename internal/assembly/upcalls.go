@@ -8,12 +8,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/feature/timers"
+	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
 )
 
 // upcalls implements [core.Upcalls].
 type upcalls struct{}
 
-func (upcalls) NextTimer(d *core.Draft) core.DraftTimer { return timers.NextTimer(d) }
+func (upcalls) NextTimer(d *core.Draft) (scheduler.Timer, core.TimerOutcome) {
+	return timers.NextTimer(d)
+}
 
 func (upcalls) StateAt(ctx context.Context, db *core.DB, at core.Address, seq uint64) (any, error) {
 	_, st, err := history.At(ctx, db, at.Kind, at.ID, history.AtSeq(seq))

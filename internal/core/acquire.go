@@ -397,6 +397,15 @@ func (m *Machine) AwaitQueued(ctx context.Context) error {
 	return nil
 }
 
+// AwaitStored is like AwaitQueued, but also returns an error if one of the steps was not stored.
+func (m *Machine) AwaitStored(ctx context.Context) error {
+	err := m.AwaitQueued(ctx)
+	if err == nil && m.Failed.Load() {
+		return ErrEarlierFailed
+	}
+	return err
+}
+
 // Release unlocks m and reports its size to the cache. A machine that does not exist or is not
 // loaded is removed from the cache.
 func (db *DB) Release(m *Machine) {

@@ -118,7 +118,7 @@ func (d *Draft) stateBefore(t *EventType) []byte {
 	if !k.roundTrips(d.Value()) { // A second run would start from a different state.
 		return nil
 	}
-	return EncodeOrNil(k, d.M.Live)
+	return k.EncodeOrNil(d.M.Live)
 }
 
 // sampleSecondRun reports whether the next event of type t is to get a second run, and if so counts
@@ -158,7 +158,7 @@ func (d *Draft) runAgain(t *EventType, before []byte) {
 		seq:    d.Seq,
 		record: bytes.Clone(d.Made.Records[len(d.Made.Records)-1]),
 		before: before,
-		after:  EncodeOrNil(k, d.M.Live),
+		after:  k.EncodeOrNil(d.M.Live),
 		at:     time.Now(),
 	}
 	first := r.made.Add(1) == 1
@@ -276,7 +276,7 @@ func findNondeterministic(db *DB, m *Machine, d *Draft, next *record.Envelope) {
 			if err := r.ApplyTail(1, func(int) []byte { return b }); err != nil {
 				return
 			}
-			after[i] = EncodeOrNil(k, r.St)
+			after[i] = k.EncodeOrNil(r.St)
 		}
 		state = after[0]
 		seq++

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/run/logonce"
 	"github.com/liap-tui/savepoint/internal/run/sampling"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -192,7 +193,7 @@ func replayedState(db *DB, m *Machine, d *Draft, next *record.Envelope, live []b
 	if err != nil {
 		return nil
 	}
-	if m.Kind.sameStates(first, live) {
+	if compare.Same(m.Kind, first, live) {
 		return live // The caller's next comparison is then trivial, even for maps.
 	}
 	if m.separateFromReplay(db, value, live) {
@@ -207,7 +208,7 @@ func replayedState(db *DB, m *Machine, d *Draft, next *record.Envelope, live []b
 		if err != nil {
 			return nil
 		}
-		if !m.Kind.sameStates(first, again) {
+		if !compare.Same(m.Kind, first, again) {
 			findNondeterministic(db, m, d, next)
 			return nil
 		}
@@ -264,7 +265,7 @@ func (db *DB) lend(k *Kind, id string, st *any, compare bool) *loan {
 
 // newLoan is separate from lend so that lend is inlined.
 func newLoan(db *DB, k *Kind, id string, st *any) *loan {
-	before := EncodeOrNil(k, *st)
+	before := k.EncodeOrNil(*st)
 	if before == nil {
 		return nil
 	}

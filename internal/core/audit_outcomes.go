@@ -74,7 +74,7 @@ func (d *Draft) storedOutcome(ctx context.Context, reason string) (*record.Outco
 	if old == nil { // A corrupt one must be replaceable.
 		return nil, nil
 	}
-	if reason == ReasonRebuilt { // The earlier state may have changed too.
+	if reason == record.Rebuilt { // The earlier state may have changed too.
 		old.Outcome.Before = record.StateSum{}
 	}
 	return &old.Outcome, nil
@@ -139,7 +139,7 @@ func (m *Machine) rescue() {
 	if !m.written || m.Seq == m.H.Snapshot || k.Undecodable(k.Value(m.Live)) != nil {
 		return
 	}
-	if enc := EncodeOrNil(k, m.Live); enc != nil {
+	if enc := k.EncodeOrNil(m.Live); enc != nil {
 		m.Encoded = encodedState{State: enc, Seq: m.Seq}
 		m.dependsOn = record.TagNondeterministic
 	}
@@ -165,6 +165,9 @@ type Outcomes struct {
 	seqs   []uint64
 	listed uint64 // the seq of the machine when seqs was read
 }
+
+// Outcomes returns the outcomes that are stored in the log.
+func (l StoredLog) Outcomes() *Outcomes { return &Outcomes{Log: l} }
 
 // Apply is like r.apply, but if record seq is a nondeterministic event with a stored snapshot, it
 // takes the state from that snapshot.

@@ -76,7 +76,7 @@ func (db *DB) StoreAtClose(ctx context.Context, machines []*Machine) error {
 		if !due {
 			return nil, nil
 		}
-		return db.Write(ctx, Request{Address: m.Kind.At(m.ID), Op: OpFlush, Opt: savepoint.DefaultWriteOptions}, func(d *Draft) error {
+		return db.Write(ctx, m.Kind.At(m.ID), OpFlush, savepoint.DefaultWriteOptions, func(d *Draft) error {
 			switch {
 			case !d.M.Exists():
 				return nil

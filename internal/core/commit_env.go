@@ -71,6 +71,17 @@ func (db *DB) fileStopped() error {
 	return nil
 }
 
+// Stopped returns the reason why the database has stopped writing, or nil.
+func (db *DB) Stopped() error {
+	if cause := db.Committer.Stopped.Load(); cause != nil {
+		return *cause
+	}
+	return nil
+}
+
+// CommitRunning reports whether the engine is storing a group.
+func (db *DB) CommitRunning() bool { return db.Committer.Since.Load() != 0 }
+
 // StopAndWakeReaders ends all writing from outside the committer's goroutine. It also wakes the
 // readers that are waiting for records, which the committer does only after a group.
 func (db *DB) StopAndWakeReaders(cause error) {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
 	"github.com/liap-tui/savepoint/internal/run/sampling"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -147,6 +146,9 @@ func (d *Draft) free() {
 // Value returns the live *S.
 func (d *Draft) Value() any { return d.M.Kind.Value(d.M.Live) }
 
+// Record returns the encoding of a record that the draft has added. The draft owns the bytes.
+func (d *Draft) Record(seq uint64) []byte { return d.Made.Records[seq-d.M.Seq-1] }
+
 // ValueForCallback returns the *S that a callback sees. For a deleted machine, that is the state
 // that the next event starts from.
 func (d *Draft) ValueForCallback() any {
@@ -208,8 +210,8 @@ func (d *Draft) Replace(reason string, enc []byte) error {
 	if err != nil {
 		return err
 	}
-	saved := reason == ReasonSaved
-	recreates := d.H.Deleted && (saved || reason == ReasonCreated)
+	saved := reason == record.Saved
+	recreates := d.H.Deleted && (saved || reason == record.Created)
 	if recreates && k.Upcasts(d.H.Version) {
 		d.KeepOlder() // A rollback has to find the machine deleted, even after a compaction.
 	}
@@ -222,10 +224,10 @@ func (d *Draft) Replace(reason string, enc []byte) error {
 	if err != nil {
 		return err
 	}
-	env := d.Envelope(ReplacedName)
+	env := d.Envelope(record.Replaced)
 	env.Reason = reason
 	env.Payload = enc
-	env.Joint = env.Joint && reason != ReasonMigrated // A migration is stored in a step of its own.
+	env.Joint = env.Joint && reason != record.Migrated // A migration is stored in a step of its own.
 	if saved && k.Strategy == savepoint.Versioned {
 		if env.RevisionName, err = revisionName(k, d.H.RevisionName, d.Now, d.Value(), enc); err != nil {
 			return err
@@ -363,7 +365,7 @@ func (d *Draft) remove() error {
 // Tombstone adds the record that marks the machine as deleted, and labels it with the given version
 // of the kind.
 func (d *Draft) Tombstone(version uint64, newer *record.Newer) error {
-	env := d.Envelope(DeletedName)
+	env := d.Envelope(record.Deleted)
 	env.Version = version
 	env.Newer = newer
 	d.H.FollowLife(&env)
@@ -375,7 +377,7 @@ func (d *Draft) Mark(seq uint64, problem string) error {
 	if err := d.Migrate(); err != nil {
 		return err
 	}
-	env := d.Envelope(MarkedName)
+	env := d.Envelope(record.Marked)
 	env.Mark = seq
 	env.Error = problem
 	d.SetErrorMark(seq)
@@ -444,7 +446,7 @@ func (d *Draft) MigrateHere(opts ...savepoint.WriteOption) error {
 	opts = append(opts, savepoint.OriginSystem, savepoint.Cause(cause))
 	previous := d.SetOptions(savepoint.NewWriteOptions(opts))
 	defer d.SetOptions(previous)
-	if err := d.Replace(ReasonMigrated, enc); err != nil {
+	if err := d.Replace(record.Migrated, enc); err != nil {
 		return err
 	}
 	if k.Strategy == savepoint.EventSourced { // Only Snapshot stores snapshots here, and the record holds the state.
@@ -453,7 +455,7 @@ func (d *Draft) MigrateHere(opts ...savepoint.WriteOption) error {
 	if d.Back != nil { // Snapshots of alternating versions would never be pruned.
 		return nil
 	}
-	return d.Snapshot(ReasonMigrated, nil)
+	return d.Snapshot(record.Migrated, nil)
 }
 
 // Envelope returns the envelope of a new record, without a payload.
@@ -503,9 +505,9 @@ func (d *Draft) AddRecord(env *record.Envelope, legal bool) error {
 		}
 	}
 	state.To(Borrower{Function: "Validate"}, func() { err = k.Valid(d.Value()) })
-	if err != nil && env.Name != DeletedName && env.Name != MarkedName {
+	if err != nil && env.Name != record.Deleted && env.Name != record.Marked {
 		invalid := fmt.Errorf("the state after %q is not valid: %w", env.Name, err)
-		if env.Reason != "" && env.Reason != ReasonSaved { // The library created this state, so it is not a refusal.
+		if env.Reason != "" && env.Reason != record.Saved { // The library created this state, so it is not a refusal.
 			return invalid
 		}
 		return d.refusal(env.Name, err, invalid)
@@ -752,7 +754,7 @@ func (d *Draft) prepareForEvent() error {
 	if err != nil {
 		return err
 	}
-	return d.Replace(ReasonCreated, enc)
+	return d.Replace(record.Created, enc)
 }
 
 // timeOfRecords returns the timestamp for a write's records, in microseconds since 1970. It
@@ -776,41 +778,4 @@ func storedNow(t time.Time) (int64, error) {
 		return 0, fmt.Errorf("the time %v from Options.Now cannot be stored: use one within 290,000 years of 1970", t)
 	}
 	return us, nil
-}
-
-// A DraftTimer is the timer that a machine will have once a draft is accepted.
-type DraftTimer struct {
-	scheduler.Timer
-	Outcome uint8
-}
-
-// The results of calling Kind.Timer on a draft's new state; see askTimer.
-const (
-	timerUnchanged = iota
-	TimerUnknown
-	TimerNone
-	TimerSet
-)
-
-// askTimer calls Kind.Timer on the draft's new state, and saves the result in d.timer for
-// noteTimer.
-func (d *Draft) askTimer() {
-	k := d.M.Kind
-	if k.Timer == nil || !k.Timers.Running() || d.Seq == d.M.Seq {
-		return
-	}
-	d.timer = d.DB.Above.NextTimer(d)
-}
-
-// noteTimer passes the result of askTimer to the kind's timer queue. It is called once the draft is
-// accepted.
-func (d *Draft) noteTimer() {
-	switch q := &d.M.Kind.Timers; d.timer.Outcome {
-	case TimerUnknown:
-		q.Recheck(d.M.ID)
-	case TimerNone:
-		q.Clear(d.M.ID, d.timer.State)
-	case TimerSet:
-		q.Set(d.M.ID, d.timer.Timer)
-	}
 }

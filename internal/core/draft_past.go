@@ -157,7 +157,7 @@ func (d *Draft) ReplayEvent(env *record.Envelope) error {
 // keys and the next snapshot. An ordinary write decides these first, and derives the record.
 func (d *Draft) Follow(env *record.Envelope) {
 	d.H.Follow(env, 0)
-	d.key.ends = env.Name == ReplacedName && EndsWrite(env)
+	d.key.ends = env.Name == record.Replaced && EndsWrite(env)
 	d.Snaps.revised = env.Revision != 0 && d.M.Kind.Strategy == savepoint.Versioned
 	d.followUnwalked(env)
 }
@@ -166,4 +166,17 @@ func (d *Draft) Follow(env *record.Envelope) {
 // event in env. A snapshot would normalize it, and later events could then replay differently.
 func (d *Draft) followUnwalked(env *record.Envelope) {
 	d.Snaps.optional = env.Unwalked && savepoint.KeepsEvents(d.M.Kind.Strategy)
+}
+
+// HasSnapshot reports whether the draft has a snapshot of its current state.
+func (d *Draft) HasSnapshot() bool { return d.Snaps.Current }
+
+// SkipInReplays keeps the draft's records from being replayed onto the machine's state in memory.
+func (d *Draft) SkipInReplays() { d.SetEncoded(d.M.Encoded.State) }
+
+// MayLeaveUnwalked reports whether all replays agree if the state is not normalized after the next
+// event. They do not if one starts from an encoding of a state that violates Kind.Normalized.
+func (d *Draft) MayLeaveUnwalked() bool {
+	encoded := d.H.Snapshot == d.Seq || d.M.Encoded.Current(d.Seq)
+	return !encoded || d.M.Walked || d.M.CheckSkipped()
 }

@@ -42,7 +42,7 @@ func setMeta(m *savepoint.Meta, kind, id string, seq uint64, e *record.Envelope)
 	put(&m.To, e.To)
 	put(&m.Actor, e.Actor)
 	if e.Reason == "" && seq == 1 {
-		put(&m.Reason, ReasonCreated)
+		put(&m.Reason, record.Created)
 	} else {
 		put(&m.Reason, e.Reason)
 	}

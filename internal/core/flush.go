@@ -144,7 +144,7 @@ func (db *DB) save(ctx context.Context, k *Kind, id string, last *Ack) error {
 
 // goSave queues a step that stores the unsaved writes of a machine.
 func (db *DB) goSave(ctx context.Context, k *Kind, id string) *Ack {
-	return db.Write(ctx, Request{k.At(id), OpFlush, savepoint.DefaultWriteOptions}, func(d *Draft) error {
+	return db.Write(ctx, k.At(id), OpFlush, savepoint.DefaultWriteOptions, func(d *Draft) error {
 		if d.M.Unsaved == nil {
 			return nil
 		}

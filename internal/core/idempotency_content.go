@@ -8,9 +8,11 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/upcast"
 )
 
@@ -71,7 +73,7 @@ type keyedContent struct {
 // name returns the name of the write's record.
 func (c *keyedContent) name() string {
 	if c.typ == nil {
-		return ReplacedName
+		return record.Replaced
 	}
 	return c.typ.Name
 }
@@ -99,7 +101,7 @@ func (c *keyedContent) forms(version uint64) (forms []kindnote.Shape) {
 		forms = append(forms, c.form())
 	}
 	for _, s := range c.Kind.Fields.Stored {
-		name := ReplacedName
+		name := record.Replaced
 		if s.Event == "" {
 			s.Event = name
 		} else {
@@ -205,7 +207,7 @@ func (c *keyedContent) caveat(k *KnownKey) string {
 // the result has the content's type.
 func (c *keyedContent) upcast(k *KnownKey, name string, payload []byte) (up []byte, ok bool) {
 	var err error
-	if name == ReplacedName {
+	if name == record.Replaced {
 		up, err = c.State(k.Seq, k.Version, payload)
 	} else {
 		name, up, err = c.event(k.Seq, k.Version, name, payload)
@@ -214,7 +216,7 @@ func (c *keyedContent) upcast(k *KnownKey, name string, payload []byte) (up []by
 }
 
 // equals reports whether b decodes to the same value as the content.
-func (c *keyedContent) equals(b []byte) bool { return SameDecoded(b, c.payload, c.decode) }
+func (c *keyedContent) equals(b []byte) bool { return compare.SameDecoded(b, c.payload, c.decode) }
 
 func (c *keyedContent) decode(b []byte) (any, error) {
 	if c.typ != nil {
@@ -249,7 +251,7 @@ func (d *Draft) storedContent(ctx context.Context, key *KnownKey, state bool) (n
 	if !savepoint.KeepsEvents(k.Strategy) {
 		wroteLatest := key.Version == k.Packed && m.Seq == seq
 		if state && wroteLatest && m.Encoded.Current(seq) {
-			return ReplacedName, m.Encoded.State, nil
+			return record.Replaced, m.Encoded.State, nil
 		}
 		return "", nil, nil
 	}

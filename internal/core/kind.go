@@ -117,6 +117,15 @@ func (k *KindNames) KeyOf(id string) string { return record.MachineKey(k.Stored,
 // At returns the address of a machine of the kind.
 func (k *Kind) At(id string) Address { return Address{Kind: k, ID: id} }
 
+// Value returns the *S of a state.
+func (k *Kind) Value(st any) any { return k.KindFuncs.Value(st) }
+
+// KindNamed returns a kind that has only a name, for reporting an error.
+func KindNamed(name string) *Kind { return &Kind{KindNames: KindNames{Name: name}} }
+
+// Cached returns the machine with the given ID, unlocked, or nil if it is not in memory.
+func (k *Kind) Cached(id string) *Machine { return k.Machines.Find(id) }
+
 // ReplaysApply reports whether loading a machine may run the application's Apply methods.
 func (k *Kind) ReplaysApply() bool { return k.Patched == nil && savepoint.KeepsEvents(k.Strategy) }
 

@@ -76,6 +76,20 @@ func (r *RebuiltState) ExternalSource() string {
 	return r.Source
 }
 
+// Continue returns a replay that applies further records of the machine to r's state.
+func (r *RebuiltState) Continue(k *Kind, id string) Replay {
+	return Replay{Kind: k, ID: id, St: r.St, Unwalked: r.Unwalked, OlderBranch: r.Branch}
+}
+
+// Storable reports whether a replay may start from an encoding of r's state. It may not if the state
+// only stands in for an unreadable one, or violates Kind.Normalized.
+func (r *RebuiltState) Storable(k *Kind, id string) bool {
+	if r.StandIn {
+		return false
+	}
+	return !r.Unwalked || k.CheckDeclaration(id, nil, k.Value(r.St))
+}
+
 // RebuildResult is the combined result of all attempts to rebuild one state; see attempt.
 type RebuildResult struct {
 	State *RebuiltState    // nil if no attempt reached the target
@@ -111,14 +125,19 @@ func (db *DB) RebuildUnchecked(ctx context.Context, k *Kind, id string, to uint6
 
 func (db *DB) rebuildFor(ctx context.Context, t RebuildTarget) (res RebuildResult, err error) {
 	err = RetryRewritten(ctx, func() (err error) {
-		res, err = db.RebuildOnce(ctx, t)
+		res, err = db.rebuildTargetOnce(ctx, t)
 		return err
 	})
 	return res, err
 }
 
-// RebuildOnce is like rebuild, but returns errRewritten instead of starting again.
-func (db *DB) RebuildOnce(ctx context.Context, t RebuildTarget) (RebuildResult, error) {
+// RebuildOnce is like Rebuild, but returns ErrRewritten instead of starting again.
+func (db *DB) RebuildOnce(ctx context.Context, k *Kind, id string, to uint64, limit int) (r, best *RebuiltState, tried []report.Attempt, err error) {
+	res, err := db.rebuildTargetOnce(ctx, RebuildTarget{Kind: k, ID: id, To: to, Limit: limit})
+	return res.State, res.Best, res.Tried, err
+}
+
+func (db *DB) rebuildTargetOnce(ctx context.Context, t RebuildTarget) (RebuildResult, error) {
 	res, err := db.TryInOrder(ctx, t)
 	if err != nil {
 		err = db.LogOf(t.Kind, t.ID).Explain(ctx, res.start, err)

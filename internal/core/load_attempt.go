@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -194,7 +195,7 @@ func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToFullState bool) (stopR
 	a.out.shape = a.snap.Shape
 	a.out.TailEnd = record.StateTailEnd(a.out.Enc)
 	reason := a.snap.OwnReason()
-	a.out.migrated = reason == ReasonMigrated || reason == record.SnapshotBeforeMigration
+	a.out.migrated = reason == record.Migrated || reason == record.SnapshotBeforeMigration
 	a.replay.ChainFrom(e.Seq, a.snap.Digest)
 	for _, key := range a.snap.Keys {
 		a.out.Keys = appendKey(a.out.Keys, KnownKey{Key: key})
@@ -270,9 +271,9 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 	}
 	out.Seq = e.Seq
 	out.Pos = e.Pos
-	out.migrated = env.Reason == ReasonMigrated
+	out.migrated = env.Reason == record.Migrated
 	out.newer = env.Newer
-	if env.Name == ReplacedName {
+	if env.Name == record.Replaced {
 		out.TailEnd = record.StateTailEnd(env.Payload)
 	}
 	a.updateHead(e.Seq, env, e.Bytes)
@@ -579,7 +580,7 @@ func (a *attempt) result() (*RebuiltState, error) {
 func (a *attempt) lacksTombstone() bool {
 	s := &a.snap
 	h := &a.out.Latest
-	baseIsMigration := s.Reason == ReasonMigrated && !s.Pinned && s.Seq == h.Base
+	baseIsMigration := s.Reason == record.Migrated && !s.Pinned && s.Seq == h.Base
 	oneRecordShort := s.Seq == a.out.Seq && s.Seq+1 == a.stored.Seq
 	return h.Deleted && baseIsMigration && oneRecordShort
 }
@@ -620,7 +621,7 @@ func (a *attempt) latestReplaced(ctx context.Context) (found replacedRecord, err
 			if found.revision == 0 && env.Revision != 0 {
 				found.revision, found.revisionName = env.Revision, strings.Clone(env.RevisionName)
 			}
-			ended = ended || env.Name == DeletedName
+			ended = ended || env.Name == record.Deleted
 		}
 		return nil
 	})
@@ -728,7 +729,7 @@ func (a *attempt) replayFromNew(ctx context.Context) (*RebuiltState, error) {
 	if err != nil {
 		return nil, a.corrupt("state", 0, err)
 	}
-	if !bytes.Equal(enc, again) && len(k.StateDifferences(enc, again)) > 0 {
+	if !bytes.Equal(enc, again) && len(compare.Encoded(k, enc, again)) > 0 {
 		return nil, a.corrupt("snapshot", 0, errors.New("the initial state is lost, and Kind.New cannot recreate it because New returns a different state each time"))
 	}
 	if err := a.replay.Begin(0, enc); err != nil {

@@ -1,6 +1,12 @@
 package core
 
-import "context"
+import (
+	"context"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/report"
+)
 
 // validPrefix tracks the last record of a replay after which Validate accepted the state. That
 // record ends the longest valid prefix of the log.
@@ -16,7 +22,7 @@ func (p *validPrefix) extend(a *attempt, seq uint64) {
 		return
 	}
 	covered := p.found && p.seq >= seq
-	if covered || a.replay.Name == DeletedName {
+	if covered || a.replay.Name == record.Deleted {
 		return
 	}
 	if a.db.validRebuilt(a.Kind, a.ID, &a.replay.St) == nil {
@@ -26,11 +32,38 @@ func (p *validPrefix) extend(a *attempt, seq uint64) {
 	a.out.St = a.replay.St
 }
 
+// RebuildFromFile tries to rebuild a machine's latest state without the mirrors. It returns the
+// furthest good state, which may be nil, and an error unless that is the latest one.
+func (db *DB) RebuildFromFile(ctx context.Context, k *Kind, id string) (best *RebuiltState, err error) {
+	res, err := db.TryInOrder(ctx, RebuildTarget{Kind: k, ID: id, To: engine.All})
+	return res.Best, err
+}
+
+// RebuildWithoutHead is like LongestValid for a machine whose head is corrupt, and whose log ends at
+// the seq top. It fails if the replay stops for another reason than corruption, because the
+// remaining records are intact. tried lists the attempts that corruption has ended.
+func (db *DB) RebuildWithoutHead(ctx context.Context, k *Kind, id string, top uint64, limit int) (best *RebuiltState, tried []report.Attempt, err error) {
+	t := RebuildTarget{Kind: k, ID: id, To: top, Limit: limit, AssumedSeq: top}
+	res, err := db.TryInOrder(ctx, t)
+	if err != nil && !Damaged(err) {
+		return nil, nil, err
+	}
+	if res.ReplacedErr != nil && !Damaged(res.ReplacedErr) {
+		return nil, nil, res.ReplacedErr
+	}
+	best, err = db.longestValid(ctx, t, res.Best)
+	return best, res.Tried, err
+}
+
 // LongestValid returns the state at the end of the longest valid prefix of the log, or nil if there
-// is none. best is the latest state that the failed attempts to rebuild t reached, and the result
+// is none. best is the latest state that the failed attempts to rebuild have reached, and the result
 // is at or before it. The result is rebuilt afresh, because a failed Apply may have modified the
 // state in best.
-func (db *DB) LongestValid(ctx context.Context, t RebuildTarget, best *RebuiltState) (*RebuiltState, error) {
+func (db *DB) LongestValid(ctx context.Context, k *Kind, id string, limit int, best *RebuiltState) (*RebuiltState, error) {
+	return db.longestValid(ctx, RebuildTarget{Kind: k, ID: id, Limit: limit}, best)
+}
+
+func (db *DB) longestValid(ctx context.Context, t RebuildTarget, best *RebuiltState) (*RebuiltState, error) {
 	if best == nil || best.St == nil {
 		return nil, nil
 	}

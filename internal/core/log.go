@@ -165,7 +165,7 @@ func (db *DB) OriginsOf(ctx context.Context, k *Kind, id string, seq uint64, h r
 	}
 	// A head that savepoint 0.5.0 has written lacks the field.
 	_, err := db.LogOf(k, id).Walk(ctx, machinelog.Records(h.Base, h.Base+1), func(e *machinelog.Entry) error {
-		if e.Record != nil && e.Record.Reason == ReasonForked {
+		if e.Record != nil && e.Record.Reason == record.Forked {
 			h.Origins = record.UnknownOrigins
 		}
 		return nil

@@ -57,6 +57,15 @@ func (db *DB) PagesOf(k *Kind, id string, want EventRange) *LogPages {
 	return &LogPages{StoredLog: db.LogOf(k, id), db: db, want: want, upcaster: Upcaster{Kind: k, ID: id}}
 }
 
+// KnownBase returns the seq after which the log began when the latest page was read, or 0 if the head is
+// missing or corrupt.
+func (p *LogPages) KnownBase() uint64 {
+	if !p.BoundsSet || p.Damage != nil {
+		return 0
+	}
+	return p.ParsedHead.Base
+}
+
 // Each calls fn for each entry, and returns the first error. fn may call the database.
 func (p *LogPages) Each(ctx context.Context, fn func(*LogEntry) error) error {
 	for {

@@ -144,6 +144,17 @@ func (m *Machine) Exists() bool { return m.Seq > 0 && !m.H.Deleted }
 // Idle reports whether none of the machine's writes is queued or unsaved.
 func (m *Machine) Idle() bool { return m.pending.Load() == 0 && m.Unsaved == nil }
 
+// HasLiveState reports whether the live state of a locked machine may be used: it exists, the machine
+// is still cached, and none of its writes has failed.
+func (m *Machine) HasLiveState() bool { return m.Live != nil && !m.Gone && !m.Failed.Load() }
+
+// IsDurable reports whether the latest record of a locked machine is durable.
+func (m *Machine) IsDurable() bool { return m.Durable.Load() >= m.Seq }
+
+// UnsavedAfter reports whether a locked machine has writes that are only in memory. They follow the
+// record queued.
+func (m *Machine) UnsavedAfter() (queued uint64, unsaved bool) { return m.Queued, m.Unsaved != nil }
+
 // head returns the public head at the latest record.
 func (m *Machine) head() savepoint.Head {
 	h := PublicHead(m.Kind, m.ID, m.Seq, &m.H)

@@ -81,6 +81,9 @@ func (t *Tail) Record(i int) []byte {
 	return t.bytes[from:end:end]
 }
 
+// Len returns the number of records.
+func (t *Tail) Len() int { return len(t.Ends) }
+
 // reset drops all records and keeps the memory.
 func (t *Tail) reset() {
 	t.bytes = t.bytes[:0]

@@ -58,7 +58,7 @@ func (u *Upcaster) Record(seq, pos uint64, env *record.Envelope) (rec savepoint.
 	rec.Meta = MetaOf(k, id, seq, pos, env)
 	defer savepoint.Guard("the decoding of a record", &err)
 	switch env.Name {
-	case ReplacedName:
+	case record.Replaced:
 		b, err := u.State(seq, env.Version, env.Payload)
 		if err != nil {
 			return rec, Corrupt(k, id, "event", seq, err)
@@ -68,7 +68,7 @@ func (u *Upcaster) Record(seq, pos uint64, env *record.Envelope) (rec savepoint.
 			return rec, Corrupt(k, id, "event", seq, err)
 		}
 		rec.Event = k.Replaced(st)
-	case DeletedName, MarkedName:
+	case record.Deleted, record.Marked:
 		rec.Event = k.Unchanged()
 	default:
 		name, b, err := u.event(seq, env.Version, env.Name, env.Payload)

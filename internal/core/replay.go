@@ -11,23 +11,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// The names of the records that savepoint itself appends.
-const (
-	ReplacedName = record.Replaced // contains the full state; Envelope.Reason says why
-	DeletedName  = record.Deleted
-	MarkedName   = record.Marked
-)
-
-// The values of Envelope.Reason in a record that replaces the full state.
-const (
-	ReasonSaved    = record.Saved
-	ReasonRestored = record.Restored
-	ReasonForked   = record.Forked
-	ReasonMigrated = record.Migrated
-	ReasonCreated  = record.Created // recreated after a deletion
-	ReasonRebuilt  = record.Rebuilt
-)
-
 // A Replay applies records to a state in order. All code that builds a state from records uses it.
 // For each record, the caller calls either next, which applies the record, or pass, which advances
 // past it without applying it.
@@ -63,6 +46,9 @@ type OlderBranch struct {
 	Converted any
 	Newer     uint64 // the version of the newer state
 }
+
+// Replay returns a replay of a machine. Start gives it its first state.
+func (k *Kind) Replay(id string) Replay { return Replay{Kind: k, ID: id} }
 
 // Begin starts the replay from enc, the encoded state after record seq.
 func (r *Replay) Begin(seq uint64, enc []byte) error {
@@ -134,6 +120,13 @@ func (r *Replay) ChainFrom(seq uint64, d record.Digest) {
 	r.Chained = true
 	r.Chain.Begin(d)
 }
+
+// Digest returns the digest of the records so far; see ChainFrom.
+func (r *Replay) Digest() record.Digest { return r.Chain.At() }
+
+// Contradicts reports whether the digest of the records so far is known, and is not d. After a gap
+// it is unknown.
+func (r *Replay) Contradicts(d record.Digest) bool { return r.Chained && r.Digest() != d }
 
 // UpcasterFor returns the upcaster of the replay's machine.
 func (r *Replay) UpcasterFor() *Upcaster {
@@ -212,7 +205,7 @@ func (r *Replay) Apply(seq uint64, e *record.Envelope) error {
 		r.ContinueAs(0) // The newer release would begin with a full state.
 	}
 	switch name {
-	case ReplacedName:
+	case record.Replaced:
 		payload, err := r.UpcasterFor().State(seq, e.Version, payload)
 		if err != nil {
 			return err
@@ -226,7 +219,7 @@ func (r *Replay) Apply(seq uint64, e *record.Envelope) error {
 		r.Unwalked = false
 		r.Applied = 0
 		return r.preferNewer(seq, e.Newer)
-	case DeletedName, MarkedName:
+	case record.Deleted, record.Marked:
 		return nil
 	}
 	if r.Applied == 0 {

@@ -82,7 +82,7 @@ func (d *Draft) EndWithOlder(env *record.Envelope) error {
 	}
 	if d.M.Kind.Strategy != savepoint.EventSourced {
 		d.Snaps.saved = false
-		d.StateSnapshot(env.Version, env.Payload, cmp.Or(d.Snaps.because, ReasonMigrated), nil)
+		d.StateSnapshot(env.Version, env.Payload, cmp.Or(d.Snaps.because, record.Migrated), nil)
 	}
 	return nil
 }
@@ -90,18 +90,18 @@ func (d *Draft) EndWithOlder(env *record.Envelope) error {
 // EndsWrite reports whether goBack has added e, so that it belongs to the same write as the record
 // before it.
 func EndsWrite(e *record.Envelope) bool {
-	return e.Reason == ReasonMigrated && strings.HasSuffix(e.Cause, record.CauseAfterWrite)
+	return e.Reason == record.Migrated && strings.HasSuffix(e.Cause, record.CauseAfterWrite)
 }
 
 // Reinstates reports whether a canceled rollback wrote the record.
 func Reinstates(e *record.Envelope) bool {
-	return e.Reason == ReasonMigrated && strings.Contains(e.Cause, record.CauseCanceled)
+	return e.Reason == record.Migrated && strings.Contains(e.Cause, record.CauseCanceled)
 }
 
 // RestoredSeq examines whether env is the record of a rollback with the option Restore, or of a
 // canceled rollback. If so, it returns the seq of the record whose state was restored.
 func RestoredSeq(env *record.Envelope) (seq uint64, ok bool) {
-	if env.Name != ReplacedName || env.Reason != ReasonMigrated {
+	if env.Name != record.Replaced || env.Reason != record.Migrated {
 		return 0, false
 	}
 	_, text, _ := strings.Cut(env.Cause, record.CauseRestored)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // SaveState stores a full state, for Store.Save. If a conflict needs the base of a merge, it loads
@@ -29,7 +30,7 @@ func (db *DB) SaveState(ctx context.Context, at Address, state any, opts []savep
 
 func (db *DB) saveStateOnce(ctx context.Context, at Address, state any, base *mergeBase, opts []savepoint.WriteOption) *Ack {
 	o := savepoint.NewWriteOptions(opts)
-	return db.Write(ctx, Request{at, opSave, o}, func(d *Draft) error {
+	return db.Write(ctx, at, opSave, o, func(d *Draft) error {
 		enc, err := d.encodeSaved(state)
 		if err != nil {
 			return fmt.Errorf("encode the state: %w", err)
@@ -43,7 +44,7 @@ func (db *DB) saveStateOnce(ctx context.Context, at Address, state any, base *me
 			return err
 		}
 		d.noteSave(enc)
-		return d.Replace(ReasonSaved, enc)
+		return d.Replace(record.Saved, enc)
 	})
 }
 

@@ -136,6 +136,12 @@ func (d *Draft) EncodeState() (err error) {
 	return nil
 }
 
+// Encoded is like EncodeState, and also returns the encoding.
+func (d *Draft) Encoded() ([]byte, error) {
+	err := d.EncodeState()
+	return d.Snaps.Encoded, err
+}
+
 // StateSnapshot adds a snapshot at the draft's seq. enc is the state, encoded in the given version
 // of the kind.
 func (d *Draft) StateSnapshot(version uint64, enc []byte, reason string, tags []string) {

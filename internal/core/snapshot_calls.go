@@ -16,7 +16,7 @@ func (db *DB) SnapshotByHand(ctx context.Context, k *Kind, id string, opts []sav
 	var info savepoint.SnapshotInfo
 	o := savepoint.NewWriteOptions(opts)
 	_, err := WaitForWrite(ctx, func() *Ack {
-		return db.Write(ctx, Request{k.At(id), opSnapshot, o}, func(d *Draft) error {
+		return db.Write(ctx, k.At(id), opSnapshot, o, func(d *Draft) error {
 			if !d.M.Exists() {
 				return NotFoundError(d.M)
 			}
@@ -75,7 +75,7 @@ func (d *Draft) prepareSnapshot(ctx context.Context) error {
 func (db *DB) DeleteSnapshot(ctx context.Context, k *Kind, id string, seq uint64) (bool, error) {
 	var found bool
 	_, err := WaitForWrite(ctx, func() *Ack {
-		return db.Write(ctx, Request{k.At(id), opSnapshot, savepoint.DefaultWriteOptions}, func(d *Draft) error {
+		return db.Write(ctx, k.At(id), opSnapshot, savepoint.DefaultWriteOptions, func(d *Draft) error {
 			found = false
 			if d.M.Seq == 0 {
 				return NotFoundError(d.M)

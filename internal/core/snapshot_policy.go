@@ -28,7 +28,7 @@ func (d *Draft) snapshotDue() (reason string, due bool) {
 		return record.SnapshotInterval, true
 	case p.OnPhase == savepoint.On && d.changesPhase():
 		return record.SnapshotPhase, true
-	case p.OnError == savepoint.On && d.Made.has(func(t *engine.Terms) bool { return t.Name == MarkedName }):
+	case p.OnError == savepoint.On && d.Made.has(func(t *engine.Terms) bool { return t.Name == record.Marked }):
 		return record.SnapshotError, true
 	}
 	if k.Snapshot != nil {

@@ -1,10 +1,12 @@
 package core
 
 import (
+	"bytes"
 	"fmt"
 	"reflect"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
 
@@ -15,7 +17,7 @@ func (k *Kind) Encode(value any) (b []byte, err error) {
 }
 
 // EncodeOrNil returns the encoded state, or nil if encoding fails. Such a state is not compared.
-func EncodeOrNil(k *Kind, st any) []byte {
+func (k *Kind) EncodeOrNil(st any) []byte {
 	b, err := k.Encode(k.Value(st))
 	if err != nil {
 		return nil
@@ -88,3 +90,17 @@ func (k *Kind) Reencode(b []byte) ([]byte, error) {
 }
 
 func init() { codec.DocumentsOnly[reflect.TypeFor[savepoint.Doc]()] = true }
+
+// HasValues reports whether the *State[S] st is equal to the encoded state enc.
+func (k *Kind) HasValues(st any, enc []byte) bool {
+	own, err := k.Encode(k.Value(st))
+	switch {
+	case err != nil:
+		return false
+	case bytes.Equal(own, enc):
+		return true
+	case k.Patched != nil && k.Patched.Same != nil:
+		return k.Patched.Same(k.WithoutOrigin(own), k.WithoutOrigin(enc))
+	}
+	return len(compare.Encoded(k, own, enc)) == 0
+}

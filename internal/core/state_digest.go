@@ -37,10 +37,10 @@ func (d *Draft) SumRecord(env *record.Envelope) (err error) {
 		return nil
 	}
 	enc := env.Payload
-	if env.Name != ReplacedName {
+	if env.Name != record.Replaced {
 		interval := sampling.DigestInterval(d.stateSize()) // a power of two
 		atInterval := seq&(interval-1) == 0
-		if !atInterval && env.Name != DeletedName {
+		if !atInterval && env.Name != record.Deleted {
 			return nil
 		}
 		if enc, err = EncodeProven(d.DB, d.M, d, env); err != nil {

@@ -44,7 +44,7 @@ func (k *Kind) MatchSum(st any, version uint64, stored record.StateSum) SumMatch
 	if noDigest || k.Upcasts(version) || unknownShape {
 		return SumUnknown
 	}
-	enc := EncodeOrNil(k, st)
+	enc := k.EncodeOrNil(st)
 	own, err := SumState(k, enc)
 	if err != nil {
 		return SumUnknown
@@ -158,4 +158,38 @@ func (db *DB) OtherProcessor(ctx context.Context, k *Kind, id string, after, to 
 		return fmt.Sprintf(errs.OtherProcessor, other, runtime.GOARCH)
 	}
 	return ""
+}
+
+// reencodings is how many times a state is encoded again to find out whether its bytes vary. The
+// number is high because Go iterates over a map of two entries in the same order seven times out of
+// eight.
+const reencodings = 128
+
+// sumVaries reports whether encoding st, a *State[S], again can give a digest other than sum, which
+// was just computed for it. If so, a mismatch with a stored digest does not prove that the state
+// differs.
+func (k *Kind) sumVaries(st any, sum record.StateSum) bool {
+	if !k.SelfCoded() {
+		return false
+	}
+	for range reencodings {
+		if again, err := SumState(k, k.EncodeOrNil(st)); err == nil && again != sum {
+			return true
+		}
+	}
+	return false
+}
+
+// EncodingCaveat returns text to append to a message about a mismatched state digest. The text says
+// that one of the state's own encoding methods may be the cause. It is "" if the state has no such
+// methods.
+func (k *Kind) EncodingCaveat() string {
+	if !k.SelfCoded() {
+		return ""
+	}
+	return caveatFor(k.audit.state)
+}
+
+func caveatFor(a *codec.Auditor) string {
+	return " (or " + a.Encoder() + " does not always write the same bytes for the same value)"
 }

@@ -204,3 +204,9 @@ func (s *lateSums) AddTo(h *record.Head, key string, seq uint64) {
 		h.State, h.StateSeq = l.sum, l.seq
 	}
 }
+
+// AddLateSum adds to a stored head the digest of an evicted state, if that still waits to be stored.
+func (db *DB) AddLateSum(h *record.Head, key string, seq uint64) { db.Late.AddTo(h, key, seq) }
+
+// LateSums returns how many digests wait for StoreSums.
+func (db *DB) LateSums() int { return db.Late.Count() }

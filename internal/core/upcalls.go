@@ -1,12 +1,16 @@
 package core
 
-import "context"
+import (
+	"context"
+
+	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
+)
 
 // Upcalls holds the only calls from the core to the features.
 type Upcalls interface {
 	// NextTimer returns the timer of a draft's new state. Each write calls it while RunTimers runs,
 	// with the machine's lock held.
-	NextTimer(d *Draft) DraftTimer
+	NextTimer(d *Draft) (scheduler.Timer, TimerOutcome)
 	// StateAt returns the *State[S] that a machine had after record seq. A Save calls it without the
 	// lock, to find the common ancestor for a merge.
 	StateAt(ctx context.Context, db *DB, at Address, seq uint64) (any, error)

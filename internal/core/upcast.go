@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
@@ -276,7 +277,7 @@ func (u *Upcaster) Check(it *machinelog.Entry) (err error) {
 	case it.Whole():
 		version = e.Version
 		_, err = u.State(it.Seq, version, e.Payload)
-	case e.Name != DeletedName && e.Name != MarkedName:
+	case e.Name != record.Deleted && e.Name != record.Marked:
 		version, name = e.Version, e.Name
 		_, _, err = u.event(it.Seq, version, name, e.Payload)
 	}
@@ -309,7 +310,7 @@ func (u *Upcaster) FieldDifferences(version uint64, now []byte) (lines []string,
 		return nil, err
 	}
 	doc, err := Document(now, shape)
-	for _, c := range changes[:min(len(changes), MaxDifferences)] {
+	for _, c := range changes[:min(len(changes), compare.MaxDifferences)] {
 		path := strings.Split(c.Path, ".")
 		name := path[len(path)-1]
 		in := map[string]any(doc)
@@ -328,7 +329,7 @@ func (u *Upcaster) FieldDifferences(version uint64, now []byte) (lines []string,
 
 // CheckSame returns an error if a and b, two results of migrating the same state, differ.
 func (u *Upcaster) CheckSame(seq, version uint64, a, b []byte) error {
-	if how := u.Kind.StateDifferences(a, b); len(how) > 0 {
+	if how := compare.Encoded(u.Kind, a, b); len(how) > 0 {
 		return u.Failed(seq, version, "", fmt.Errorf("the migration is not deterministic: %s", strings.Join(how, "; ")))
 	}
 	return nil

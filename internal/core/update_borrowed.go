@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // Borrowed is the part of Machine that does not depend on the state type. The rest is compiled
@@ -60,7 +61,7 @@ func (b *Borrowed) Save(state any) error {
 	enc, err := b.Draft.encodeSaved(state)
 	if err == nil {
 		b.Draft.noteSave(enc)
-		err = b.Draft.Replace(ReasonSaved, enc)
+		err = b.Draft.Replace(record.Saved, enc)
 	}
 	if err != nil {
 		return b.Fail(err)

@@ -54,7 +54,7 @@ func (d *Draft) setJoint(joint bool) error {
 		if err := env.Parse(b, &env); err != nil {
 			return err
 		}
-		env.Joint = joint && env.Reason != ReasonMigrated
+		env.Joint = joint && env.Reason != record.Migrated
 		if d.M.Kind.Erasable {
 			env.Salt = NewSalt()
 		}

@@ -32,16 +32,18 @@ type Request struct {
 
 // Write is the common path of all writes to one machine. fn fills the draft, and rejects the write
 // by returning an error. write returns once the step is queued or rejected.
-func (db *DB) Write(ctx context.Context, r Request, fn func(*Draft) error) *Ack {
-	ack, err := db.DraftAndQueue(ctx, r, fn)
+func (db *DB) Write(ctx context.Context, at Address, op Op, opt *savepoint.WriteOptions, fn func(*Draft) error) *Ack {
+	ack, err := db.DraftAndQueue(ctx, at, op, opt, fn)
 	if err != nil {
-		db.Metrics.Refuse(r.Op, err)
+		db.Metrics.Refuse(op, err)
 		return Refused(err)
 	}
 	return ack
 }
 
-func (db *DB) DraftAndQueue(ctx context.Context, r Request, fn func(*Draft) error) (result *Ack, failure error) {
+// DraftAndQueue is like Write, but returns a rejection as an error, and does not count it.
+func (db *DB) DraftAndQueue(ctx context.Context, at Address, op Op, opt *savepoint.WriteOptions, fn func(*Draft) error) (result *Ack, failure error) {
+	r := Request{at, op, opt}
 	start := time.Now()
 	m, read, err := db.acquireForWrite(ctx, r, start)
 	if err != nil {
@@ -212,7 +214,7 @@ func (d *Draft) fill(op Op, fn func(*Draft) error) error {
 // function refusal. event is the name of the rejected record. For a Save, the error has no event
 // name.
 func (d *Draft) refusal(event string, why, err error) error {
-	if event == ReplacedName {
+	if event == record.Replaced {
 		event = ""
 	}
 	return savepoint.Refusal(d.M.Kind.Name, d.M.ID, event, why, err)
@@ -582,7 +584,7 @@ func (d *Draft) rollback() {
 
 func (db *DB) Append(ctx context.Context, at Address, ev any, op Op, opts []savepoint.WriteOption) *Ack {
 	o := savepoint.NewWriteOptions(opts)
-	return db.Write(ctx, Request{at, op, o}, func(d *Draft) error {
+	return db.Write(ctx, at, op, o, func(d *Draft) error {
 		var t *EventType
 		var payload []byte
 		if o.Key != "" {
@@ -636,7 +638,7 @@ func WaitAfterConflict(ctx context.Context, conflicts int) bool {
 func (db *DB) Delete(ctx context.Context, k *Kind, id string, opts []savepoint.WriteOption) (savepoint.Head, error) {
 	return WaitForWrite(ctx, func() *Ack {
 		o := savepoint.NewWriteOptions(opts)
-		return db.Write(ctx, Request{k.At(id), opDelete, o}, (*Draft).delete)
+		return db.Write(ctx, k.At(id), opDelete, o, (*Draft).delete)
 	})
 }
 

@@ -126,13 +126,13 @@ func (c Closing) Store(ctx context.Context, ids []string) ([]tails.Verdict, erro
 			continue
 		}
 		due = append(due, core.NewMachine(k, id))
-		if k.Machines.Find(id) == nil {
+		if k.Cached(id) == nil {
 			uncached = append(uncached, id)
 		}
 	}
 	defer db.Cache.EvictUnwritten(k, uncached)
 	err := db.WriteAll(ctx, due, true, func(m *core.Machine) (*core.Ack, error) {
-		ack := db.Write(ctx, core.Request{Address: k.At(m.ID), Op: core.OpFlush, Opt: savepoint.DefaultWriteOptions}, func(d *core.Draft) error {
+		ack := db.Write(ctx, k.At(m.ID), core.OpFlush, savepoint.DefaultWriteOptions, func(d *core.Draft) error {
 			if !tails.Has(&d.H, d.Seq) || !d.CanSnapshot() {
 				return nil
 			}

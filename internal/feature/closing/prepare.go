@@ -101,7 +101,7 @@ func (p *preparation) due() (machines []*core.Machine, work int) {
 			work += 1 + size/workBytes
 		}
 	})
-	return machines, work + max(p.db.Late.Count(), evictedTails(p.db))
+	return machines, work + max(p.db.LateSums(), evictedTails(p.db))
 }
 
 // storeMachines stores the unsaved writes of the given machines and the snapshots that are due at
@@ -133,7 +133,7 @@ func (p *preparation) storeMachines(ctx context.Context, machines []*core.Machin
 			return err
 		}
 	}
-	if db.Late.Count() <= shortWork {
+	if db.LateSums() <= shortWork {
 		return nil
 	}
 	return db.StoreSums(ctx)

@@ -267,5 +267,5 @@ func digestAt(ctx context.Context, u *history.Unarchiver, base *record.Snapshot,
 	if err != nil || r.Seq < seq {
 		return "", err
 	}
-	return fmt.Sprintf("%x", r.Chain.At()), nil
+	return fmt.Sprintf("%x", r.Digest()), nil
 }

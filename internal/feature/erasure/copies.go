@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/carry"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -39,7 +40,7 @@ func (r *redactor) followCopies(ctx context.Context) error {
 	k := r.Kind
 	h := r.head
 	base := r.snaps[r.head.Base]
-	c := redactedReplay{redactor: r, was: core.Replay{Kind: k, ID: r.ID}, now: core.Replay{Kind: k, ID: r.ID}, sources: map[uint64][2][]byte{}}
+	c := redactedReplay{redactor: r, was: k.Replay(r.ID), now: k.Replay(r.ID), sources: map[uint64][2][]byte{}}
 	for i := range r.records {
 		if seq, _, ok := r.sourceOf(&r.records[i]); ok {
 			c.sources[seq] = [2][]byte{}
@@ -70,7 +71,7 @@ func (r *redactor) followCopies(ctx context.Context) error {
 	var lastLabels []string // of the state before a deletion
 	for i := range r.records {
 		e := &r.records[i]
-		if e.was.Name == core.DeletedName && k.Labels != nil && !k.Upcasts(e.was.Version) {
+		if e.was.Name == record.Deleted && k.Labels != nil && !k.Upcasts(e.was.Version) {
 			lastLabels, _ = k.Labels(c.now.St)
 		}
 		canceled := ctx.Err()
@@ -92,7 +93,7 @@ func (r *redactor) followCopies(ctx context.Context) error {
 		h.Labels, _ = k.Labels(c.now.St)
 	}
 	if top := h.Base + uint64(len(r.records)); !h.Deleted && core.HeadNeedsSum(k, top, h) {
-		sum, err := core.SumState(k, core.EncodeOrNil(k, c.now.St))
+		sum, err := core.SumState(k, k.EncodeOrNil(c.now.St))
 		h.State, h.StateSeq = sum, top
 		return err
 	}
@@ -101,7 +102,7 @@ func (r *redactor) followCopies(ctx context.Context) error {
 
 // forked reports whether the log starts with the state that Fork has copied.
 func (r *redactor) forked() bool {
-	return len(r.records) > 0 && r.records[0].was.Reason == core.ReasonForked
+	return len(r.records) > 0 && r.records[0].was.Reason == record.Forked
 }
 
 // sourceOf returns the seq of the state from which the library has made the one in e, and the
@@ -124,11 +125,11 @@ func (r *redactor) followsTail(e *redactedRecord) bool {
 
 // states returns the encoded states of both replays.
 func (r *redactedReplay) states() (before, after []byte) {
-	after = core.EncodeOrNil(r.Kind, r.now.St)
+	after = r.Kind.EncodeOrNil(r.now.St)
 	if r.broken {
 		return after, after
 	}
-	return core.EncodeOrNil(r.Kind, r.was.St), after
+	return r.Kind.EncodeOrNil(r.was.St), after
 }
 
 // afterRecord is called when both replays have reached record seq. It keeps their states if a later
@@ -164,7 +165,7 @@ func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 		e.now.Newer = r.followNewer(e)
 	}
 	hasOutcome := s != nil && core.IsOutcome(s.Tags) // It takes the place of a replay of the event.
-	isFullState := e.was.Name == core.ReplacedName
+	isFullState := e.was.Name == record.Replaced
 	if !hasOutcome || isFullState {
 		if !r.broken || isFullState {
 			r.broken = r.was.Apply(e.Seq, &e.was) != nil
@@ -199,7 +200,7 @@ func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 
 // adviseOnRejection adds the remedy to err, the failure of e, unless the redaction has caused it.
 func (r *redactedReplay) adviseOnRejection(e *redactedRecord, err error) error {
-	if !r.broken || e.was.Name == core.ReplacedName || core.UnknownVersion(err) {
+	if !r.broken || e.was.Name == record.Replaced || core.UnknownVersion(err) {
 		return err
 	}
 	return fmt.Errorf("%w: nothing was changed, because this release rejects a move that was played: %w; keep the old rule in a branch on Meta.Version, or else Purge the machine", savepoint.ErrUnsupported, err)
@@ -227,7 +228,7 @@ func (r *redactedReplay) keepOrDrop(s *record.Snapshot, needed bool) {
 		r.drop = append(r.drop, s.Seq)
 		return
 	}
-	own := []string{core.ReasonMigrated, record.SnapshotBeforeMigration, record.SnapshotBeforeRollback, record.TagNondeterministic}
+	own := []string{record.Migrated, record.SnapshotBeforeMigration, record.SnapshotBeforeRollback, record.TagNondeterministic}
 	if !slices.Contains(own, s.OwnReason()) {
 		s.Reason = reasonRedacted + label
 	}
@@ -265,7 +266,7 @@ func (r *redactedReplay) followSource(e *redactedRecord) (err error) {
 			if err != nil {
 				return err
 			}
-			source[i] = core.EncodeOrNil(k, st)
+			source[i] = k.EncodeOrNil(st)
 		}
 	}
 	e.now.Payload = r.carryInto("record", e.Seq, e.now, source[0], source[1])
@@ -294,7 +295,7 @@ func (r *redactedReplay) followNewer(e *redactedRecord) *record.Newer {
 	if err := errors.Join(err1, err2); err != nil {
 		r.listUnredactable("record", e.Seq, err)
 	} else {
-		n.State = r.carryInto("record", e.Seq, envelopeOfFullState(n.Version, n.State), core.EncodeOrNil(r.Kind, was), core.EncodeOrNil(r.Kind, now))
+		n.State = r.carryInto("record", e.Seq, envelopeOfFullState(n.Version, n.State), r.Kind.EncodeOrNil(was), r.Kind.EncodeOrNil(now))
 	}
 	return &n
 }
@@ -313,14 +314,14 @@ func (r *redactor) canEdit(n *record.Newer) bool {
 // followSnapshot reports whether s holds a state that a replay does not reproduce, or one that must
 // stay; see isResult. If so, it redacts that state, and both replays continue from it.
 func (r *redactedReplay) followSnapshot(s *record.Snapshot) bool {
-	stored := core.Replay{Kind: r.Kind, ID: r.ID}
+	stored := r.Kind.Replay(r.ID)
 	if r.Kind.Patched != nil {
 		return false
 	}
 	if err := stored.Start(s); err != nil {
 		return false
 	}
-	same, _ := r.Kind.CompareStates(r.was.St, stored.St)
+	same, _ := compare.States(r.Kind, r.was.St, stored.St)
 	reproduced := same && !r.broken && !core.IsOutcome(s.Tags)
 	if reproduced && !r.isResult(s) {
 		return false
@@ -395,7 +396,7 @@ func (r *redactor) withoutDerivedText(seq uint64, env record.Envelope) (state []
 	}
 	fits := func(b []byte) bool {
 		b, err := r.inCurrentVersion(seq, env.Version, b)
-		return err == nil && len(r.Kind.StateDifferences(b, current)) == 0
+		return err == nil && len(compare.Encoded(r.Kind, b, current)) == 0
 	}
 	copied := slices.DeleteFunc(carry.Unseen(env.Payload, current), func(text string) bool { return !r.logHas(text) })
 	seen := append(codec.AppendArray(nil, 1+len(copied)), current...)
@@ -418,7 +419,7 @@ func (r *redactor) logHas(text string) bool {
 
 // envelopeOfFullState returns a record with a state that the given version has stored.
 func envelopeOfFullState(version uint64, state []byte) record.Envelope {
-	return record.Envelope{Name: core.ReplacedName, Version: version, Payload: state}
+	return record.Envelope{Name: record.Replaced, Version: version, Payload: state}
 }
 
 // carryInto returns the state in env, changed in the way that before was changed into after.
@@ -433,13 +434,13 @@ func (r *redactedReplay) carryInto(part string, seq uint64, env record.Envelope,
 	if err == nil {
 		stored, err = k.Encode(k.Value(st))
 	}
-	differsFrom := func(replayed []byte) bool { return len(k.StateDifferences(stored, replayed)) > 0 }
+	differsFrom := func(replayed []byte) bool { return len(compare.Encoded(k, stored, replayed)) > 0 }
 	if err == nil && differsFrom(before) && differsFrom(after) {
 		if k.Upcasts(env.Version) { // A rollback has not copied the values that it drops.
 			was, err1 := migration.RollBack(&r.redactor.Upcaster, seq, savepoint.UnpackVersion(env.Version), before)
 			now, err2 := migration.RollBack(&r.redactor.Upcaster, seq, savepoint.UnpackVersion(env.Version), after)
 			if err1 == nil && err2 == nil && k.HasValues(was.St, stored) {
-				before, after = stored, core.EncodeOrNil(k, now.St)
+				before, after = stored, k.EncodeOrNil(now.St)
 			}
 		}
 		if after, err = r.changes.Into(stored, before, after, true); err == nil {
@@ -495,7 +496,7 @@ func (r *redactor) storedAt(seq uint64) (_ []byte, err error) {
 		// A later version may have stored the snapshot.
 		usableSnapshot := s != nil && (e == nil || s.Version <= max(e.now.Version, version))
 		switch {
-		case e != nil && e.now.Name == core.ReplacedName:
+		case e != nil && e.now.Name == record.Replaced:
 			t.Version = e.now.Version
 			t.State = e.now.Payload
 		case usableSnapshot:
@@ -523,7 +524,7 @@ func (r *redactedReplay) checkState(env *record.Envelope) error {
 			return errors.Join(err, fmt.Errorf("the machine would be in phase %q after this record, instead of %q", phase, env.To))
 		}
 	}
-	if env.Name == core.DeletedName || env.Name == core.MarkedName {
+	if env.Name == record.Deleted || env.Name == record.Marked {
 		return nil
 	}
 	if err := k.Valid(now); err != nil {
@@ -567,7 +568,7 @@ func (r *redactedReplay) redactedRecordSum(env *record.Envelope) record.StateSum
 	stored := env.State
 	sum := r.redactedSum(env.Version, stored)
 	other := k.Fields.OtherState(stored.Shape, k.Shape)
-	if env.Name != core.ReplacedName || k.Patched != nil || other == nil || sum.Shape != k.Shape {
+	if env.Name != record.Replaced || k.Patched != nil || other == nil || sum.Shape != k.Shape {
 		return sum
 	}
 	before, after := r.states()

@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec/carry"
 	"github.com/liap-tui/savepoint/internal/codec/patch"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -51,7 +52,7 @@ func (r *redactor) editRecord(e *redactedRecord) error {
 	}
 	after, err := r.payloadOf(name, rec.Event)
 	switch {
-	case err != nil, name == core.DeletedName, name == core.MarkedName:
+	case err != nil, name == record.Deleted, name == record.Marked:
 	case before == nil: // A migration drops the event.
 		e.now.Payload, err = carry.Blank(e.was.Payload)
 	case after == nil:
@@ -95,7 +96,7 @@ func (r *redactor) payloadOf(name string, event any) ([]byte, error) {
 	switch value, own := r.Kind.ContentOf(event); {
 	case own && value == nil:
 		return nil, nil
-	case own && name == core.ReplacedName:
+	case own && name == record.Replaced:
 		return r.Kind.Encode(value)
 	}
 	if t, err := r.Kind.TypeOf(event); err != nil || t.Name != name {
@@ -106,7 +107,7 @@ func (r *redactor) payloadOf(name string, event any) ([]byte, error) {
 
 // roleOf returns the role of a record that the caller has named.
 func (r *redactor) roleOf(e *redactedRecord) carry.Role {
-	if e.was.Name != core.ReplacedName {
+	if e.was.Name != record.Replaced {
 		return carry.Event
 	}
 	if _, _, follows := r.sourceOf(e); follows {
@@ -138,10 +139,10 @@ func (r *redactor) redactOlder(role carry.Role, part string, seq uint64, env rec
 			return false
 		case r.Game != nil:
 			return k.Patched.Same(b, after)
-		case env.Name == core.ReplacedName:
-			return len(k.StateDifferences(b, after)) == 0
+		case env.Name == record.Replaced:
+			return len(compare.Encoded(k, b, after)) == 0
 		}
-		return len(core.Differences(b, after)) == 0 || core.SameDecoded(b, after, k.Types[rec.Name].Decode)
+		return len(compare.Documents(b, after)) == 0 || compare.SameDecoded(b, after, k.Types[rec.Name].Decode)
 	}
 	b, err := r.changes.Into(stored, before, after, false)
 	merged := err == nil && fits(b)
@@ -160,7 +161,7 @@ func (r *redactor) redactOlder(role carry.Role, part string, seq uint64, env rec
 		return b
 	case record.IsStateTail(stored) && fits(stored):
 		return stored
-	case env.Name == core.ReplacedName:
+	case env.Name == record.Replaced:
 		if b, err := r.Downcast(seq, savepoint.UnpackVersion(env.Version), after); err == nil && fits(b) {
 			return b
 		}
@@ -180,7 +181,7 @@ func (r *redactor) setMeta(e *redactedRecord, m *savepoint.Meta) (err error) {
 		}
 		r.actors = migration.AppendNew(r.actors, env.Actor)
 	}
-	byMigration := env.Reason == core.ReasonMigrated || (env.Name == core.DeletedName && !env.IsActivity())
+	byMigration := env.Reason == record.Migrated || (env.Name == record.Deleted && !env.IsActivity())
 	if !byMigration { // Undo and timers read a migration's cause.
 		env.Cause = m.Cause
 	}
@@ -206,7 +207,7 @@ func (r *redactor) setMeta(e *redactedRecord, m *savepoint.Meta) (err error) {
 // application. edited is the report as the Redact callback left it. It is used only if the stored
 // one is not a report of the library's, which is possible after an import.
 func redactReport(edited string, env *record.Envelope) (string, error) {
-	if env.Reason != core.ReasonRestored {
+	if env.Reason != record.Restored {
 		return edited, nil
 	}
 	rep, err := history.ReportOf(env)
@@ -252,7 +253,7 @@ func (r *redactor) clearKeys() {
 
 // isKeyedDelete reports whether env ends a Store.Delete with a key, which the next write may reuse.
 func isKeyedDelete(env *record.Envelope) bool {
-	return env.Name == core.DeletedName && env.KeySum == core.DeletionSum
+	return env.Name == record.Deleted && env.KeySum == core.DeletionSum
 }
 
 // ofClearedActor reports whether a key with the given record.ActorSum belongs to an actor that was
@@ -368,7 +369,7 @@ func (r *redactor) editGame() error {
 		var doc []byte
 		var err error
 		switch e.was.Name {
-		case core.ReplacedName:
+		case record.Replaced:
 			stored = e.was.Payload
 			version = e.was.Version
 		case record.Changed:
@@ -382,7 +383,7 @@ func (r *redactor) editGame() error {
 		}
 		if err == nil {
 			switch e.was.Name {
-			case core.ReplacedName:
+			case record.Replaced:
 				e.now.Payload = doc
 				redacted = doc
 			case record.Changed:

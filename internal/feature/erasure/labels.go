@@ -25,7 +25,7 @@ func (r *redactedReplay) followLabels(e *redactedRecord) (err error) {
 	}
 	r.gameChanged = r.gameChanged || !bytes.Equal(e.was.Payload, e.now.Payload)
 	isPatch := e.now.Name == record.Changed
-	isSave := isPatch || e.now.Name == core.ReplacedName
+	isSave := isPatch || e.now.Name == record.Replaced
 	if !r.gameChanged || !isSave {
 		return nil
 	}

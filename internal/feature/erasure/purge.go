@@ -213,7 +213,7 @@ func OwnershipProofOf(ctx context.Context, db *core.DB, k *core.Kind, id string)
 	}
 	_ = r.Run(ctx, db.LogOf(k, id), r.UpTo(engine.All).Raw(), func(e *machinelog.Entry) error { // Records after an error remain unproven.
 		err := r.Pass(e)
-		note(e.Seq, r.Chain.At())
+		note(e.Seq, r.Digest())
 		return err
 	})
 	for base != nil && base.Seq > 0 && db.Opt.Archive != nil {

@@ -257,7 +257,7 @@ func (r *redactor) readHeadAndSnapshots(ctx context.Context, log core.StoredLog)
 		return stored, fmt.Errorf("%w: nothing was changed, because the records up to %d are in an archive: set Options.Archive to it, or to an empty one if it is gone", savepoint.ErrCompacted, h.Base)
 	}
 	r.base = new(*base)
-	return stored, (&core.Replay{Kind: r.Kind, ID: r.ID}).Start(base)
+	return stored, new(r.Kind.Replay(r.ID)).Start(base)
 }
 
 // readRecords reads the log, whose latest record is top.

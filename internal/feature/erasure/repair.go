@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec/carry"
 	"github.com/liap-tui/savepoint/internal/codec/edit"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -108,7 +109,7 @@ func (r *redactedReplay) followRepair(e *redactedRecord) error {
 		return err
 	}
 	// A callback that changes the state in the record decides about the assigned values.
-	edited := len(r.Kind.StateDifferences(original, stored)) > 0
+	edited := len(compare.Encoded(r.Kind, original, stored)) > 0
 	paths := edit.Surviving(e.was.Assigned, e.was.Payload, original)
 	switch {
 	case len(paths) == 0: // It may be the application's own Save, which its callback can judge.
@@ -137,7 +138,7 @@ func (r *redactedReplay) followRepair(e *redactedRecord) error {
 		if stored, err = r.inCurrentVersion(e.Seq, e.now.Version, e.now.Payload); err != nil {
 			return err
 		}
-		if again, _ := history.RepeatRepair(r.Kind, e.now.Assigned, stored, after); len(r.Kind.StateDifferences(again, stored)) > 0 {
+		if again, _ := history.RepeatRepair(r.Kind, e.now.Assigned, stored, after); len(compare.Encoded(r.Kind, again, stored)) > 0 {
 			e.now.Assigned = append(e.now.Assigned, "")
 		}
 	}

@@ -63,7 +63,7 @@ func fieldNames(k *core.Kind, env *record.Envelope) func(key string) bool {
 	event := env.Name
 	if k.Patched != nil {
 		event = record.GraphShape
-	} else if event == core.ReplacedName {
+	} else if event == record.Replaced {
 		event = ""
 	}
 	var schema strings.Builder
@@ -183,7 +183,7 @@ func (r *redactor) affects(ctx context.Context, base *record.Snapshot, records [
 		switch {
 		case affected || r.Game == nil:
 			return nil
-		case env.Name == core.ReplacedName:
+		case env.Name == record.Replaced:
 			state = env.Payload
 			version = env.Version
 		case e.Seq != seq+1: // The state before it is unknown.

@@ -141,7 +141,7 @@ func (r *feedReader) next(ctx context.Context, after uint64, limit int, use func
 	}
 	sub := db.Notifier.Subscribe("") // before the read, so that no later commit is missed
 	defer db.Notifier.Unsubscribe("", sub)
-	stopped := db.Committer.Stopped.Load() // before the read, which then sees all durable records
+	stopped := db.Stopped() // before the read, which then sees all durable records
 	r.page.reset(limit)
 	upTo, err := r.Engine.Feed(ctx, after, limit, r.page.add)
 	empty := len(r.page.records) == 0
@@ -194,7 +194,7 @@ func (p *recordPage) reset(limit int) {
 func parseFeedRecord(db *core.DB, rec *engine.Record) (out savepoint.AnyRecord, env record.Envelope, err error) {
 	name, id, ok := db.Kinds.MachineOf(rec.Machine)
 	out.Meta = savepoint.Meta{Kind: name, ID: id, Seq: rec.Seq, Pos: rec.Pos}
-	k := &core.Kind{KindNames: core.KindNames{Name: name}}
+	k := core.KindNamed(name)
 	switch {
 	case errors.Is(rec.Err, engine.ErrTrimmed):
 		err = fmt.Errorf("%w: record %d of %s %q, at position %d, has been removed, and others may have been too: rebuild projections from the machines' states instead of their records", savepoint.ErrCompacted, rec.Seq, name, id, rec.Pos)
@@ -391,7 +391,7 @@ func (w *watcher) next(ctx context.Context, yield func(savepoint.AnyRecord, erro
 	}
 	sub := db.Notifier.Subscribe(w.machine.Key)
 	defer db.Notifier.Unsubscribe(w.machine.Key, sub)
-	stopped := db.Committer.Stopped.Load() // Load this before the read, which then returns everything that is durable.
+	stopped := db.Stopped() // Load this before the read, which then returns everything that is durable.
 	seen, err := w.read(ctx, yield)
 	if err == nil && !seen {
 		err = waitForCommit(ctx, db, sub, stopped, &w.waited)
@@ -409,7 +409,7 @@ func (w *watcher) read(ctx context.Context, yield func(savepoint.AnyRecord, erro
 		switch {
 		case otherMachine && headKnown:
 			return core.ErrPurged
-		case log.Version.Number != 0 && log.Damage == nil && w.after < log.ParsedHead.Base:
+		case log.Version.Number != 0 && w.after < log.KnownBase():
 			return history.Compacted(ctx, log.StoredLog, log.ParsedHead.Base)
 		}
 		return nil
@@ -437,9 +437,9 @@ func (w *watcher) read(ctx context.Context, yield func(savepoint.AnyRecord, erro
 // is possible. stopped is the error that made the database stop accepting writes, or nil.
 // waitForCommit sets *waited, so that the check for a call from inside a callback runs only on a
 // reader's first wait.
-func waitForCommit(ctx context.Context, db *core.DB, sub *notify.Subscription, stopped *error, waited *bool) error {
+func waitForCommit(ctx context.Context, db *core.DB, sub *notify.Subscription, stopped error, waited *bool) error {
 	if stopped != nil {
-		return fmt.Errorf("%w: %w", savepoint.ErrStopped, *stopped)
+		return fmt.Errorf("%w: %w", savepoint.ErrStopped, stopped)
 	}
 	if !*waited { // Inside a callback, waiting would hold a machine's lock until the next write.
 		if err := db.Callbacks.Check(); err != nil {

@@ -271,7 +271,7 @@ func (c *pageCollector) matches(kind string, e *record.Envelope) bool {
 
 func (c *pageCollector) addDamaged(machine string, err error) {
 	name, id, _ := c.db.Kinds.MachineOf(machine)
-	c.page.Damaged = append(c.page.Damaged, core.WrapEngineError(&core.Kind{KindNames: core.KindNames{Name: name}}, id, err))
+	c.page.Damaged = append(c.page.Damaged, core.WrapEngineError(core.KindNamed(name), id, err))
 }
 
 // corruptRecord converts an error from decoding a record into a corruption error, unless it already
@@ -280,7 +280,7 @@ func corruptRecord(kindName, id string, seq uint64, err error) error {
 	if errors.Is(err, savepoint.ErrCorrupt) || errors.Is(err, savepoint.ErrBadEvent) {
 		return err
 	}
-	return core.Corrupt(&core.Kind{KindNames: core.KindNames{Name: kindName}}, id, "event", seq, err)
+	return core.Corrupt(core.KindNamed(kindName), id, "event", seq, err)
 }
 
 // time sets Meta.Took, the time since the machine's previous record, in each record on the page.

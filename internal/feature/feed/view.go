@@ -1,7 +1,6 @@
 package feed
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,14 +19,14 @@ import (
 // SubscribeView subscribes a view to a machine.
 func SubscribeView(db *core.DB, k *core.Kind, id string) bridge.Subscription {
 	key := k.KeyOf(id)
-	k.Viewed.Add(1)
+	k.AddViewers(1)
 	sub := db.Notifier.Subscribe(key)
 	s := bridge.Subscription{Changed: sub.Signal, Closed: db.Background.Done(), Stop: func() {
 		db.Notifier.Unsubscribe(key, sub)
-		k.Viewed.Add(-1)
+		k.AddViewers(-1)
 	}}
-	if stopped := db.Committer.Stopped.Load(); stopped != nil {
-		s.Ended = savepoint.Outwardf("watch %s %.60q: %w: %w", k.Name, id, savepoint.ErrStopped, *stopped)
+	if stopped := db.Stopped(); stopped != nil {
+		s.Ended = savepoint.Outwardf("watch %s %.60q: %w: %w", k.Name, id, savepoint.ErrStopped, stopped)
 	}
 	return s
 }
@@ -37,7 +36,7 @@ func ReadThroughOutage(ctx context.Context, db *core.DB, at core.Address, change
 	for {
 		latest, err := readForView(ctx, db, at, changes)
 		outage := (errors.Is(err, savepoint.ErrUnavailable) && !outdated.Is(err)) || errors.Is(err, savepoint.ErrInDoubt)
-		if db.Timeout == nil || !outage || db.Committer.Stopped.Load() != nil {
+		if db.Timeout == nil || !outage || db.Stopped() != nil {
 			return latest, err
 		}
 		if pace.Rest(ctx, 100*time.Millisecond) != nil {
@@ -85,18 +84,6 @@ func CheckSee(db *core.DB, k *core.Kind, id string, see *bridge.Reader, state an
 	}
 	see.Size.Store(int64(len(before)))
 	if field, modified := k.ModifiedSince(before, state); modified {
-		seeModified(db, k, id, see, field, "the change affects only that viewer's copy of the state, and is not stored")
-	}
-}
-
-// seeModified logs and counts that a see function has modified a state, and ends the reuse of
-// copies by its view. There is nothing to undo, and no reason to check the kind's other functions
-// more often, because see gets only copies.
-func seeModified(db *core.DB, k *core.Kind, id string, see *bridge.Reader, field, detail string) {
-	see.Caught.Store(true)
-	by := core.Borrower{Function: "the see function of a view", Which: see.Func}
-	if db.Metrics.Mutations.Add(k, id, by, field) {
-		db.Log.Error(fmt.Sprintf("%s changes %s of a %s: %s; each further call gets a new copy; copy slices and maps before you modify them",
-			by, cmp.Or(field, "the state"), k.Name, detail), "kind", k.Name, "id", id)
+		db.ReportSeeModified(k, id, see, field, "the change affects only that viewer's copy of the state, and is not stored")
 	}
 }

@@ -42,32 +42,22 @@ type replicaSource struct {
 func latestForView(db *core.DB, m *core.Machine, changes *bridge.Changes) (latest bridge.Latest, err error) {
 	s := &replicaSource{db: db, kind: m.Kind, id: m.ID, seq: m.Seq, digest: m.H.Digest, origin: m.Origin}
 	latest.Digest, latest.Origin = s.digest, s.origin
-	if changes != nil && replaysExactly(m.Kind) {
+	if changes != nil && m.Kind.ReplaysExactly() {
 		latest.Advance = s.advance
-		for i := range m.Encoded.Tail.Ends {
-			if m.Encoded.Seq+uint64(i)+replicaLag >= changes.After {
-				s.records.Add(m.Encoded.Tail.Record(i))
-			}
-		}
+		var oldest uint64
+		s.records, oldest = m.RecentRecords(changes.After - min(changes.After, replicaLag))
 		if rate := changes.See.Rate(); (changes.Copy && rate.First(&changes.See.Comparisons)) || rate.Draw() {
 			s.suspect = changes.See
-		} else if !changes.Copy && changes.Origin == m.Origin && changes.After >= m.Encoded.Seq {
+		} else if !changes.Copy && changes.Origin == m.Origin && changes.After >= oldest {
 			return latest, nil
 		}
 		// A copy is normalized. If the live state is not, later events may act differently on the
-		// two. This check then makes replaysExactly false.
+		// two. This check then makes ReplaysExactly false.
 		m.CheckSkipped()
 	}
 	latest.Copy = s.copy
 	s.state, s.encoded, err = m.CopyLatest()
 	return latest, err
-}
-
-// replaysExactly reports whether applying records to a copy of a live state can be trusted to
-// produce the next live state. SnapshotOnly does not require a deterministic Apply.
-func replaysExactly(k *core.Kind) bool {
-	return savepoint.KeepsEvents(k.Strategy) && !k.Determinism.Unsteady.Load() &&
-		!k.Normal.Disproved.Load() && !k.Mutations.Found.Load()
 }
 
 // copy implements [bridge.Latest.Copy].
@@ -94,7 +84,7 @@ func (s *replicaSource) copy(watchers int) (r bridge.Replica, err error) {
 // cloneOriginal returns a copy of the original, or nil if it must be decoded or has been taken.
 // s.mu is held for reading.
 func (s *replicaSource) cloneOriginal() any {
-	if s.encoded != nil && s.kind.Cloner != nil {
+	if s.encoded != nil && s.kind.CanClone() {
 		s.decode.Do(func() { s.state, _ = s.kind.Decode(s.encoded) }) // An error recurs in copy.
 	}
 	if s.state == nil {
@@ -120,14 +110,14 @@ func (s *replicaSource) encodedOriginal() []byte {
 	if s.encoded != nil || s.state == nil {
 		return s.encoded
 	}
-	return core.EncodeOrNil(s.kind, s.state)
+	return s.kind.EncodeOrNil(s.state)
 }
 
 // advance implements [bridge.Latest.Advance]. The digest proves that the records continue the
 // replica's history, which they do not after a redaction or a purge. It does not cover the state
 // to which the records were applied, so the origin must match too.
 func (s *replicaSource) advance(r *bridge.Replica) bool {
-	kept := len(s.records.Ends)
+	kept := s.records.Len()
 	if r.Origin != s.origin || r.Seq > s.seq || s.seq-r.Seq > uint64(kept) {
 		return false
 	}
@@ -136,20 +126,10 @@ func (s *replicaSource) advance(r *bridge.Replica) bool {
 	for i := range n {
 		digest = digest.Next(missing(i))
 	}
-	p := core.Replay{Kind: s.kind, ID: s.id, St: r.State, Seq: r.Seq, Unwalked: r.Unwalked}
-	marks, _ := r.Marks.(*core.WalkMarks) // Without them, each event would cost two walks.
-	if marks == nil {
-		marks = new(core.WalkMarks)
-	}
-	p.Marks, r.Marks = *marks, nil
-	if digest != s.digest || p.ApplyTail(n, missing) != nil {
+	if digest != s.digest || s.kind.AdvanceReplica(s.id, r, n, missing) != nil {
 		return false
 	}
-	*marks, r.Marks = p.Marks, marks
-	r.State = p.St
-	r.Seq = s.seq
 	r.Digest = digest
-	r.Unwalked = p.Unwalked
 	return s.suspect == nil || s.confirms(r)
 }
 
@@ -157,12 +137,12 @@ func (s *replicaSource) advance(r *bridge.Replica) bool {
 // around one call of see, this finds a modification that happened only once, such as a sort.
 func (s *replicaSource) confirms(r *bridge.Replica) bool {
 	want := s.encodedOriginal()
-	if want == nil || !replaysExactly(s.kind) {
+	if want == nil || !s.kind.ReplaysExactly() {
 		return false
 	}
 	field, modified := s.kind.ModifiedSince(want, s.kind.Value(r.State))
 	if modified {
-		seeModified(s.db, s.kind, s.id, s.suspect, field,
+		s.db.ReportSeeModified(s.kind, s.id, s.suspect, field,
 			"a watcher's copy differs from the state, so it may have been shown wrong or secret data (an Apply that is not deterministic has the same effect)")
 	}
 	return !modified

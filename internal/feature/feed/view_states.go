@@ -81,14 +81,14 @@ func startOfLife(ctx context.Context, l core.StoredLog, latest *record.Head, seq
 	}
 	var begin uint64 // the next full state, unless it would continue a deleted life
 	found, err := l.Last(ctx, machinelog.Records(max(seq, 1)-1, to), func(e *machinelog.Entry) bool {
-		if e.Record.Name == core.ReplacedName {
+		if e.Record.Name == record.Replaced {
 			begin = e.Seq
 			if e.Record.Undeletes() {
 				begin = 0
 			}
 		}
-		endsLife := e.Record.Name == core.DeletedName
-		beginsLife := e.Record.Reason == core.ReasonCreated || e.Record.Reason == core.ReasonForked
+		endsLife := e.Record.Name == record.Deleted
+		beginsLife := e.Record.Reason == record.Created || e.Record.Reason == record.Forked
 		return begin > 0 && (endsLife || beginsLife)
 	})
 	if found == 0 {

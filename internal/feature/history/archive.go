@@ -229,9 +229,9 @@ func CheckSegment(ctx context.Context, log core.StoredLog, s *archive.Segment, b
 		end = s.Records[n-1].Seq
 	}
 	statesOtherDigest := s.Digest != fmt.Sprintf("%x", base.Digest)
-	recordsDiffer := r.Chained && r.Chain.At() != base.Digest
+	recordsDiffer := r.Contradicts(base.Digest)
 	if statesOtherDigest || end != s.To || recordsDiffer {
-		return fmt.Errorf("the segment's records end at %d with digest %x, but should end at %d with digest %x", end, r.Chain.At(), s.To, base.Digest)
+		return fmt.Errorf("the segment's records end at %d with digest %x, but should end at %d with digest %x", end, r.Digest(), s.To, base.Digest)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -73,12 +74,12 @@ func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.
 	}
 	log := db.LogOf(k, id)
 	rebuilt, err := log.Last(ctx, machinelog.Records(s.Seq, s.Stored.Seq).DespiteHead(), func(e *machinelog.Entry) bool {
-		return e.Whole() && e.Record.Reason == core.ReasonRebuilt
+		return e.Whole() && e.Record.Reason == record.Rebuilt
 	})
 	if err != nil || rebuilt == 0 {
 		return core.WrapEngineError(k, id, err)
 	}
-	c := Correction{Kind: k, ID: id, trusted: &core.Outcomes{Log: log}}
+	c := Correction{Kind: k, ID: id, trusted: log.Outcomes()}
 	if err := c.ReadLog(ctx, log); err != nil {
 		return err
 	}
@@ -150,7 +151,7 @@ func (c *Correction) ReadLog(ctx context.Context, log core.StoredLog) error {
 
 // ReplayTo replays the records from the base up to the given one.
 func (c *Correction) ReplayTo(ctx context.Context, log core.StoredLog, to uint64) error {
-	c.Replay = core.Replay{Kind: c.Kind, ID: c.ID}
+	c.Replay = c.Kind.Replay(c.ID)
 	c.version = c.base.Version
 	c.deleted = c.base.Deleted
 	if err := c.Replay.Start(&c.base); err != nil {
@@ -167,7 +168,7 @@ func (c *Correction) ReplayTo(ctx context.Context, log core.StoredLog, to uint64
 		if s := c.older[e.Seq]; s != nil {
 			c.compare(e.Seq, s.Version, s.State)
 		}
-		c.version, c.deleted = e.Record.Version, e.Record.Name == core.DeletedName
+		c.version, c.deleted = e.Record.Version, e.Record.Name == record.Deleted
 		c.Replayed++
 		return c.keep(e.Seq)
 	})
@@ -178,7 +179,7 @@ func (c *Correction) ReplayTo(ctx context.Context, log core.StoredLog, to uint64
 func (c *Correction) next(ctx context.Context, e *machinelog.Entry) error {
 	env := e.Record
 	_, restores := core.RestoredSeq(env)
-	converts := env.Reason == core.ReasonMigrated && !restores
+	converts := env.Reason == record.Migrated && !restores
 	omitted := c.omitted
 	c.omitted = nil
 	if converts && env.Version < c.version && env.Newer == nil {
@@ -187,7 +188,7 @@ func (c *Correction) next(ctx context.Context, e *machinelog.Entry) error {
 	switch rep, restored := RestoredBy(e); {
 	case c.Kind.Patched != nil: // Later patches fit only the state as it was stored.
 		return c.Replay.Next(e)
-	case env.Reason == core.ReasonRebuilt:
+	case env.Reason == record.Rebuilt:
 		c.Stale = false
 		c.Replay.ContinueAs(env.Version)
 	case converts && env.Version > c.version: // The replay upcasts the earlier records too.
@@ -227,7 +228,7 @@ func (c *Correction) next(ctx context.Context, e *machinelog.Entry) error {
 		}
 		return c.Replay.Pass(e)
 	default:
-		if c.deleted && env.Name == core.ReplacedName && env.Reason != core.ReasonMigrated { // A new game has taken the ID.
+		if c.deleted && env.Name == record.Replaced && env.Reason != record.Migrated { // A new game has taken the ID.
 			c.Uncorrected, c.repairs = nil, nil
 		}
 		return c.Replay.Next(e)
@@ -266,12 +267,12 @@ func (c *Correction) compare(seq, version uint64, state []byte) {
 // differs reports whether a stored state differs from st. It ignores a stored state that cannot be
 // decoded, because no undo or recovery can return to such a state.
 func (c *Correction) differs(st any, seq, version uint64, state []byte) bool {
-	stored := core.Replay{Kind: c.Kind, ID: c.ID}
+	stored := c.Kind.Replay(c.ID)
 	if c.Kind.Patched != nil || stored.Start(&record.Snapshot{Seq: seq, Version: version, State: state}) != nil {
 		return false
 	}
-	a, b := core.EncodeOrNil(c.Kind, stored.St), core.EncodeOrNil(c.Kind, st)
-	return a != nil && b != nil && len(c.Kind.StateDifferences(a, b)) > 0
+	a, b := c.Kind.EncodeOrNil(stored.St), c.Kind.EncodeOrNil(st)
+	return a != nil && b != nil && len(compare.Encoded(c.Kind, a, b)) > 0
 }
 
 // keep stores the replay's current state, the state after record seq, in c.states if there is an

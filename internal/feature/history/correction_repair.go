@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/codec/edit"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 )
@@ -54,7 +55,7 @@ func (c *Correction) nextRepair(e *machinelog.Entry) error {
 	state, why := RepeatRepair(k, paths, stored, before)
 	repeated := replayedRepair{e.Seq, edit.Outermost(paths), before, state}
 	switch {
-	case state != nil && len(k.StateDifferences(state, stored)) == 0: // There is nothing to correct.
+	case state != nil && len(compare.Encoded(k, state, stored)) == 0: // There is nothing to correct.
 		c.listUndos(repeated)
 		return nil
 	case len(env.Assigned) == 0:

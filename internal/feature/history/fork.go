@@ -48,7 +48,7 @@ func Fork(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, ne
 		if o.Cause == "" {
 			o.Cause = fmt.Sprintf("fork of %s %q at %d", k.Name, id, r.Seq)
 		}
-		return db.Write(ctx, core.Request{Address: k.At(newID), Op: core.OpFork, Opt: &o}, func(d *core.Draft) error { return startFork(ctx, d, id, r, saved, origins.With(id)) })
+		return db.Write(ctx, k.At(newID), core.OpFork, &o, func(d *core.Draft) error { return startFork(ctx, d, id, r, saved, origins.With(id)) })
 	})
 }
 
@@ -73,12 +73,12 @@ func startFork(ctx context.Context, d *core.Draft, id string, r *core.RebuiltSta
 		d.BeginLog()
 		s := core.NewSnapshot(m, r.Seq, d.H.Version, &d.H, resumed.Enc)
 		s.Time = d.Now
-		s.Reason = core.ReasonForked
+		s.Reason = record.Forked
 		s.Pinned = true
 		s.Saved = saved
 		d.AddSnapshot(s)
 	}
-	env := d.Envelope(core.ReplacedName)
-	env.Reason = core.ReasonForked
+	env := d.Envelope(record.Replaced)
+	env.Reason = record.Forked
 	return timers.AddResumed(d, &env, resumed)
 }

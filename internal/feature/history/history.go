@@ -89,7 +89,7 @@ func RebuiltAt(ctx context.Context, db *core.DB, k *core.Kind, id string, p Poin
 		}
 		// An import gives a snapshot the phase of its record, which a newer version may have named.
 		h.Pos = pos
-		if pos > 0 && env.Reason == core.ReasonMigrated && !h.Upcast && !h.Deleted {
+		if pos > 0 && env.Reason == record.Migrated && !h.Upcast && !h.Deleted {
 			if phase, err := db.PhaseOfRebuilt(k, id, &r.St); err == nil {
 				h.Phase = phase
 			}
@@ -132,15 +132,14 @@ func (r *pointReader) rebuild(ctx context.Context, limit int) (state, best *core
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	var res core.RebuildResult
-	res, err = r.db.RebuildOnce(ctx, core.RebuildTarget{Kind: r.Kind, ID: r.ID, To: seq, Limit: limit})
+	state, best, tried, err = r.db.RebuildOnce(ctx, r.Kind, r.ID, seq, limit)
 	if notKept := r.notKept(ctx, seq, err); notKept != nil {
 		return nil, nil, nil, notKept
 	}
-	if err == nil && res.State.Version() != r.version {
+	if err == nil && state.Version() != r.version {
 		return nil, nil, nil, core.ErrRewritten
 	}
-	return res.State, res.Best, res.Tried, err
+	return state, best, tried, err
 }
 
 // ResolvePoint converts a point to a seq: the point is right after that record. It also returns the
@@ -345,15 +344,14 @@ func (r *pointReader) beforeFailure(ctx context.Context) (uint64, error) {
 	if r.Kind.Fresh == nil {
 		return 0, notRegistered(r.Kind)
 	}
-	t := core.RebuildTarget{Kind: r.Kind, ID: r.ID, To: engine.All}
-	res, err := r.db.TryInOrder(ctx, t)
+	furthest, err := r.db.RebuildFromFile(ctx, r.Kind, r.ID)
 	if err == nil {
 		return 0, r.noPoint("no record has an error mark, and all records apply")
 	}
 	if core.IsOutage(err) {
 		return 0, err
 	}
-	best, why := r.db.LongestValid(ctx, t, res.Best)
+	best, why := r.db.LongestValid(ctx, r.Kind, r.ID, 0, furthest)
 	if core.IsOutage(why) {
 		return 0, why
 	}
@@ -445,7 +443,7 @@ func Revisions(ctx context.Context, db *core.DB, k *core.Kind, id string, yield 
 	}
 	log.Check = func(error) error { // once, for the revision at the base
 		log.Check = nil
-		if !log.BoundsSet || log.ParsedHead.Base == 0 || log.Damage != nil {
+		if log.KnownBase() == 0 {
 			return nil
 		}
 		base, err := log.Snapshot(ctx, log.ParsedHead.Base)
@@ -545,7 +543,7 @@ func States(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, 
 
 // endAtDeletion returns an error for a record that deletes its machine.
 func endAtDeletion(e *core.LogEntry) error {
-	if e.Env.Name == core.DeletedName {
+	if e.Env.Name == record.Deleted {
 		return fmt.Errorf("%w: record %d deleted the machine", savepoint.ErrDeleted, e.Seq)
 	}
 	return nil
@@ -592,8 +590,8 @@ func StatesFrom(ctx context.Context, db *core.DB, k *core.Kind, head savepoint.H
 // statesAfter replays the records that follow the state from. After each record, it updates *head
 // and calls give with the new state.
 func statesAfter(ctx context.Context, db *core.DB, k *core.Kind, head *savepoint.Head, from *core.RebuiltState, before func(*core.LogEntry) error, give func(*savepoint.Head, any) error) error {
-	r := core.Replay{Kind: k, ID: head.ID, St: from.St, Unwalked: from.Unwalked, OlderBranch: from.Branch}
-	stored := core.Outcomes{Log: db.LogOf(k, head.ID)}
+	r := from.Continue(k, head.ID)
+	stored := db.LogOf(k, head.ID).Outcomes()
 	var checked playedSpan
 	log := db.PagesOf(k, head.ID, core.EventRange{After: head.Seq})
 	log.Check = func(err error) error {
@@ -621,7 +619,7 @@ func statesAfter(ctx context.Context, db *core.DB, k *core.Kind, head *savepoint
 				return err
 			}
 		}
-		if copied := record.StateTailEnd(e.Env.Payload); e.Env.Name == core.ReplacedName && copied > 0 && k.Patched == nil { // See checkPast.
+		if copied := record.StateTailEnd(e.Env.Payload); e.Env.Name == record.Replaced && copied > 0 && k.Patched == nil { // See checkPast.
 			if _, err = CheckPlayed(ctx, db, k, head.ID, copied, from.Version()); err != nil {
 				return err
 			}
@@ -740,15 +738,15 @@ func (r *storedReader) next(ctx context.Context, e *core.LogEntry) error {
 		}
 	}
 	switch {
-	case e.Gap == nil && e.Env.Name == core.ReplacedName && !record.IsStateTail(e.Env.Payload): // a StateTail cannot be read without Apply
+	case e.Gap == nil && e.Env.Name == record.Replaced && !record.IsStateTail(e.Env.Payload): // a StateTail cannot be read without Apply
 		r.enc = e.Env.Payload
 		r.lost = nil
 		r.head.Deleted = false
-	case e.Gap == nil && e.Env.Name == core.DeletedName:
+	case e.Gap == nil && e.Env.Name == record.Deleted:
 		r.enc = encodedNil
 		r.lost = nil
 		r.head.Deleted = true
-	case e.Gap == nil && e.Env.Name == core.MarkedName && r.head.Seq == e.Seq-1 && r.lost == nil: // it changes nothing
+	case e.Gap == nil && e.Env.Name == record.Marked && r.head.Seq == e.Seq-1 && r.lost == nil: // it changes nothing
 	case r.given:
 		return r.snapshots(ctx, e.Seq)
 	default:

@@ -82,7 +82,7 @@ func (w *lifeWalk) follow(e *machinelog.Entry) {
 	case e.Err != nil && !deleted: // A snapshot may still have the state after a lost record.
 		life.Last = e.Last
 	case e.Err != nil:
-	case e.Record.Name == core.DeletedName:
+	case e.Record.Name == record.Deleted:
 		life.Deletion = e.Seq
 	case !deleted || e.Whole():
 		if deleted && !e.Record.Undeletes() {
@@ -99,7 +99,7 @@ func (w *lifeWalk) follow(e *machinelog.Entry) {
 // mayHaveOtherPhase reports whether the kind may compute another phase than the one that r ends in.
 func mayHaveOtherPhase(k *core.Kind, r *record.Envelope) bool {
 	newer := savepoint.UnpackVersion(r.Version).Major > k.Version.Major
-	converted := r.Reason == core.ReasonMigrated // A rollback stores the phase of the newer version.
+	converted := r.Reason == record.Migrated // A rollback stores the phase of the newer version.
 	return newer || converted || k.Upcasts(r.Version)
 }
 

@@ -37,7 +37,7 @@ func Outcome(ctx context.Context, db *core.DB, token string) (stored bool, err e
 	case head.Seq == seq:
 		var h record.Head
 		if err := h.Parse(head.Bytes, key); err != nil {
-			return false, savepoint.Outwardf("outcome: %w", core.Corrupt(&core.Kind{KindNames: core.KindNames{Name: kindName}}, id, "head", seq, err))
+			return false, savepoint.Outwardf("outcome: %w", core.Corrupt(core.KindNamed(kindName), id, "head", seq, err))
 		}
 		return h.Digest == digest, nil
 	}

@@ -203,7 +203,7 @@ func (c *playedCheck) replaySpan(ctx context.Context) error {
 	if errors.Is(err, engine.Stop) {
 		return nil
 	}
-	stored := core.Replay{Kind: k, ID: log.ID}
+	stored := k.Replay(log.ID)
 	if err == nil && c.end != nil && r.Applied > 0 && stored.Start(c.end) == nil {
 		c.compareStates(c.Until, r.St, stored.St, c.end.Shape)
 	}
@@ -234,7 +234,7 @@ func (c *playedCheck) contradicts(ctx context.Context, e *machinelog.Entry, fail
 // start starts the replay where a rebuild of the record in question does, and notes which states
 // the later records were made from.
 func (c *playedCheck) start(ctx context.Context) error {
-	c.replay, c.sources = core.Replay{Kind: c.log.Kind, ID: c.log.ID}, map[uint64][]byte{}
+	c.replay, c.sources = c.log.Kind.Replay(c.log.ID), map[uint64][]byte{}
 	whole, err := c.log.Last(ctx, machinelog.Records(c.from.Seq, c.Until), func(e *machinelog.Entry) bool {
 		if source, _, ok := CopiedFrom(e.Seq, e.Record); ok {
 			c.sources[source] = nil
@@ -275,7 +275,7 @@ func (c *playedCheck) compareRecord(ctx context.Context, e *machinelog.Entry) {
 		c.note(e.Seq, c.log.MatchSum(ctx, e.Seq, r.St, env.Version, c.sumAt(e)))
 	}
 	if _, needed := c.sources[e.Seq]; needed && r.Applied > 0 {
-		c.sources[e.Seq] = core.EncodeOrNil(k, r.St)
+		c.sources[e.Seq] = k.EncodeOrNil(r.St)
 	}
 }
 
@@ -316,7 +316,7 @@ func (c *playedCheck) note(seq uint64, match core.SumMatch) {
 func (c *playedCheck) refuse(ctx context.Context) error {
 	var later record.Envelope
 	last, err := c.log.Last(ctx, machinelog.Records(c.seq, engine.All), func(e *machinelog.Entry) bool {
-		found := e.Record.Reason == core.ReasonRebuilt || e.Record.HandsBack()
+		found := e.Record.Reason == record.Rebuilt || e.Record.HandsBack()
 		if found {
 			later = e.KeepRecord()
 		}
@@ -325,7 +325,7 @@ func (c *playedCheck) refuse(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if later.Reason == core.ReasonRebuilt && c.repeatsRebuild(ctx, last, &later) {
+	if later.Reason == record.Rebuilt && c.repeatsRebuild(ctx, last, &later) {
 		c.playedSpan = playedSpan{Until: last, confirmed: true}
 		return nil
 	}
@@ -342,7 +342,7 @@ func (c *playedCheck) repeatsRebuild(ctx context.Context, seq uint64, rebuild *r
 	if k.SameRules(rebuild.Version) {
 		return true
 	}
-	again := Correction{Kind: k, ID: c.log.ID, trusted: &core.Outcomes{Log: c.log}}
+	again := Correction{Kind: k, ID: c.log.ID, trusted: c.log.Outcomes()}
 	return again.ReadLog(ctx, c.log) == nil && again.ReplayTo(ctx, c.log, seq-1) == nil &&
 		!again.differs(again.Replay.St, seq, rebuild.Version, rebuild.Payload)
 }
@@ -354,7 +354,7 @@ func (e byNewerRules) Unwrap() []error { return []error{e.error, savepoint.ErrNe
 
 // isEvent reports whether a replay passes e to an Apply method.
 func isEvent(e *record.Envelope) bool {
-	return e.Name != core.ReplacedName && e.Name != core.DeletedName && e.Name != core.MarkedName
+	return e.Name != record.Replaced && e.Name != record.Deleted && e.Name != record.Marked
 }
 
 // HasAfter reports whether a record after seq matches.
@@ -367,8 +367,8 @@ func HasAfter(ctx context.Context, l core.StoredLog, seq uint64, matches func(*r
 // the argument of Kind.Resume. ok is false unless there is one.
 func CopiedFrom(seq uint64, env *record.Envelope) (source uint64, paused time.Duration, ok bool) {
 	switch {
-	case env.Name != core.ReplacedName:
-	case env.Reason == core.ReasonRestored:
+	case env.Name != record.Replaced:
+	case env.Reason == record.Restored:
 		rep, err := ReportOf(env)
 		source = rep.Seq
 		paused = rep.Paused

@@ -72,11 +72,8 @@ func revertTarget(ctx context.Context, d *core.Draft, p Point) (s *core.RebuiltS
 	if m.Seq == 0 {
 		return nil, 0, core.NotFoundError(m)
 	}
-	if err := m.AwaitQueued(ctx); err != nil {
+	if err := m.AwaitStored(ctx); err != nil {
 		return nil, 0, err
-	}
-	if m.Failed.Load() {
-		return nil, 0, core.ErrEarlierFailed
 	}
 	switch p.What {
 	case PointLatest:
@@ -110,7 +107,8 @@ func pointReaderOf(d *core.Draft, p Point) *pointReader {
 // stored.
 func stateAt(ctx context.Context, d *core.Draft, p Point) (*core.RebuiltState, error) {
 	m := d.M
-	if m.Unsaved == nil {
+	queued, unsaved := m.UnsavedAfter()
+	if !unsaved {
 		return reachPlayed(ctx, d.DB, m.Kind, m.ID, p)
 	}
 	bySeq := p.What == PointSeq || p.What == PointSnapshot
@@ -123,12 +121,12 @@ func stateAt(ctx context.Context, d *core.Draft, p Point) (*core.RebuiltState, e
 		}
 		return &core.RebuiltState{Seq: m.Seq, Head: m.H, St: r.St, Source: record.SourceSnapshot, From: m.Seq}, nil
 	}
-	notKept := fmt.Errorf("%w: the states between seq %d and seq %d were not kept, because SnapshotOnly does not store every state", savepoint.ErrNoPoint, m.Queued, m.Seq)
-	if m.Queued == 0 {
+	notKept := fmt.Errorf("%w: the states between seq %d and seq %d were not kept, because SnapshotOnly does not store every state", savepoint.ErrNoPoint, queued, m.Seq)
+	if queued == 0 {
 		return nil, notKept
 	}
 	s, err := Reach(ctx, d.DB, m.Kind, m.ID, p)
-	if err == nil && p.What == PointTime && s.Seq == m.Queued && m.Seq > m.Queued+1 {
+	if err == nil && p.What == PointTime && s.Seq == queued && m.Seq > queued+1 {
 		return nil, notKept
 	}
 	return s, err
@@ -162,11 +160,11 @@ func (r *pointReader) beforeLast(ctx context.Context) (uint64, error) {
 		return 0, err
 	case seq <= r.head.Base:
 		return 0, r.notInLog(ctx, "earlier event")
-	case env.Reason == core.ReasonForked:
+	case env.Reason == record.Forked:
 		return 0, r.noPoint("the machine is a fork, and has no earlier moves of its own")
 	case r.Kind.Patched != nil && slices.Contains(env.Tags, record.TagNewGame):
 		return 0, r.noPoint(fmt.Sprintf("record %d is the first save of a new game", seq))
-	case env.Name[0] == '_' && env.Reason != core.ReasonSaved:
+	case env.Name[0] == '_' && env.Reason != record.Saved:
 		return 0, r.noPoint(fmt.Sprintf("record %d is not an event", seq))
 	}
 	return seq - 1, nil
@@ -205,7 +203,8 @@ func (r *pointReader) notInLog(ctx context.Context, what string) error {
 // undone returns the seq to which an undo or a redo returns, and the seq of a stored record with
 // the same state. They can differ because the draft's own records are not stored yet.
 func (r *pointReader) undone(ctx context.Context) (seq, stored uint64, err error) {
-	if m := r.draft.M; m.Unsaved != nil { // as if these writes had just been stored
+	m := r.draft.M
+	if _, unsaved := m.UnsavedAfter(); unsaved { // as if these writes had just been stored
 		r.top, r.head = m.Seq, m.H
 		r.head.Base = m.Seq
 	} else if err = r.loadHead(ctx); err != nil {
@@ -257,14 +256,14 @@ func (r *pointReader) latest() uint64 {
 func (r *pointReader) record(ctx context.Context, seq uint64) (env record.Envelope, rep *report.Recover, err error) {
 	pos := uint64(0)
 	if d := r.draft; d != nil && seq > d.M.Seq {
-		err, pos = env.Parse(d.Made.Records[seq-d.M.Seq-1], nil), seq
+		err, pos = env.Parse(d.Record(seq), nil), seq
 	} else if env, pos, err = r.Record(ctx, seq); err == nil && pos == 0 {
 		err = r.lostBetween(seq, seq)
 	}
 	if err != nil {
 		return env, nil, core.WrapEngineError(r.Kind, r.ID, err)
 	}
-	if env.Name == core.ReplacedName && env.Reason == core.ReasonRestored {
+	if env.Name == record.Replaced && env.Reason == record.Restored {
 		made, err := ReportOf(&env)
 		if err != nil {
 			return env, nil, core.Corrupt(r.Kind, r.ID, "event", seq, err)
@@ -324,7 +323,7 @@ func readRecord(ctx context.Context, d *core.Draft, seq uint64) (savepoint.AnyRe
 	var b []byte
 	var pos uint64
 	if seq > d.M.Seq {
-		b = bytes.Clone(d.Made.Records[seq-d.M.Seq-1])
+		b = bytes.Clone(d.Record(seq))
 	} else {
 		log := d.DB.LogOf(k, id)
 		if _, err := log.Walk(ctx, machinelog.Records(seq-1, seq).Complete(), func(e *machinelog.Entry) error {
@@ -359,8 +358,8 @@ func AddRestored(ctx context.Context, d *core.Draft, s *core.RebuiltState, rep *
 	if err != nil {
 		return err
 	}
-	env := d.Envelope(core.ReplacedName)
-	env.Reason, env.Report = core.ReasonRestored, string(text)
+	env := d.Envelope(record.Replaced)
+	env.Reason, env.Report = record.Restored, string(text)
 	return timers.AddResumed(d, &env, r)
 }
 
@@ -374,7 +373,7 @@ func ReportOf(env *record.Envelope) (rep report.Recover, err error) {
 // RestoredBy returns the report of the recovery or RevertTo that wrote an entry. ok is false for
 // other entries, and if the report cannot be read.
 func RestoredBy(e *machinelog.Entry) (rep report.Recover, ok bool) {
-	if !e.Whole() || e.Record.Reason != core.ReasonRestored {
+	if !e.Whole() || e.Record.Reason != record.Restored {
 		return rep, false
 	}
 	rep, err := ReportOf(e.Record)

@@ -37,7 +37,7 @@ func Put(ctx context.Context, db *core.DB, kind, id string, r *bridge.Record) (*
 type firstImport struct{ sync.Once }
 
 func putOnce(ctx context.Context, db *core.DB, k *core.Kind, id string, r *bridge.Record) (*core.Ack, error) {
-	ack, err := db.DraftAndQueue(ctx, core.Request{Address: k.At(id), Op: core.OpAppend, Opt: savepoint.DefaultWriteOptions}, func(d *core.Draft) error {
+	ack, err := db.DraftAndQueue(ctx, k.At(id), core.OpAppend, savepoint.DefaultWriteOptions, func(d *core.Draft) error {
 		fill := func() error { return importer{d, r}.fill(ctx) }
 		if r.History { // Only the latest state of an export must fit, and the caller knows which that is.
 			return fill()
@@ -84,7 +84,7 @@ func (d importer) fill(ctx context.Context) error {
 		}
 	}
 	switch {
-	case r.Seq > d.Seq+1 && r.Name != core.ReplacedName && !r.AfterGap:
+	case r.Seq > d.Seq+1 && r.Name != record.Replaced && !r.AfterGap:
 		return fmt.Errorf("record %d follows record %d but does not contain a full state, which is required because the records between them are missing", r.Seq, d.Seq)
 	case r.Seq > d.Seq+1:
 		d.SkipTo(r.Seq, d.detached()) // One of the missing records may have recreated the machine.
@@ -120,13 +120,13 @@ func (d importer) fill(ctx context.Context) error {
 	if r.To != "" && r.To != d.H.Phase && r.To != env.To {
 		return d.reject(d.Seq, fmt.Errorf("record %d should end in phase %q, but applying it results in %q: correct the phase or omit it", d.Seq, r.To, d.H.Phase))
 	}
-	if !d.verbatim(version) || d.Snaps.Current {
+	if !d.verbatim(version) || d.HasSnapshot() {
 		return nil
 	}
 	switch {
 	case savepoint.KeepsEvents(k.Strategy):
 		d.SkipPolicySnapshot() // It would have this version.
-	case r.Name == core.ReplacedName:
+	case r.Name == record.Replaced:
 		d.StateSnapshot(version, env.Payload, record.SnapshotEveryWrite, nil)
 	case !d.CanSnapshot():
 		return fmt.Errorf("%w: a kind with the SnapshotOnly strategy cannot store an event of version %s: convert it to version %s", savepoint.ErrUnsupported, savepoint.UnpackVersion(version), k.Version)
@@ -146,7 +146,7 @@ func (d importer) verbatim(version uint64) bool {
 // detached reports whether the record or snapshot follows missing records or a rejected move, and so
 // cannot be derived from the state in memory.
 func (d importer) detached() bool {
-	return (d.r.AfterGap || isRejectedMove(d.r.Unknown)) && d.r.Name != core.ReplacedName
+	return (d.r.AfterGap || isRejectedMove(d.r.Unknown)) && d.r.Name != record.Replaced
 }
 
 var errNoStateAfterGap = errors.New("the machine cannot be replayed: some of its records are missing, and no state follows them")
@@ -155,13 +155,13 @@ func (d importer) importRecord(env *record.Envelope) error {
 	k, r := d.M.Kind, d.r
 	thirdVersion := env.Version != k.Packed && env.Version != d.H.Version // neither the kind's nor the machine's
 	switch {
-	case r.Name == core.ReplacedName:
+	case r.Name == record.Replaced:
 		return d.importState(env)
-	case d.H.Deleted && !(r.History && r.Name == core.DeletedName):
+	case d.H.Deleted && !(r.History && r.Name == record.Deleted):
 		return fmt.Errorf("%w: after a deletion, the next record must contain a full state", savepoint.ErrDeleted)
 	case r.Unknown != nil && !d.verbatim(env.Version):
 		return r.Unknown
-	case r.Name == core.DeletedName, r.Name == core.MarkedName:
+	case r.Name == record.Deleted, r.Name == record.Marked:
 		return d.add(env)
 	case d.verbatim(env.Version), k.Untyped() && d.r.History && k.Upcasts(d.H.Version): // A minor version may have no migration.
 		return d.importOther(env)
@@ -180,7 +180,7 @@ func (d importer) add(env *record.Envelope) error {
 	hasPhase := r.History || r.To != ""
 	asWritten := d.verbatim(env.Version) && hasPhase
 	if !asWritten && r.History {
-		asWritten = env.Reason == core.ReasonMigrated || env.Name != core.ReplacedName || d.M.Kind.Untyped()
+		asWritten = env.Reason == record.Migrated || env.Name != record.Replaced || d.M.Kind.Untyped()
 	}
 	tail := record.IsStateTail(env.Payload)
 	if !asWritten && !tail {
@@ -196,7 +196,7 @@ func (d importer) add(env *record.Envelope) error {
 		return err
 	}
 	if r.Unknown != nil { // The record must never be replayed onto the state in memory.
-		d.SetEncoded(d.M.Encoded.State)
+		d.SkipInReplays()
 	}
 	return d.ownPhase()
 }
@@ -208,7 +208,7 @@ func (d importer) add(env *record.Envelope) error {
 // needs no migration.
 func (d importer) ownPhase() error {
 	k, version := d.M.Kind, d.H.Version
-	mayBeRollback := d.r.Reason == core.ReasonMigrated || d.r.Name == core.MarkedName || d.r.Snapshot != nil
+	mayBeRollback := d.r.Reason == record.Migrated || d.r.Name == record.Marked || d.r.Snapshot != nil
 	mayBeNewer := d.H.Phase != "" && mayBeRollback
 	readAsOwn := version < k.Packed && !k.Upcasts(version) && d.r.Unknown == nil && !d.detached()
 	recomputes := (mayBeNewer && readAsOwn) || !d.verbatim(version)
@@ -287,11 +287,7 @@ func (d importer) sumKey(name string, content []byte) error {
 // An import avoids encoding a state that violates Kind.Normalized. If it could not, for example
 // because it was interrupted there, the flag is dropped so that all replays agree.
 func (d importer) keepsUnwalked() bool {
-	encoded := d.H.Snapshot == d.Seq || d.M.Encoded.Current(d.Seq)
-	if !d.r.History || !d.r.Unwalked {
-		return false
-	}
-	return !encoded || d.M.Walked || d.M.CheckSkipped()
+	return d.r.History && d.r.Unwalked && d.MayLeaveUnwalked()
 }
 
 // importOther adds an event that another version of the kind has stored, or that is detached.
@@ -321,16 +317,16 @@ func (d importer) importState(env *record.Envelope) error {
 	if err != nil {
 		return err
 	}
-	if err := d.sumKey(core.ReplacedName, enc); err != nil {
+	if err := d.sumKey(record.Replaced, enc); err != nil {
 		return err
 	}
 	if env.Reason == "" { // The record does not come from a database.
 		if r.Unknown != nil {
 			return r.Unknown
 		}
-		return d.Replace(core.ReasonSaved, enc)
+		return d.Replace(record.Saved, enc)
 	}
-	migrated := env.Reason == core.ReasonMigrated
+	migrated := env.Reason == record.Migrated
 	if migrated && env.Version > d.H.Version {
 		d.KeepOlder() // does nothing if the export had that snapshot
 	}
@@ -345,10 +341,10 @@ func (d importer) importState(env *record.Envelope) error {
 		return err
 	}
 	d.SetEncoded(enc)
-	reason := core.ReasonMigrated
+	reason := record.Migrated
 	switch {
 	case gap: // A replay cannot cross the gap, so a snapshot must follow it.
-		reason = core.ReasonRestored
+		reason = record.Restored
 	case !migrated || k.Strategy == savepoint.EventSourced:
 		return nil
 	}
@@ -455,7 +451,7 @@ func (d importer) startAt(seq uint64, s *record.Snapshot) error {
 			d.AddInitial(first.Version, first.Phase, s.Created, first.State)
 		}
 	}
-	handedBack := s.Reason == core.ReasonMigrated && k.Upcasts(s.Version) && !s.Deleted && !k.Untyped() // Down may have left newer fields.
+	handedBack := s.Reason == record.Migrated && k.Upcasts(s.Version) && !s.Deleted && !k.Untyped() // Down may have left newer fields.
 	d.StartLogAt(record.Head{Deleted: s.Deleted, Version: s.Version, Phase: s.Phase, Created: s.Created, Updated: s.Updated, Base: seq, Snapshot: seq, SnapshotTime: s.Time,
 		Revision: s.Revision, RevisionName: s.RevisionName, Mark: s.Mark, Life: s.Life, Timing: s.Timing, HandedBack: handedBack})
 	d.SetBaseState(st, enc, s.Keys)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -29,7 +28,7 @@ func (d importer) rulesMayDiffer() bool { return d.r.History && d.M.Kind.Replays
 // reject returns err, the failure of record seq. If that is an exported move, reject notes it in
 // Record.Unknown, so that the next attempt stores the record as it is.
 func (d importer) reject(seq uint64, err error) error {
-	if r := d.r; d.rulesMayDiffer() && r.Name != core.ReplacedName {
+	if r := d.r; d.rulesMayDiffer() && r.Name != record.Replaced {
 		r.Unknown = rejectedMove{fmt.Errorf("no stored state follows record %d: %w; %s", seq, err, keepRuleAdvice)}
 		r.Differs = true
 	}
@@ -87,8 +86,8 @@ func (d importer) checkStoredPhase() error {
 // the past compare the two, but only if no snapshot lies between, and they trust every snapshot.
 func (d importer) dropComputedSnapshots(ctx context.Context, version uint64) error {
 	r := d.r
-	upgrades := r.Reason == core.ReasonMigrated && version > d.H.Version // A rollback needs the snapshot before it.
-	if r.Name != core.ReplacedName || !d.rulesMayDiffer() || d.H.Snapshot <= r.Confirmed || upgrades {
+	upgrades := r.Reason == record.Migrated && version > d.H.Version // A rollback needs the snapshot before it.
+	if r.Name != record.Replaced || !d.rulesMayDiffer() || d.H.Snapshot <= r.Confirmed || upgrades {
 		return nil
 	}
 	return d.DropSnapshotsBetween(ctx, r.Confirmed, d.Seq+1)

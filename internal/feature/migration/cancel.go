@@ -66,10 +66,10 @@ func (m *Migrator) restoreNewer(d *core.Draft, n *record.Newer) error {
 	}
 	cause := fmt.Sprintf(record.CauseMigrated, savepoint.UnpackVersion(d.H.Version), k.Version) + record.CauseCanceled + record.CauseRestored + strconv.FormatUint(n.Seq, 10)
 	d.SetOptions(m.writeOptions(cause))
-	env := d.Envelope(core.ReplacedName)
+	env := d.Envelope(record.Replaced)
 	then := d.H
 	resumed := timers.Resumption{Enc: k.WithoutOrigin(enc)}
-	env.Reason = core.ReasonMigrated
+	env.Reason = record.Migrated
 	then.Deleted = false
 	then.Updated = n.Active + n.Timing.Idle
 	then.Timing = n.Timing
@@ -124,7 +124,7 @@ func (m *Migrator) reinstateAll(ctx context.Context, r *kindnote.Rollback) error
 	type result struct{ reinstated, played bool }
 	return parallel.Do(ctx, m.workers(), len(ids), func(i int) (res result, err error) {
 		_, err = core.WaitForWrite(ctx, func() *core.Ack {
-			return m.DB.Write(ctx, core.Request{Address: m.Kind.At(ids[i]), Op: core.OpMigrate, Opt: savepoint.DefaultWriteOptions}, func(d *core.Draft) (err error) {
+			return m.DB.Write(ctx, m.Kind.At(ids[i]), core.OpMigrate, savepoint.DefaultWriteOptions, func(d *core.Draft) (err error) {
 				res.played, err = m.reinstate(ctx, d, r)
 				res.reinstated = d.Seq > d.M.Seq
 				return err

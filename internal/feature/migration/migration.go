@@ -14,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
@@ -268,7 +269,7 @@ func (m *Migrator) Migrate(ctx context.Context, id string) (change *savepoint.Ma
 		return nil, err
 	}
 	own := savepoint.NewWriteOptions([]savepoint.WriteOption{savepoint.OriginSystem})
-	ack := m.DB.Write(ctx, core.Request{Address: m.Kind.At(id), Op: core.OpMigrate, Opt: own}, func(d *core.Draft) error {
+	ack := m.DB.Write(ctx, m.Kind.At(id), core.OpMigrate, own, func(d *core.Draft) error {
 		if d.M.Seq == 0 {
 			return core.NotFoundError(d.M)
 		}
@@ -381,7 +382,7 @@ func (m *Migrator) tryUp(ctx context.Context, u *core.Upcaster, r *core.RebuiltS
 		c.Differences, err = u.FieldDifferences(r.Head.Version, now)
 		return c, err
 	}
-	c.Differences = core.Differences(old, k.WithoutOrigin(now))
+	c.Differences = compare.Documents(old, k.WithoutOrigin(now))
 	if !r.Head.Deleted {
 		err = m.validate(u, seq, version, up)
 	}
@@ -432,7 +433,7 @@ func CheckMigration(m upcast.Migration, d savepoint.Doc) error {
 	if err != nil {
 		return fmt.Errorf("%s: down: %w", &m, err)
 	}
-	if how := core.Differences(b, down); len(how) > 0 {
+	if how := compare.Documents(b, down); len(how) > 0 {
 		return fmt.Errorf("%s: Up followed by Down does not restore the document: %s", &m, strings.Join(how, "; "))
 	}
 	return nil
@@ -454,7 +455,7 @@ func twice(m *upcast.Migration, b []byte, way func(*upcast.Migration, savepoint.
 		}
 		if out == nil {
 			out = again
-		} else if how := core.Differences(out, again); len(how) > 0 {
+		} else if how := compare.Documents(out, again); len(how) > 0 {
 			return nil, fmt.Errorf("the migration is not deterministic: %s", strings.Join(how, "; "))
 		}
 	}

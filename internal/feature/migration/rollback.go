@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/timers"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -143,20 +144,21 @@ func GoBack(ctx context.Context, d *core.Draft) error {
 	if r.NoDown || (d.M.Newer != nil && d.M.Newer.TakenBack == r.StoredNote.ID()) {
 		return fmt.Errorf("%w: the kind was rolled back to version %s without Down: retry the write in the older release", savepoint.ErrUnavailable, r.To)
 	}
-	if err := d.EncodeState(); err != nil {
+	enc, err := d.Encoded()
+	if err != nil {
 		return err
 	}
 	u := &core.Upcaster{Kind: k, ID: d.M.ID}
-	c, err := RollBack(u, d.Seq, r.To, d.Snaps.Encoded)
+	c, err := RollBack(u, d.Seq, r.To, enc)
 	if err != nil {
 		return err
 	}
 	if len(c.lost) > 0 && !r.AcceptLoss {
 		return fmt.Errorf("%w: the kind was rolled back to version %s without Down, and the write would lose %s: retry it in the older release", savepoint.ErrUnavailable, r.To, strings.Join(c.lost, ", "))
 	}
-	env := record.Envelope{Time: d.Now, Version: savepoint.PackVersion(r.To), Name: core.ReplacedName, Reason: core.ReasonMigrated, From: d.H.Phase,
+	env := record.Envelope{Time: d.Now, Version: savepoint.PackVersion(r.To), Name: record.Replaced, Reason: record.Migrated, From: d.H.Phase,
 		Origin: uint8(savepoint.OriginSystem), Cause: cause(r, k) + record.CauseAfterWrite, Payload: c.old,
-		Newer: newerState(d, r, d.Snaps.Encoded, c.St, false)}
+		Newer: newerState(d, r, enc, c.St, false)}
 	return d.EndWithOlder(&env)
 }
 
@@ -232,9 +234,9 @@ func (m *Migrator) migrateBack(ctx context.Context, d *core.Draft) (*savepoint.M
 	d.SetOptions(m.writeOptions(cause))
 	d.BeginOlder(m.olderPhase(ctx, u, &old, st))
 	deleted := d.H.Deleted
-	env := d.Envelope(core.ReplacedName)
+	env := d.Envelope(record.Replaced)
 	env.Version = old.version
-	env.Reason = core.ReasonMigrated
+	env.Reason = record.Migrated
 	env.Payload = old.state
 	env.Newer = newer
 	if c.TakenBack > 0 { // Kind.Resume cannot change the state of an older version.
@@ -244,14 +246,14 @@ func (m *Migrator) migrateBack(ctx context.Context, d *core.Draft) (*savepoint.M
 		return nil, err
 	}
 	if k.Strategy != savepoint.EventSourced {
-		d.StateSnapshot(old.version, old.state, core.ReasonMigrated, nil)
+		d.StateSnapshot(old.version, old.state, record.Migrated, nil)
 	}
 	if deleted { // The older state has brought it back to life.
 		if err := d.Tombstone(old.version, newer); err != nil {
 			return nil, err
 		}
 		if !savepoint.KeepsEvents(k.Strategy) {
-			d.StateSnapshot(old.version, old.state, core.ReasonMigrated, nil)
+			d.StateSnapshot(old.version, old.state, record.Migrated, nil)
 		}
 	}
 	if !m.Opt.Restore {
@@ -388,7 +390,7 @@ func (m *Migrator) tryBack(ctx context.Context, u *core.Upcaster, r *core.Rebuil
 	if m.Opt.Restore { // Show what the players lose, in the current version's form.
 		old.state = up
 	}
-	c.Differences = core.Differences(k.WithoutOrigin(now), old.state)
+	c.Differences = compare.Documents(k.WithoutOrigin(now), old.state)
 	if !r.Head.Deleted {
 		err = m.validate(u, r.Seq, old.version, up)
 	}
@@ -488,15 +490,15 @@ func lastOfVersion(ctx context.Context, db *core.DB, k *core.Kind, id string, ve
 			p.seq = e.Seq
 			p.version = snap.Version
 			p.state = bytes.Clone(snap.State)
-			p.head, p.uncertain = core.HeadOf(snap), snap.Newer != nil || snap.OwnReason() == core.ReasonMigrated
-			p.phase, p.byMigration = snap.Phase, snap.OwnReason() == core.ReasonMigrated || snap.OwnReason() == record.SnapshotBeforeMigration
+			p.head, p.uncertain = core.HeadOf(snap), snap.Newer != nil || snap.OwnReason() == record.Migrated
+			p.phase, p.byMigration = snap.Phase, snap.OwnReason() == record.Migrated || snap.OwnReason() == record.SnapshotBeforeMigration
 		case e.IsSnapshot:
-			if snap.OwnReason() == core.ReasonMigrated {
+			if snap.OwnReason() == record.Migrated {
 				migrated++
 			}
 		case env.Version <= version:
 			found = true
-			deleted = env.Name == core.DeletedName
+			deleted = env.Name == record.Deleted
 			p.seq = e.Seq
 			p.version = env.Version
 			p.state = nil
@@ -546,7 +548,7 @@ func lastOfVersion(ctx context.Context, db *core.DB, k *core.Kind, id string, ve
 // countsAsLaterMove reports whether a record of a newer version is a move, or brings back the moves
 // that a canceled rollback had taken.
 func countsAsLaterMove(env *record.Envelope) bool {
-	isMove := env.Reason != core.ReasonMigrated && env.Name != core.MarkedName && env.Name != core.DeletedName
+	isMove := env.Reason != record.Migrated && env.Name != record.Marked && env.Name != record.Deleted
 	return isMove || core.Reinstates(env)
 }
 
@@ -572,10 +574,10 @@ func (m *Migrator) olderPhase(ctx context.Context, u *core.Upcaster, old *olderP
 		return ""
 	}
 	onlyMigrationSnapshot := pos == 0 && last.byMigration
-	if env.Reason == core.ReasonMigrated || onlyMigrationSnapshot {
+	if env.Reason == record.Migrated || onlyMigrationSnapshot {
 		return ""
 	}
-	then := core.Replay{Kind: k, ID: u.ID}
+	then := k.Replay(u.ID)
 	if then.Start(&record.Snapshot{Seq: last.seq, Version: last.version, State: last.state}) != nil {
 		return ""
 	}
@@ -693,7 +695,7 @@ func (m *Migrator) warnOfExtraField(id string, state []byte) {
 		if err != nil {
 			return
 		}
-		dropped := core.Differences(state, known)
+		dropped := compare.Documents(state, known)
 		if len(dropped) == 0 {
 			return
 		}
@@ -706,7 +708,7 @@ func (m *Migrator) warnOfExtraField(id string, state []byte) {
 	if m.previous != nil {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		for _, path := range extra[:min(len(extra), max(0, core.MaxDifferences-len(m.passed)))] {
+		for _, path := range extra[:min(len(extra), max(0, compare.MaxDifferences-len(m.passed)))] {
 			m.passed = AppendNew(m.passed, path)
 		}
 	} else if extra != nil && !m.warned.Swap(true) {

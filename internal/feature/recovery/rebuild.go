@@ -8,9 +8,11 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/timers"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -84,7 +86,7 @@ func (r *rebuilder) rebuildHeld(ctx context.Context, m *core.Machine) (*core.Ack
 	if err != nil {
 		return nil, err
 	}
-	r.rep.Differences = r.Kind.StateDifferences(old, enc)
+	r.rep.Differences = compare.Encoded(r.Kind, old, enc)
 	r.reportUncorrected()
 	r.rep.Took = time.Since(r.start)
 	if r.opt.DryRun {
@@ -136,7 +138,7 @@ func (r *rebuilder) store(ctx context.Context, m *core.Machine, latest *core.Reb
 	}
 	switch {
 	case d.CanSnapshot():
-		if err := d.ReplaceSnapshot(ctx, core.ReasonRebuilt, nil); err != nil {
+		if err := d.ReplaceSnapshot(ctx, record.Rebuilt, nil); err != nil {
 			return nil, err
 		}
 	case d.Empty():
@@ -165,8 +167,8 @@ func (r *rebuilder) addRebuilt(d *core.Draft, faulty *core.RebuiltState, enc []b
 			resumed.Postponed = timers.RestartPostponement(d, corrected)
 		}
 	}
-	env := d.Envelope(core.ReplacedName)
-	env.Reason = core.ReasonRebuilt
+	env := d.Envelope(record.Replaced)
+	env.Reason = record.Rebuilt
 	return timers.AddResumed(d, &env, resumed)
 }
 

@@ -27,7 +27,7 @@ func Recoveries(ctx context.Context, db *core.DB, k *core.Kind, id string, yield
 	_, err := db.AwaitDurable(ctx, k, id)
 	if err == nil {
 		err = db.PagesOf(k, id, core.EventRange{}).Each(ctx, func(e *core.LogEntry) error {
-			if e.Gap != nil || e.Env.Reason != core.ReasonRestored {
+			if e.Gap != nil || e.Env.Reason != record.Restored {
 				return nil
 			}
 			rep, err := history.ReportOf(&e.Env)
@@ -48,7 +48,7 @@ func Recoveries(ctx context.Context, db *core.DB, k *core.Kind, id string, yield
 func Mark(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64, problem error, opts []savepoint.WriteOption) (savepoint.Head, error) {
 	return core.WaitForWrite(ctx, func() *core.Ack {
 		o := savepoint.NewWriteOptions(opts)
-		return db.Write(ctx, core.Request{Address: k.At(id), Op: core.OpMark, Opt: o}, func(d *core.Draft) error {
+		return db.Write(ctx, k.At(id), core.OpMark, o, func(d *core.Draft) error {
 			if !d.M.Exists() {
 				return core.NotFoundError(d.M)
 			}
@@ -81,7 +81,7 @@ func RecoverMachine(ctx context.Context, db *core.DB, k *core.Kind, id string, o
 		case declined(err):
 			db.Metrics.Refuse(core.OpRecover, err)
 		default:
-			db.Metrics.Failed[core.OpRecover].Add(1)
+			db.Metrics.Fail(core.OpRecover)
 		}
 		db.Hooks.Recovered(r.rep)
 		return r.rep, savepoint.Outwardf("recover %s %.60q to %s: %w", k.Name, id, o.To, err)
@@ -148,7 +148,7 @@ func (r *recoverer) recoverHeld(ctx context.Context, m *core.Machine) (ack *core
 		r.db.Unquarantine(r.kind, r.id)
 		m.Forget()
 		m.SetRebuilt(r.db, found)
-		r.db.Metrics.Latency[core.OpRecover].Add(r.rep.Took)
+		r.db.Metrics.Succeed(core.OpRecover, r.rep.Took)
 		return nil, nil
 	}
 	if r.opt.DryRun {
@@ -210,7 +210,6 @@ func (r *recoverer) search(ctx context.Context) (*core.RebuiltState, error) {
 	if !r.opt.Partial || ctx.Err() != nil { // An interrupted attempt does not prove a loss.
 		return nil, first
 	}
-	t := core.RebuildTarget{Kind: r.kind, ID: r.id, To: engine.All, Limit: r.opt.MaxReplay}
 	if r.opt.To.What != history.PointLatest {
 		if _, _, _, err := r.db.Rebuild(ctx, r.kind, r.id, engine.All, r.opt.MaxReplay); err == nil { // Nothing needs to be discarded.
 			return nil, first
@@ -222,7 +221,7 @@ func (r *recoverer) search(ctx context.Context) (*core.RebuiltState, error) {
 	if best == nil && core.DamagedHead(first) {
 		best, err = r.rebuildWithoutHead(ctx)
 	} else {
-		best, err = r.db.LongestValid(ctx, t, best)
+		best, err = r.db.LongestValid(ctx, r.kind, r.id, r.opt.MaxReplay, best)
 	}
 	if core.IsOutage(err) {
 		return nil, err
@@ -301,15 +300,8 @@ func (r *recoverer) rebuildWithoutHead(ctx context.Context) (*core.RebuiltState,
 	if err != nil || top == 0 {
 		return nil, err
 	}
-	res, err := r.db.TryInOrder(ctx, core.RebuildTarget{Kind: r.kind, ID: r.id, To: top, Limit: r.opt.MaxReplay, AssumedSeq: top})
-	if err != nil && !core.Damaged(err) {
-		return nil, err
-	}
-	if res.ReplacedErr != nil && !core.Damaged(res.ReplacedErr) {
-		return nil, res.ReplacedErr
-	}
-	r.rep.Tried = append(r.rep.Tried, res.Tried...)
-	best, err := r.db.LongestValid(ctx, core.RebuildTarget{Kind: r.kind, ID: r.id, To: top, Limit: r.opt.MaxReplay, AssumedSeq: top}, res.Best)
+	best, tried, err := r.db.RebuildWithoutHead(ctx, r.kind, r.id, top, r.opt.MaxReplay)
+	r.rep.Tried = append(r.rep.Tried, tried...)
 	if best != nil && err == nil {
 		best.Latest = best.Head
 		best.Latest.Base, best.Latest.Gaps, err = r.logFacts(ctx, log, top)
@@ -408,7 +400,7 @@ func (r *recoverer) restore(ctx context.Context, m *core.Machine, s *core.Rebuil
 	if err := history.AddRestored(ctx, d, s, r.rep); err != nil {
 		return nil, err
 	}
-	if err := d.Snapshot(core.ReasonRestored, nil); err != nil {
+	if err := d.Snapshot(record.Restored, nil); err != nil {
 		return nil, err
 	}
 	return r.db.PushDraft(ctx, d, core.NewAck(core.OpRecover, r.start))
@@ -486,12 +478,11 @@ func (r *AllRecoverer) Rebuild(ctx context.Context, machines []MachineID, rep *r
 			return err
 		}
 		rep.Machines++
-		db.Metrics.Checked.Add(1)
+		db.Metrics.Check(one != nil && one.Status == report.Failed)
 		switch {
 		case one == nil || one.Status == report.Healthy:
 			rep.Healthy++
 		case one.Status == report.Failed:
-			db.Metrics.Lost.Add(1)
 			rep.Failed = append(rep.Failed, one)
 		default:
 			rep.Recovered++

@@ -49,7 +49,7 @@ func SetFields(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Request
 	o := savepoint.NewWriteOptions([]savepoint.WriteOption{savepoint.By(q.Actor), savepoint.Because(q.Reason), savepoint.OriginAdmin, savepoint.MustExist()})
 	_, err = core.WaitForWrite(ctx, func() *core.Ack {
 		r = repair.Result{}
-		return db.Write(ctx, core.Request{Address: k.At(q.ID), Op: core.OpUpdate, Opt: o}, func(d *core.Draft) error { return setFields(ctx, d, q, &r) })
+		return db.Write(ctx, k.At(q.ID), core.OpUpdate, o, func(d *core.Draft) error { return setFields(ctx, d, q, &r) })
 	})
 	return r, err
 }
@@ -81,7 +81,7 @@ func setFields(ctx context.Context, d *core.Draft, q *repair.Request, r *repair.
 	asked := d.SetOptions(&own) // A rollback may add a record to the write, which must not have the paths.
 	defer d.SetOptions(asked)
 	if k.Patched == nil {
-		err = d.Replace(core.ReasonSaved, after)
+		err = d.Replace(record.Saved, after)
 	} else {
 		var ev any
 		if ev, err = UnmarshalAs(k.Types[record.Changed].Typ, patch.Diff(before, after)); err == nil {

@@ -175,7 +175,7 @@ func (x *extractor) noteClosing(ctx context.Context, k *core.Kind, id string, st
 	}
 	loaded := extract.Loaded{Seq: stored.Seq, Version: k.Packed}
 	err := withStateAt(ctx, x.db, k, id, stored.Seq, h.Digest, func(state any) {
-		loaded.State, _ = core.SumState(k, core.EncodeOrNil(k, state))
+		loaded.State, _ = core.SumState(k, k.EncodeOrNil(state))
 	})
 	x.manifest.Closing[k.Stored][id] = loaded
 	return err
@@ -192,7 +192,7 @@ func latestSnapshot(ctx context.Context, db *core.DB, k *core.Kind, id string, s
 			return
 		}
 		if k.Undecodable(k.Value(state)) == nil {
-			enc = core.EncodeOrNil(k, state)
+			enc = k.EncodeOrNil(state)
 		}
 	})
 	if enc == nil {
@@ -217,7 +217,7 @@ func latestSnapshot(ctx context.Context, db *core.DB, k *core.Kind, id string, s
 // does not call fn if that state no longer exists, for example because the log has been compacted
 // or redacted since.
 func withStateAt(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64, digest record.Digest, fn func(state any)) error {
-	if m := k.Machines.Find(id); m != nil {
+	if m := k.Cached(id); m != nil {
 		if done, err := withLiveState(ctx, db, m, seq, digest, fn); done || err != nil {
 			return err
 		}
@@ -241,8 +241,7 @@ func withLiveState(ctx context.Context, db *core.DB, m *core.Machine, seq uint64
 		return false, err
 	}
 	defer m.Release()
-	hasLiveState := m.Live != nil && !m.Gone && !m.Failed.Load()
-	if !hasLiveState || m.Seq != seq || m.H.Digest != digest {
+	if !m.HasLiveState() || m.Seq != seq || m.H.Digest != digest {
 		return false, nil
 	}
 	return true, db.Callbacks.Run(func() error {

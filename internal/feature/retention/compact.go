@@ -249,7 +249,7 @@ func (c *compaction) readRecords(ctx context.Context, gaps record.Gaps, maxBytes
 //   - The state violates Kind.Normalized.
 func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) error {
 	k := c.kind
-	endsOther := func(e *record.Envelope) bool { return k.Fields.Lossy && e.Reason == core.ReasonMigrated }
+	endsOther := func(e *record.Envelope) bool { return k.Fields.Lossy && e.Reason == record.Migrated }
 	if byOther, err := history.HasAfter(ctx, c.db.LogOf(k, c.id), c.to, endsOther); err != nil {
 		return core.WrapEngineError(k, c.id, err)
 	} else if byOther {
@@ -273,11 +273,7 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 	}
 	otherVersion := k.Upcasts(r.Head.Version) || r.Head.Version > k.Packed
 	lacksFields := k.DropsFieldsOf(&r.Latest) || (k.Fields.Lossy && r.Latest.StateSeq < c.to)
-	encodesFaithfully := !otherVersion && !r.StandIn && !lacksFields
-	if encodesFaithfully && r.Unwalked {
-		encodesFaithfully = k.CheckDeclaration(c.id, nil, k.Value(r.St))
-	}
-	if !encodesFaithfully {
+	if otherVersion || lacksFields || !r.Storable(k, c.id) {
 		c.useSnapshot(snaps)
 		return nil
 	}

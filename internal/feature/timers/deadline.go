@@ -21,16 +21,8 @@ func TimerOf(db *core.DB, k *core.Kind, st *any, h savepoint.Head, timing record
 	if !hasTimer(k, &h) {
 		return due, nil, nil
 	}
-	due, ev, err = callTimer(db, k, st, h)
+	due, ev, err = db.CallTimer(k, st, h)
 	return applyPostponement(db, k, st, h, timing, due), ev, err
-}
-
-// callTimer returns the results of Kind.Timer for a state with the head h.
-func callTimer(db *core.DB, k *core.Kind, st *any, h savepoint.Head) (due time.Time, ev any, err error) {
-	k.SetHead(*st, &h)
-	db.LendToDerive(k, h.ID, st, &k.Mutations.Timers).To(core.Borrower{Function: "Timer"}, func() { due, ev, err = k.Timer(*st) })
-	k.SetHead(*st, &h) // A View shows the head next, and Timer may have changed it.
-	return due, ev, err
 }
 
 // hasTimer reports whether Kind.Timer applies to a machine.
@@ -64,7 +56,7 @@ func extendedByOutages(db *core.DB, k *core.Kind, st *any, h savepoint.Head, at,
 	}
 	written := core.Micros(h.Updated)
 	var due time.Time
-	asked := scheduler.AsOf(written, func() { due, _, _ = callTimer(db, k, st, h) })
+	asked := scheduler.AsOf(written, func() { due, _, _ = db.CallTimer(k, st, h) })
 	mayUseDowntime := asked || k.Patched != nil
 	return mayUseDowntime && scheduler.Micros(due) <= resumed+db.Uptime.Credit(resumed, written)
 }
@@ -93,13 +85,13 @@ func timerStateOf(h *record.Head) uint64 {
 }
 
 // NextTimer returns the timer of the draft's new state.
-func NextTimer(d *core.Draft) core.DraftTimer {
+func NextTimer(d *core.Draft) (scheduler.Timer, core.TimerOutcome) {
 	if d.M.Live == nil {
-		return core.DraftTimer{Outcome: core.TimerUnknown}
+		return scheduler.Timer{}, core.TimerUnknown
 	}
 	due, _, err := timerOf(d)
 	if err != nil { // Fire calls Timer again, and reports the error.
-		return core.DraftTimer{Outcome: core.TimerUnknown}
+		return scheduler.Timer{}, core.TimerUnknown
 	}
 	if k := d.M.Kind; k.Patched != nil {
 		if active, ok := core.Attached[expiring](k).byID.Load(d.M.ID); ok {
@@ -109,13 +101,13 @@ func NextTimer(d *core.Draft) core.DraftTimer {
 		}
 	}
 	if due.IsZero() {
-		return core.DraftTimer{Timer: scheduler.Timer{State: timerStateOf(&d.H)}, Outcome: core.TimerNone}
+		return scheduler.Timer{State: timerStateOf(&d.H)}, core.TimerNone
 	}
 	t := timerAt(due, &d.H)
 	if d.Opt == timerOptions { // A machine that is catching up is overdue, although it is being written.
 		t.Since = t.At
 	}
-	return core.DraftTimer{Timer: t, Outcome: core.TimerSet}
+	return t, core.TimerSet
 }
 
 // PastDeadline returns the deadline of the timer whose event is record seq, which was written at

@@ -88,7 +88,7 @@ func (t timed) Fire(ctx context.Context, r *scheduler.Run, c *scheduler.Check) (
 // passes a state without a timer, so that the last check of a finished game need not load it again.
 // A later write schedules a check of its own.
 func (t timed) evictedIn(ctx context.Context, id string, state uint64) bool {
-	if t.kind.Machines.Find(id) != nil {
+	if t.kind.Cached(id) != nil {
 		return false
 	}
 	_, h, err := t.db.LogOf(t.kind, id).ReadHead(ctx)
@@ -104,7 +104,7 @@ func (timed) Contended(err error) bool {
 func (f *firing) write(ctx context.Context) error {
 	onlyLooked := false
 	_, err := core.WaitForWrite(ctx, func() *core.Ack {
-		return f.db.Write(ctx, core.Request{Address: f.kind.At(f.ID), Op: core.OpUpdate, Opt: timerOptions}, func(d *core.Draft) error {
+		return f.db.Write(ctx, f.kind.At(f.ID), core.OpUpdate, timerOptions, func(d *core.Draft) error {
 			err := f.addDueEvents(ctx, d)
 			onlyLooked = err == nil && f.events == 0
 			return err

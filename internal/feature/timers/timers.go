@@ -31,7 +31,7 @@ func RunTimers(ctx context.Context, db *core.DB, k *core.Kind, expire func(conte
 	}
 	env := scheduler.Env{
 		Kind: k.Name, KeyPrefix: k.KeyOf(""), Machines: timed{db, k, expire}, Queue: &k.Timers, Callback: expire != nil,
-		Uptime: db.Uptime, Stopped: func() error { return savepoint.Outward(checkCanFire(db)) }, Committing: func() bool { return db.Committer.Since.Load() != 0 },
+		Uptime: db.Uptime, Stopped: func() error { return savepoint.Outward(checkCanFire(db)) }, Committing: db.CommitRunning,
 		Now: db.Opt.Now, WallClock: db.Opt.WallClock, Log: db.Log,
 		Yielder: db.Catalog.NewYielder, Remote: db.Owner != nil || db.Opt.Shared, Shared: db.Opt.Shared, Notifier: &db.Notifier,
 	}
@@ -99,7 +99,7 @@ func (t timed) Look(ctx context.Context, id string) (none scheduler.Timer, err e
 	db := t.db
 	k := t.kind
 	db.Preload(ctx, k, id)
-	if !db.Opt.Shared && k.Machines.Find(id) != nil { // Its latest writes may not be durable yet.
+	if !db.Opt.Shared && k.Cached(id) != nil { // Its latest writes may not be durable yet.
 		return none, errInMemory
 	}
 	s, _, _, err := db.Rebuild(ctx, k, id, engine.All, 0)

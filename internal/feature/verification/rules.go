@@ -43,7 +43,7 @@ func (v *Verifier) excuseDifference(ctx context.Context, seq uint64) bool {
 	stored := seq <= v.Head.Snapshot || v.Head.Deleted || storedAtClose
 	if !declared || !stored {
 		_, _ = history.HasAfter(ctx, v.DB.LogOf(v.Kind, v.M.ID), seq, func(e *record.Envelope) bool { // If that fails, the difference stands.
-			declared, stored = declared || e.HandsBack(), stored || e.Name == core.ReplacedName
+			declared, stored = declared || e.HandsBack(), stored || e.Name == record.Replaced
 			return declared && stored
 		})
 	}

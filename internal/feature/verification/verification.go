@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
@@ -185,8 +186,7 @@ func (v *Verifier) EncodeLive(ctx context.Context) error {
 func (v *Verifier) encodeHeld() (durable bool) {
 	m := v.M
 	defer m.Release() // deferred because an application function may call runtime.Goexit
-	hasLiveState := m.Live != nil && m.Exists() && !m.Gone && !m.Failed.Load()
-	if !hasLiveState || v.Kind.Upcasts(m.H.Version) {
+	if !m.HasLiveState() || !m.Exists() || v.Kind.Upcasts(m.H.Version) {
 		return true
 	}
 	l := &v.Live
@@ -197,7 +197,7 @@ func (v *Verifier) encodeHeld() (durable bool) {
 		l.enc, err = v.Kind.Encode(v.Kind.Value(m.Live))
 		return err
 	})
-	return m.Durable.Load() >= m.Seq
+	return m.IsDurable()
 }
 
 // Snapshots returns all snapshots from the base on, oldest first, and sets v.head to the head from
@@ -221,7 +221,7 @@ func (v *Verifier) Snapshots(ctx context.Context) (out []record.Snapshot, err er
 		return nil, err
 	}
 	v.Rep.Head, v.Head = head.Seq, h
-	v.DB.Late.AddTo(&v.Head, v.M.Key, head.Seq)
+	v.DB.AddLateSum(&v.Head, v.M.Key, head.Seq)
 	v.Start = core.VersionOf(&head, &h)
 	out = slices.DeleteFunc(out, func(s record.Snapshot) bool { return s.Seq < v.Head.Base })
 	if len(out) == 0 {
@@ -247,7 +247,7 @@ func (v *Verifier) CompareAll(ctx context.Context, snaps []record.Snapshot) erro
 // startAt starts the replay at a snapshot. It is not an error if only another version can read the
 // snapshot; records are then skipped up to the next full state.
 func (v *Verifier) startAt(ctx context.Context, s *record.Snapshot) error {
-	v.replay = core.Replay{Kind: v.Kind, ID: v.M.ID}
+	v.replay = v.Kind.Replay(v.M.ID)
 	v.replay.ChainFrom(s.Seq, s.Digest)
 	v.from = s
 	v.Agreed = s.Seq
@@ -289,7 +289,7 @@ func (v *Verifier) replayTo(ctx context.Context, s *record.Snapshot) error {
 	if err := v.advance(ctx, &v.replay, s.Seq, v.compareRecord); err != nil {
 		return err
 	}
-	if s.Digest != v.replay.Chain.At() {
+	if s.Digest != v.replay.Digest() {
 		return v.wrongDigest("snapshot", s.Seq, s.Digest)
 	}
 	if (v.upcast || v.Kind.Upcasts(s.Version)) && !v.triesMigrations() {
@@ -307,7 +307,7 @@ func (v *Verifier) replayTo(ctx context.Context, s *record.Snapshot) error {
 		return &savepoint.CorruptError{Kind: v.Kind.Name, ID: v.M.ID, Part: "snapshot", Seq: s.Seq, Why: err}
 	}
 	replayed := cmp.Or(v.replay.Converted, v.replay.St)
-	same, how := v.Kind.CompareStates(replayed, stored)
+	same, how := compare.States(v.Kind, replayed, stored)
 	if !same && v.Trial == nil && v.Kind.Final[s.Phase] && v.Kind.WidensFloats(s.Shape) {
 		v.Rep.Skipped++
 		return v.startAt(ctx, s)
@@ -355,7 +355,7 @@ func (v *Verifier) skipTo(ctx context.Context, s *record.Snapshot) error {
 	}); err != nil {
 		return core.WrapEngineError(v.Kind, v.M.ID, err)
 	}
-	if s.Digest != r.Chain.At() {
+	if s.Digest != r.Digest() {
 		return v.wrongDigest("snapshot", s.Seq, s.Digest)
 	}
 	if t := v.Trial; t != nil {
@@ -428,10 +428,10 @@ func (v *Verifier) compareRecord(ctx context.Context, seq uint64, e *record.Enve
 		t.Replayed = migration.AppendNew(t.Replayed, e.Name)
 	}
 	older := v.Kind.Upcasts(e.Version)
-	if e.Name == core.ReplacedName || v.unreadable {
+	if e.Name == record.Replaced || v.unreadable {
 		v.upcast = older || v.unreadable
 	}
-	if e.Name == core.ReplacedName {
+	if e.Name == record.Replaced {
 		v.Agreed = seq
 		v.rulesMet = rulesMet{}
 		v.differs = v.differs && len(v.Rep.Divergences) > 0
@@ -445,7 +445,7 @@ func (v *Verifier) compareRecord(ctx context.Context, seq uint64, e *record.Enve
 	if err != nil {
 		return err
 	}
-	if phase != e.To && !v.differs && e.Name != core.DeletedName && e.Reason != core.ReasonMigrated { // A rollback by a newer version stores that version's phase names.
+	if phase != e.To && !v.differs && e.Name != record.Deleted && e.Reason != record.Migrated { // A rollback by a newer version stores that version's phase names.
 		v.differs = true
 		if v.excuseDifference(ctx, seq) {
 			v.noteChange(seq)
@@ -460,7 +460,7 @@ func (v *Verifier) compareRecord(ctx context.Context, seq uint64, e *record.Enve
 	if err := v.compareLive(ctx); err != nil {
 		return err
 	}
-	if e.Name == core.ReplacedName && v.Kind.SelfCoded() {
+	if e.Name == record.Replaced && v.Kind.SelfCoded() {
 		// The digest is of the stored bytes, which encoding the state again may not reproduce.
 		if sum, err := core.SumState(v.Kind, e.Payload); err == nil && sum.Sum == e.State.Sum {
 			v.Rep.States++
@@ -475,7 +475,7 @@ func (v *Verifier) compareRecord(ctx context.Context, seq uint64, e *record.Enve
 
 // forgetIfRebuilt discards the differences found so far if e is a rebuild, which has resolved them.
 func (v *Verifier) forgetIfRebuilt(e *record.Envelope) {
-	if e.Reason != core.ReasonRebuilt {
+	if e.Reason != record.Rebuilt {
 		return
 	}
 	v.Rep.Divergences, v.differs = nil, false
@@ -519,7 +519,7 @@ func (v *Verifier) compareLive(ctx context.Context) error {
 	if l.enc == nil && l.err == nil { // There is no live state.
 		return nil
 	}
-	reached := l.seq == v.replay.Seq && l.digest == v.replay.Chain.At()
+	reached := l.seq == v.replay.Seq && l.digest == v.replay.Digest()
 	if !reached || v.upcast {
 		return nil
 	}
@@ -535,7 +535,7 @@ func (v *Verifier) compareLive(ctx context.Context) error {
 	if err = errors.Join(l.err, err); err != nil {
 		how = []string{err.Error()}
 	} else {
-		how = v.Kind.StateDifferences(enc, l.enc)
+		how = compare.Encoded(v.Kind, enc, l.enc)
 	}
 	if len(how) == 0 && proves {
 		v.Agreed = l.seq
@@ -558,7 +558,7 @@ func (v *Verifier) compareHead(ctx context.Context) error {
 	if err := v.advance(ctx, &v.replay, seq, v.compareRecord); err != nil {
 		return err
 	}
-	if v.replay.Chain.At() != v.Head.Digest {
+	if v.replay.Digest() != v.Head.Digest {
 		return v.wrongDigest("head", seq, v.Head.Digest)
 	}
 	if seq == v.from.Seq && seq == v.Head.StateSeq && v.Rep.States == 0 && !v.upcast { // no record was compared with it
@@ -569,7 +569,7 @@ func (v *Verifier) compareHead(ctx context.Context) error {
 
 func (v *Verifier) wrongDigest(part string, seq uint64, stored record.Digest) error {
 	return &savepoint.CorruptError{Kind: v.Kind.Name, ID: v.M.ID, Part: "chain", Seq: seq,
-		Why: fmt.Errorf("the digest computed from the records is %x, but the digest stored in the %s is %x", v.replay.Chain.At(), part, stored)}
+		Why: fmt.Errorf("the digest computed from the records is %x, but the digest stored in the %s is %x", v.replay.Digest(), part, stored)}
 }
 
 // addDivergence reports that the replay differs from what is stored at seq to. To find the cause,
@@ -589,7 +589,7 @@ func (v *Verifier) addDivergence(ctx context.Context, to uint64, stored string, 
 	if len(how) > 0 {
 		d.What += ": " + firstOf(how)
 	}
-	a, b := &core.Replay{Kind: v.Kind, ID: v.M.ID}, &core.Replay{Kind: v.Kind, ID: v.M.ID}
+	a, b := new(v.Kind.Replay(v.M.ID)), new(v.Kind.Replay(v.M.ID))
 	err := errors.Join(a.Start(v.from), b.Start(v.from))
 	if err != nil && !core.UnknownVersion(err) {
 		return err
@@ -600,7 +600,7 @@ func (v *Verifier) addDivergence(ctx context.Context, to uint64, stored string, 
 				return err
 			}
 		}
-		if same, _ := v.Kind.CompareStates(a.St, b.St); !same {
+		if same, _ := compare.States(v.Kind, a.St, b.St); !same {
 			d.Seq, d.Name = seq, a.Name
 			d.What += "; two replays of this record differ: its Apply is not deterministic"
 			if a.Typ != nil && a.Typ.Name == a.Name && v.Trial == nil {
@@ -766,7 +766,7 @@ func (m Maintained) Correct(ctx context.Context, id string) error {
 	var phase string
 	var handedBack uint64                               // the machine's seq, if so
 	_, err := core.WaitForWrite(ctx, func() *core.Ack { // Loading the machine computes its phase.
-		return m.DB.Write(ctx, core.Request{Address: m.Kind.At(id), Op: core.OpFlush, Opt: savepoint.DefaultWriteOptions}, func(d *core.Draft) error {
+		return m.DB.Write(ctx, m.Kind.At(id), core.OpFlush, savepoint.DefaultWriteOptions, func(d *core.Draft) error {
 			if d.H.HandedBack {
 				phase, handedBack = d.H.Phase, d.Seq
 				return nil

@@ -1,0 +1,55 @@
+package core
+
+import (
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+)
+
+// A DraftTimer is the timer that a machine will have once a draft is accepted.
+type DraftTimer struct {
+	scheduler.Timer
+	Outcome TimerOutcome
+}
+
+// A TimerOutcome is the result of calling Kind.Timer on a draft's new state; see askTimer.
+type TimerOutcome uint8
+
+const (
+	timerUnchanged TimerOutcome = iota
+	TimerUnknown
+	TimerNone
+	TimerSet
+)
+
+// askTimer calls Kind.Timer on the draft's new state, and saves the result in d.timer for
+// noteTimer.
+func (d *Draft) askTimer() {
+	k := d.M.Kind
+	if k.Timer == nil || !k.Timers.Running() || d.Seq == d.M.Seq {
+		return
+	}
+	d.timer.Timer, d.timer.Outcome = d.DB.Above.NextTimer(d)
+}
+
+// noteTimer passes the result of askTimer to the kind's timer queue. It is called once the draft is
+// accepted.
+func (d *Draft) noteTimer() {
+	switch q := &d.M.Kind.Timers; d.timer.Outcome {
+	case TimerUnknown:
+		q.Recheck(d.M.ID)
+	case TimerNone:
+		q.Clear(d.M.ID, d.timer.State)
+	case TimerSet:
+		q.Set(d.M.ID, d.timer.Timer)
+	}
+}
+
+// CallTimer returns the results of Kind.Timer for a state with the head h.
+func (db *DB) CallTimer(k *Kind, st *any, h savepoint.Head) (due time.Time, ev any, err error) {
+	k.SetHead(*st, &h)
+	db.LendToDerive(k, h.ID, st, &k.Mutations.Timers).To(Borrower{Function: "Timer"}, func() { due, ev, err = k.Timer(*st) })
+	k.SetHead(*st, &h) // A View shows the head next, and Timer may have changed it.
+	return due, ev, err
+}
