@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/history"
@@ -18,10 +19,11 @@ import (
 func eraseFuncs[S any](k *Kind[S]) core.KindFuncs {
 	f := core.KindFuncs{
 		Phases: k.Phase != nil, Validates: k.Validate != nil,
-		Fresh:   func() any { return new(State[S]) },
-		Value:   func(st any) any { return &st.(*State[S]).Value },
-		SetHead: func(st any, h *Head) { st.(*State[S]).Head = *h },
-		Head:    func(st any) *Head { return &st.(*State[S]).Head },
+		StateIsDoc: reflect.TypeFor[S]() == reflect.TypeFor[Doc](),
+		Fresh:      func() any { return new(State[S]) },
+		Value:      func(st any) any { return &st.(*State[S]).Value },
+		SetHead:    func(st any, h *Head) { st.(*State[S]).Head = *h },
+		Head:       func(st any) *Head { return &st.(*State[S]).Head },
 		Initial: func(value any) {
 			if k.New != nil {
 				*value.(*S) = k.New()
@@ -142,7 +144,17 @@ func convert[A, B any](from []A, f func(A) B) []B {
 	return to
 }
 
-func lowerMigration(m Migration) upcast.Migration { return upcast.Migration(m) }
+func lowerMigration(m Migration) upcast.Migration {
+	return upcast.Migration{
+		From:   m.From,
+		To:     m.To,
+		Event:  m.Event,
+		Up:     internalDocFunc(m.Up),
+		Down:   internalDocFunc(m.Down),
+		Rename: m.Rename,
+		Drop:   m.Drop,
+	}
+}
 
 func (p Point) lower() history.Point {
 	return history.Point{What: p.what, Seq: p.seq, At: p.at, Name: p.name, Recovering: p.recovering}
@@ -174,7 +186,7 @@ func (o *Options) lower() *config.Options {
 		Retention:        config.RetentionPolicy(o.Retention),
 		RetainEvery:      o.RetainEvery,
 		RetainUnread:     o.RetainUnread,
-		Hooks:            convert(o.Hooks, func(h Hooks) config.Hooks { return config.Hooks(h) }),
+		Hooks:            convert(o.Hooks, Hooks.lower),
 		Archive:          o.Archive,
 		Mirrors:          o.Mirrors,
 		BackupRate:       o.BackupRate,
@@ -227,7 +239,7 @@ func raise(o *config.Options) *Options {
 		Retention:        RetentionPolicy(o.Retention),
 		RetainEvery:      o.RetainEvery,
 		RetainUnread:     o.RetainUnread,
-		Hooks:            convert(o.Hooks, func(h config.Hooks) Hooks { return Hooks(h) }),
+		Hooks:            convert(o.Hooks, publicHooks),
 		Archive:          o.Archive,
 		Mirrors:          o.Mirrors,
 		BackupRate:       o.BackupRate,
@@ -260,3 +272,60 @@ func raise(o *config.Options) *Options {
 		provenance:       o.Provenance,
 	}
 }
+
+// internalDocFunc converts the Up or Down function of a Migration. A nil function stays nil.
+func internalDocFunc(fn func(Doc) (Doc, error)) func(values.Doc) (values.Doc, error) {
+	if fn == nil {
+		return nil
+	}
+	return func(d values.Doc) (values.Doc, error) {
+		result, err := fn(Doc(d))
+		return values.Doc(result), err
+	}
+}
+
+func (h Hooks) lower() config.Hooks {
+	return config.Hooks{
+		Committed:   h.Committed,
+		Refused:     h.Refused,
+		Snapshot:    h.Snapshot,
+		Recovered:   h.Recovered,
+		Quarantined: h.Quarantined,
+		Stopped:     h.Stopped,
+		Health:      h.Health,
+		Violations:  convertViolations[values.Doc](h.Violations),
+	}
+}
+
+func publicHooks(h config.Hooks) Hooks {
+	return Hooks{
+		Committed:   h.Committed,
+		Refused:     h.Refused,
+		Snapshot:    h.Snapshot,
+		Recovered:   h.Recovered,
+		Quarantined: h.Quarantined,
+		Stopped:     h.Stopped,
+		Health:      h.Health,
+		Violations:  convertViolations[Doc](h.Violations),
+	}
+}
+
+// convertViolations converts Hooks.Violations to the other Doc type. A nil function stays nil.
+func convertViolations[To, From Doc | values.Doc](fn func(State[From]) []string) func(State[To]) []string {
+	if fn == nil {
+		return nil
+	}
+	return func(st State[To]) []string { return fn(State[From]{Head: st.Head, Value: From(st.Value)}) }
+}
+
+// publicDoc implements [values.PublicDoc].
+type publicDoc struct{}
+
+func (publicDoc) Wrap(d values.Doc) any { return Doc(d) }
+
+func (publicDoc) Unwrap(v any) values.Doc {
+	d, _ := v.(Doc)
+	return values.Doc(d)
+}
+
+func init() { codec.DocumentsOnly[reflect.TypeFor[Doc]()] = true }

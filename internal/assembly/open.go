@@ -258,11 +258,11 @@ func openSources(db *core.DB) (all []core.Source) {
 }
 
 // OpenContext opens a database and starts its services.
-func OpenContext(ctx context.Context, path string, opts *config.Options) (*core.DB, error) {
+func OpenContext(ctx context.Context, path string, opts *config.Options, doc savepoint.PublicDoc) (*core.DB, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
-	db := &core.DB{Path: path, Opt: opts.WithDefaults(), Above: upcalls{}}
+	db := &core.DB{Path: path, Opt: opts.WithDefaults(), Above: upcalls{}, Doc: doc}
 	accepted, err := db.Opt.Acceptance().WithEnv()
 	if err != nil {
 		return nil, err

@@ -70,7 +70,7 @@ func openCopy(ctx context.Context, db *core.DB, path string, o config.Options) (
 		return nil, err
 	}
 	o.Admin = false
-	staged, err := OpenContext(bridge.WithScratch(context.Background()), path, &o)
+	staged, err := OpenContext(bridge.WithScratch(context.Background()), path, &o, db.Doc)
 	if err != nil {
 		return nil, err
 	}

@@ -96,7 +96,7 @@ func (k *Kind) SelfCoded() bool { return k.audit.state.Scope()&codec.Methods != 
 // state is a Doc, interface values are not audited, because a Doc is meant to hold untyped values.
 func (k *Kind) stateScope() codec.Scope {
 	scope := k.audit.state.Scope()
-	if k.State == reflect.TypeFor[savepoint.Doc]() {
+	if k.StateIsDoc {
 		scope &^= codec.Interfaces
 	}
 	return scope

@@ -22,6 +22,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/queue"
 	"github.com/liap-tui/savepoint/internal/run/task"
+	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
 	"github.com/liap-tui/savepoint/internal/service/health"
 	"github.com/liap-tui/savepoint/internal/service/maintain"
@@ -41,6 +42,7 @@ type DB struct {
 	Logs *async.Queue // writes to the application's logger
 
 	Above Upcalls
+	Doc   savepoint.PublicDoc
 	storage
 	core
 	services

@@ -294,6 +294,7 @@ type KindFuncs struct {
 	ContentOf func(ev any) (value any, own bool) // the *S of a *Replaced[S], or nil for an *Unchanged[S]
 
 	Phases, Validates bool // whether the Kind has a Phase and a Validate
+	StateIsDoc        bool // whether S is the root package's Doc
 }
 
 // check calls the event's Check method, if it has one.

@@ -104,11 +104,11 @@ func (db *DB) DecodeRecord(name, id string, seq, pos uint64, env *record.Envelop
 			return out, nil
 		}
 	}
-	return DocumentRecord(name, id, seq, pos, env)
+	return db.DocumentRecord(name, id, seq, pos, env)
 }
 
 // DocumentRecord returns the record in an envelope, with the stored document as its event.
-func DocumentRecord(name, id string, seq, pos uint64, env *record.Envelope) (out savepoint.AnyRecord, err error) {
+func (db *DB) DocumentRecord(name, id string, seq, pos uint64, env *record.Envelope) (out savepoint.AnyRecord, err error) {
 	k := &Kind{KindNames: KindNames{Name: name}, Packed: env.Version}
 	out.Meta = MetaOf(k, id, seq, pos, env)
 	if len(env.Payload) == 0 {
@@ -119,7 +119,7 @@ func DocumentRecord(name, id string, seq, pos uint64, env *record.Envelope) (out
 		return out, Corrupt(k, id, "event", seq, err)
 	}
 	if fields, ok := doc.(map[string]any); ok {
-		doc = savepoint.Doc(fields)
+		doc = db.Doc.Wrap(fields)
 	}
 	out.Event = doc
 	return out, nil

@@ -86,5 +86,3 @@ func (k *Kind) Reencode(b []byte) ([]byte, error) {
 	}
 	return k.encodeGiven(k.Value(st))
 }
-
-func init() { codec.DocumentsOnly[reflect.TypeFor[savepoint.Doc]()] = true }

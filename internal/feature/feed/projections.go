@@ -119,12 +119,12 @@ func (s *projectionSource) recordItem(ctx context.Context, rec *engine.Record) p
 	if err == nil {
 		if k := db.Kinds.Find(out.Kind); k == nil {
 			item.State = projection.Unregistered
-			out, err = core.DocumentRecord(out.Kind, out.ID, rec.Seq, rec.Pos, &env)
+			out, err = db.DocumentRecord(out.Kind, out.ID, rec.Seq, rec.Pos, &env)
 			if err == nil && len(s.Kinds()) > 0 && db.LeftByRollback(ctx, out.Kind) {
 				return projection.Item[savepoint.AnyRecord]{Record: out, State: projection.RolledBack, Err: savepoint.Outwardf("%w: only a release that was rolled back has the kind", savepoint.ErrNewer)}
 			}
 		} else if out, err = (&core.Upcaster{Kind: k, ID: out.ID}).Record(rec.Seq, rec.Pos, &env); err != nil {
-			out, _ = core.DocumentRecord(out.Kind, out.ID, rec.Seq, rec.Pos, &env) // the first error is more informative
+			out, _ = db.DocumentRecord(out.Kind, out.ID, rec.Seq, rec.Pos, &env) // the first error is more informative
 			err = db.MarkOutdated(ctx, k, out.ID, false, err)
 		}
 	}

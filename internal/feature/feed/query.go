@@ -222,7 +222,7 @@ func (c *pageCollector) add(r engine.Record) error {
 		c.addDamaged(r.Machine, corruptRecord(kind, id, r.Seq, err))
 		return nil
 	}
-	if c.q.Action != "" && c.q.Action != actionOf(&rec) {
+	if c.q.Action != "" && c.q.Action != c.actionOf(&rec) {
 		return nil
 	}
 	c.page.Records = append(c.page.Records, rec)
@@ -237,16 +237,14 @@ func (c *pageCollector) add(r engine.Record) error {
 
 // actionOf returns the string in a record that Query.Action is compared with, usually the result of
 // the event's Label method. It returns "" if there is none, or if Label panics.
-func actionOf(rec *savepoint.AnyRecord) (action string) {
+func (c *pageCollector) actionOf(rec *savepoint.AnyRecord) (action string) {
 	var ignored error
 	defer savepoint.Guard("Label", &ignored)
-	switch ev := rec.Event.(type) {
-	case interface{ Label() string }:
+	if ev, ok := rec.Event.(interface{ Label() string }); ok {
 		return ev.Label()
-	case savepoint.Doc: // The kind is not registered.
-		if rec.Name == record.DocumentTransition {
-			action, _ = ev["Action"].(string)
-		}
+	}
+	if rec.Name == record.DocumentTransition { // It is a Doc if the kind is not registered.
+		action, _ = c.db.Doc.Unwrap(rec.Event)["Action"].(string)
 	}
 	return action
 }
