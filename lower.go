@@ -46,6 +46,15 @@ func eraseFuncs[S any](k *Kind[S]) core.KindFuncs {
 			defer values.Guard("Apply", &err)
 			return ev.(Event[S]).Apply(value.(*S), *m)
 		},
+		Update: func(fn any, b core.Borrowed) error {
+			callback := fn.(func(*Machine[S]) error)
+			m := &Machine[S]{b}
+			return m.core.Run(callback == nil, func() error { return callback(m) })
+		},
+		View: func(fn, st any) (err error) {
+			defer values.Guard("the callback", &err)
+			return fn.(func(*State[S]) error)(st.(*State[S]))
+		},
 		ContentOf: contentOf,
 		Plain:     func(value any) any { return *value.(*S) },
 		Replaced:  func(st any) any { return &Replaced[S]{State: st.(*State[S]).Value} },
@@ -100,26 +109,22 @@ func eraseFuncs[S any](k *Kind[S]) core.KindFuncs {
 }
 
 // recordOf converts a record of a registered kind to a typed Record.
+//
+//go:noinline
 func recordOf[S any](r AnyRecord) Record[S] {
 	ev, _ := r.Event.(Event[S]) // nil with an error
 	return Record[S]{r.Meta, ev}
 }
 
-func callView[S any](st *State[S], fn func(*State[S]) error) (err error) {
-	defer values.Guard("the callback", &err)
-	return fn(st)
-}
-
-// erase converts k to a kind without a type parameter. It also returns any reasons why k cannot be
-// registered.
-func erase[S any](k *Kind[S]) (u *core.Kind, problems []string) {
-	return core.NewKind(&core.KindSpec{
+// erase converts k to a kind without a type parameter.
+func erase[S any](k *Kind[S]) *core.KindSpec {
+	return &core.KindSpec{
 		Given: reflect.ValueOf(k).Elem(), State: reflect.TypeFor[S](), Funcs: eraseFuncs(k), Patched: bridge.PatchedOf(k.Events[record.Changed]),
 		Name: k.Name, FormerNames: k.FormerNames, Without: k.Without, Final: k.Final, Legal: k.Legal,
 		Version: k.Version, Migrations: convert(k.Migrations, lowerMigration),
 		Strategy: k.Strategy, Snapshot: config.SnapshotPolicy(k.Snapshot), Retention: config.RetentionPolicy(k.Retention),
 		Revisions: k.Revisions, OnConflict: k.OnConflict, Erasable: k.Erasable, Normalized: k.Normalized, FinalAsStored: k.FinalAsStored,
-	})
+	}
 }
 
 func contentOf(event any) (value any, own bool) {
@@ -329,3 +334,16 @@ func (publicDoc) Unwrap(v any) values.Doc {
 }
 
 func init() { codec.DocumentsOnly[reflect.TypeFor[Doc]()] = true }
+
+// typedYield adapts the body of a loop over typed records to a source of untyped ones.
+func typedYield[S any](yield func(Record[S], error) bool) func(AnyRecord, error) bool {
+	return func(r AnyRecord, err error) bool { return yield(recordOf[S](r), err) }
+}
+
+// recordsOf applies recordOf to each record. It returns nil if there are none.
+func recordsOf[S any](records []AnyRecord) (typed []Record[S]) {
+	for _, r := range records {
+		typed = append(typed, recordOf[S](r))
+	}
+	return typed
+}

@@ -288,6 +288,10 @@ type KindFuncs struct {
 	Labels   func(st any) (texts []string, err error)             // nil if there is no Labels
 	Plain    func(value any) any                                  // the S of a *S
 
+	// the callbacks of Store.Update and Store.View
+	Update func(fn any, b Borrowed) error // calls a func(*Machine[S]) error through b.Run
+	View   func(fn, st any) error         // calls a func(*State[S]) error
+
 	// the library's own events
 	Replaced  func(st any) any                   // *Replaced[S]
 	Unchanged func() any                         // *Unchanged[S]

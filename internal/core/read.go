@@ -151,7 +151,7 @@ func (k *Kind) Heads(ctx context.Context, f catalog.Filter) iter.Seq2[savepoint.
 
 // viewOnce calls call with the live state while the machine is locked, and then waits until that state is
 // durable. start is zero unless the call is timed; see metrics.sample.
-func (db *DB) viewOnce(ctx context.Context, at Address, fn any, call func(st any) error, start time.Time) error {
+func (db *DB) viewOnce(ctx context.Context, at Address, fn any, start time.Time) error {
 	m, err := db.acquireExisting(ctx, at, time.Now())
 	if err != nil {
 		return err
@@ -164,7 +164,7 @@ func (db *DB) viewOnce(ctx context.Context, at Address, fn any, call func(st any
 			*st = m.head()
 		}
 		head := *st
-		db.lendToView(m, !start.IsZero()).To(Borrower{Function: "the callback of a View", Which: fn}, func() { err = call(live) })
+		db.lendToView(m, !start.IsZero()).To(Borrower{Function: "the callback of a View", Which: fn}, func() { err = m.Kind.View(fn, live) })
 		*st = head
 		if err != nil && db.Opt.Shared && m.Unsaved != nil { // Nothing else compares this state with the stored one.
 			if stale := db.recheck(ctx, m); stale != nil {
@@ -182,12 +182,12 @@ func (db *DB) viewOnce(ctx context.Context, at Address, fn any, call func(st any
 	return err
 }
 
-// View implements Store.View. fn is the application's callback, which call runs.
-func (db *DB) View(ctx context.Context, at Address, fn any, call func(st any) error) error {
+// View implements Store.View. fn is a func(*State[S]) error.
+func (db *DB) View(ctx context.Context, at Address, fn any) error {
 	start := db.Metrics.sample()
-	err := db.viewOnce(ctx, at, fn, call, start)
+	err := db.viewOnce(ctx, at, fn, start)
 	for n := 1; ReadAgain(ctx, n, err); n++ {
-		err = db.viewOnce(ctx, at, fn, call, start)
+		err = db.viewOnce(ctx, at, fn, start)
 	}
 	db.Metrics.viewed(start, err)
 	if err != nil {
