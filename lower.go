@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/history"
@@ -18,10 +19,11 @@ import (
 func eraseFuncs[S any](k *Kind[S]) core.KindFuncs {
 	f := core.KindFuncs{
 		Phases: k.Phase != nil, Validates: k.Validate != nil,
-		Fresh:   func() any { return new(State[S]) },
-		Value:   func(st any) any { return &st.(*State[S]).Value },
-		SetHead: func(st any, h *Head) { st.(*State[S]).Head = *h },
-		Head:    func(st any) *Head { return &st.(*State[S]).Head },
+		StateIsDoc: reflect.TypeFor[S]() == reflect.TypeFor[Doc](),
+		Fresh:      func() any { return new(State[S]) },
+		Value:      func(st any) any { return &st.(*State[S]).Value },
+		SetHead:    func(st any, h *Head) { st.(*State[S]).Head = *h },
+		Head:       func(st any) *Head { return &st.(*State[S]).Head },
 		Initial: func(value any) {
 			if k.New != nil {
 				*value.(*S) = k.New()
@@ -43,6 +45,15 @@ func eraseFuncs[S any](k *Kind[S]) core.KindFuncs {
 		Change: func(ev, value any, m *Meta) (err error) {
 			defer values.Guard("Apply", &err)
 			return ev.(Event[S]).Apply(value.(*S), *m)
+		},
+		Update: func(fn any, b core.Borrowed) error {
+			callback := fn.(func(*Machine[S]) error)
+			m := &Machine[S]{b}
+			return m.core.Run(callback == nil, func() error { return callback(m) })
+		},
+		View: func(fn, st any) (err error) {
+			defer values.Guard("the callback", &err)
+			return fn.(func(*State[S]) error)(st.(*State[S]))
 		},
 		ContentOf: contentOf,
 		Plain:     func(value any) any { return *value.(*S) },
@@ -98,26 +109,22 @@ func eraseFuncs[S any](k *Kind[S]) core.KindFuncs {
 }
 
 // recordOf converts a record of a registered kind to a typed Record.
+//
+//go:noinline
 func recordOf[S any](r AnyRecord) Record[S] {
 	ev, _ := r.Event.(Event[S]) // nil with an error
 	return Record[S]{r.Meta, ev}
 }
 
-func callView[S any](st *State[S], fn func(*State[S]) error) (err error) {
-	defer values.Guard("the callback", &err)
-	return fn(st)
-}
-
-// erase converts k to a kind without a type parameter. It also returns any reasons why k cannot be
-// registered.
-func erase[S any](k *Kind[S]) (u *core.Kind, problems []string) {
-	return core.NewKind(&core.KindSpec{
+// erase converts k to a kind without a type parameter.
+func erase[S any](k *Kind[S]) *core.KindSpec {
+	return &core.KindSpec{
 		Given: reflect.ValueOf(k).Elem(), State: reflect.TypeFor[S](), Funcs: eraseFuncs(k), Patched: bridge.PatchedOf(k.Events[record.Changed]),
 		Name: k.Name, FormerNames: k.FormerNames, Without: k.Without, Final: k.Final, Legal: k.Legal,
 		Version: k.Version, Migrations: convert(k.Migrations, lowerMigration),
 		Strategy: k.Strategy, Snapshot: config.SnapshotPolicy(k.Snapshot), Retention: config.RetentionPolicy(k.Retention),
 		Revisions: k.Revisions, OnConflict: k.OnConflict, Erasable: k.Erasable, Normalized: k.Normalized, FinalAsStored: k.FinalAsStored,
-	})
+	}
 }
 
 func contentOf(event any) (value any, own bool) {
@@ -142,7 +149,17 @@ func convert[A, B any](from []A, f func(A) B) []B {
 	return to
 }
 
-func lowerMigration(m Migration) upcast.Migration { return upcast.Migration(m) }
+func lowerMigration(m Migration) upcast.Migration {
+	return upcast.Migration{
+		From:   m.From,
+		To:     m.To,
+		Event:  m.Event,
+		Up:     internalDocFunc(m.Up),
+		Down:   internalDocFunc(m.Down),
+		Rename: m.Rename,
+		Drop:   m.Drop,
+	}
+}
 
 func (p Point) lower() history.Point {
 	return history.Point{What: p.what, Seq: p.seq, At: p.at, Name: p.name, Recovering: p.recovering}
@@ -174,7 +191,7 @@ func (o *Options) lower() *config.Options {
 		Retention:        config.RetentionPolicy(o.Retention),
 		RetainEvery:      o.RetainEvery,
 		RetainUnread:     o.RetainUnread,
-		Hooks:            convert(o.Hooks, func(h Hooks) config.Hooks { return config.Hooks(h) }),
+		Hooks:            convert(o.Hooks, Hooks.lower),
 		Archive:          o.Archive,
 		Mirrors:          o.Mirrors,
 		BackupRate:       o.BackupRate,
@@ -227,7 +244,7 @@ func raise(o *config.Options) *Options {
 		Retention:        RetentionPolicy(o.Retention),
 		RetainEvery:      o.RetainEvery,
 		RetainUnread:     o.RetainUnread,
-		Hooks:            convert(o.Hooks, func(h config.Hooks) Hooks { return Hooks(h) }),
+		Hooks:            convert(o.Hooks, publicHooks),
 		Archive:          o.Archive,
 		Mirrors:          o.Mirrors,
 		BackupRate:       o.BackupRate,
@@ -259,4 +276,74 @@ func raise(o *config.Options) *Options {
 		Engine:           o.Engine,
 		provenance:       o.Provenance,
 	}
+}
+
+// internalDocFunc converts the Up or Down function of a Migration. A nil function stays nil.
+func internalDocFunc(fn func(Doc) (Doc, error)) func(values.Doc) (values.Doc, error) {
+	if fn == nil {
+		return nil
+	}
+	return func(d values.Doc) (values.Doc, error) {
+		result, err := fn(Doc(d))
+		return values.Doc(result), err
+	}
+}
+
+func (h Hooks) lower() config.Hooks {
+	return config.Hooks{
+		Committed:   h.Committed,
+		Refused:     h.Refused,
+		Snapshot:    h.Snapshot,
+		Recovered:   h.Recovered,
+		Quarantined: h.Quarantined,
+		Stopped:     h.Stopped,
+		Health:      h.Health,
+		Violations:  convertViolations[values.Doc](h.Violations),
+	}
+}
+
+func publicHooks(h config.Hooks) Hooks {
+	return Hooks{
+		Committed:   h.Committed,
+		Refused:     h.Refused,
+		Snapshot:    h.Snapshot,
+		Recovered:   h.Recovered,
+		Quarantined: h.Quarantined,
+		Stopped:     h.Stopped,
+		Health:      h.Health,
+		Violations:  convertViolations[Doc](h.Violations),
+	}
+}
+
+// convertViolations converts Hooks.Violations to the other Doc type. A nil function stays nil.
+func convertViolations[To, From Doc | values.Doc](fn func(State[From]) []string) func(State[To]) []string {
+	if fn == nil {
+		return nil
+	}
+	return func(st State[To]) []string { return fn(State[From]{Head: st.Head, Value: From(st.Value)}) }
+}
+
+// publicDoc implements [values.PublicDoc].
+type publicDoc struct{}
+
+func (publicDoc) Wrap(d values.Doc) any { return Doc(d) }
+
+func (publicDoc) Unwrap(v any) values.Doc {
+	d, _ := v.(Doc)
+	return values.Doc(d)
+}
+
+func init() { codec.DocumentsOnly[reflect.TypeFor[Doc]()] = true }
+
+// typedYield adapts the body of a loop over typed records to a source of untyped ones.
+func typedYield[S any](yield func(Record[S], error) bool) func(AnyRecord, error) bool {
+	return func(r AnyRecord, err error) bool { return yield(recordOf[S](r), err) }
+}
+
+// recordsOf applies recordOf to each record. It returns nil if there are none.
+func recordsOf[S any](records []AnyRecord) (typed []Record[S]) {
+	for _, r := range records {
+		typed = append(typed, recordOf[S](r))
+	}
+	return typed
 }

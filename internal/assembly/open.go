@@ -241,7 +241,7 @@ func openSources(db *core.DB) (all []core.Source) {
 }
 
 // OpenContext opens a database and starts its services.
-func OpenContext(ctx context.Context, path string, opts *config.Options) (*core.DB, error) {
+func OpenContext(ctx context.Context, path string, opts *config.Options, doc savepoint.PublicDoc) (*core.DB, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
@@ -251,7 +251,7 @@ func OpenContext(ctx context.Context, path string, opts *config.Options) (*core.
 		return nil, err
 	}
 	opt.AcceptLostFields, opt.AcceptLossOf = accepted.All, accepted.Named
-	db := core.New(path, opt, upcalls{})
+	db := core.New(path, opt, upcalls{}, doc)
 	if db.Opt.ReadOnly { // Otherwise prepareSideFiles does it.
 		findArchive(db)
 	}

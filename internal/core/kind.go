@@ -149,12 +149,17 @@ type KindFuncs struct {
 	Labels   func(st any) (texts []string, err error)             // nil if there is no Labels
 	Plain    func(value any) any                                  // the S of a *S
 
+	// the callbacks of Store.Update and Store.View
+	Update func(fn any, b Borrowed) error // calls a func(*Machine[S]) error through b.Run
+	View   func(fn, st any) error         // calls a func(*State[S]) error
+
 	// the library's own events
 	Replaced  func(st any) any                   // *Replaced[S]
 	Unchanged func() any                         // *Unchanged[S]
 	ContentOf func(ev any) (value any, own bool) // the *S of a *Replaced[S], or nil for an *Unchanged[S]
 
 	Phases, Validates bool // whether the Kind has a Phase and a Validate
+	StateIsDoc        bool // whether S is the root package's Doc
 }
 
 // check calls the event's Check method, if it has one.

@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/queue"
 	"github.com/liap-tui/savepoint/internal/run/task"
+	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/health"
 	"github.com/liap-tui/savepoint/internal/service/hooks"
 	"github.com/liap-tui/savepoint/internal/service/outdated"
@@ -24,8 +25,8 @@ import (
 // services: New, DB.UseEngine and DB.Start.
 
 // New returns a database that has no engine yet. opt must have its defaults.
-func New(path string, opt config.Options, above Upcalls) *DB {
-	db := &DB{Path: path, Opt: opt, Above: above}
+func New(path string, opt config.Options, above Upcalls, doc savepoint.PublicDoc) *DB {
+	db := &DB{Path: path, Opt: opt, Above: above, Doc: doc}
 	db.Quarantine = quarantine.New()
 	db.File = beside.Locate(atomicfile.Abs(path))
 	db.Dir = filepath.Dir(db.File.Home())

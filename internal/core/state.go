@@ -89,8 +89,6 @@ func (k *Kind) Reencode(b []byte) ([]byte, error) {
 	return k.encodeGiven(k.Value(st))
 }
 
-func init() { codec.DocumentsOnly[reflect.TypeFor[savepoint.Doc]()] = true }
-
 // HasValues reports whether the *State[S] st is equal to the encoded state enc.
 func (k *Kind) HasValues(st any, enc []byte) bool {
 	own, err := k.Encode(k.Value(st))
