@@ -114,7 +114,10 @@ func (b Bridged) Deadline(ctx context.Context, kind, id string, seq uint64, fire
 }
 
 func (b Bridged) Engine() engine.Engine { return b.DB.Eng }
-func (b Bridged) Store(kind string) any { return b.DB.Kinds.StoreOf(kind) }
+
+// Config returns the options that the database uses. The caller must not modify them.
+func (b Bridged) Config() *config.Options { return &b.DB.Opt }
+func (b Bridged) Store(kind string) any   { return b.DB.Kinds.StoreOf(kind) }
 
 func (b Bridged) MarkOutdated(kind, id string, err error) error {
 	return b.DB.MarkOutdated(b.DB.Background, b.DB.Kinds.FindOrStub(kind), id, false, err)

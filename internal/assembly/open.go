@@ -8,7 +8,9 @@ import (
 
 	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/config"
@@ -297,3 +299,23 @@ type lifecycle struct {
 }
 
 func lifecycleOf(db *core.DB) *lifecycle { return core.Attached[lifecycle](db) }
+
+// AdoptCopy implements AdoptCopy of the root package.
+func AdoptCopy(path string, keys ...encryption.Keys) (engine.CopyReport, error) {
+	if path == "" {
+		return engine.CopyReport{}, errors.New("savepoint: adopt copy: the path is empty: name a file")
+	}
+	o := bolt.Options{AdoptCopy: true, MustExist: true, Version: core.LibraryVersion}
+	if len(keys) > 0 {
+		o.Keys = keys[0]
+	}
+	e, err := bolt.Open(path, &o)
+	if err != nil {
+		return engine.CopyReport{}, savepoint.Outwardf("adopt copy %s: %w", path, err)
+	}
+	report := *e.OpenReport().Copy
+	if err := e.Close(); err != nil {
+		return report, savepoint.Outwardf("adopt copy %s: %w", path, err)
+	}
+	return report, nil
+}

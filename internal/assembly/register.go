@@ -13,6 +13,16 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
 
+// RegisterKind implements Register. It returns the kind's *Store: the result of newStore, unless the
+// kind has been registered before.
+func RegisterKind(db *core.DB, spec *core.KindSpec, newStore func(*core.Kind) any) (store any, err error) {
+	if db.Closed.Load() {
+		return nil, savepoint.ErrClosed
+	}
+	k, problems := core.NewKind(spec)
+	return Register(db, k, problems, newStore(k))
+}
+
 // Register registers the kind k and returns its *Store. That is s, unless the kind has been
 // registered before, in which case it is the earlier Store.
 func Register(db *core.DB, k *core.Kind, problems []string, s any) (store any, err error) {

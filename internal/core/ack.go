@@ -26,7 +26,7 @@ func (a *Ack) wait(ctx context.Context) (savepoint.Head, error) {
 	}
 	w := a.outcomeHolder()
 	if w.kind != nil {
-		if err := w.kind.Callbacks.CheckAlone(); err != nil {
+		if err := w.kind.callbacks.CheckAlone(); err != nil {
 			return savepoint.Head{}, savepoint.Outward(err)
 		}
 	}
@@ -39,8 +39,8 @@ func (a *Ack) wait(ctx context.Context) (savepoint.Head, error) {
 	if w.group == nil {
 		_ = w.await(ctx)
 	} else {
-		if w.kind != nil && w.kind.Timeout != nil {
-			if err := w.kind.Timeout.withdrawLate(ctx, w); err != nil {
+		if w.kind != nil && w.kind.timeout != nil {
+			if err := w.kind.timeout.withdrawLate(ctx, w); err != nil {
 				return savepoint.Head{}, savepoint.Outward(err)
 			}
 		}
@@ -137,7 +137,7 @@ func (a *Ack) LostToOtherProcess() bool { return a.again || (a.of != nil && a.of
 
 // retriedByLibrary reports whether the library itself retries the failed write because another
 // process wrote first. Retrying Go and GoUpdate is left to the caller.
-func (a *Ack) retriedByLibrary() bool { return a.again && a.op != OpGo && a.op != OpGoUpdate }
+func (a *Ack) retriedByLibrary() bool { return a.again && a.op != OpGo && a.op != opGoUpdate }
 
 // token returns the InDoubtError.Token by which DB.Outcome identifies a write. The token encodes
 // the machine's engine key, its seq after the write (0 after a purge) and digest, which is the
@@ -227,7 +227,7 @@ func (a *Ack) tell(ctx context.Context) (h savepoint.Head, failed bool, err erro
 	w := a.outcomeHolder()
 	if err != nil {
 		isResult := w.Resolved() && errors.Is(err, w.err)
-		failed = isResult || (w.kind != nil && w.kind.Timeout.Caused(err))
+		failed = isResult || (w.kind != nil && w.kind.timeout.Caused(err))
 	}
 	if failed {
 		w.told.Store(true)
@@ -277,3 +277,14 @@ func (a *Ack) OwnError() error { return a.err }
 
 // WasRead reports whether Wait or Err has returned the error.
 func (a *Ack) WasRead() bool { return a.read.Load() }
+
+// UnfinishedAck returns the Ack of the write that err reports as in doubt, if its caller has stopped
+// waiting for it. Otherwise it returns nil.
+func UnfinishedAck(err error) *Ack {
+	doubt, ok := errors.AsType[*savepoint.InDoubtError](err)
+	if !ok {
+		return nil
+	}
+	ack, _ := savepoint.AckOf(doubt).(*Ack)
+	return ack
+}

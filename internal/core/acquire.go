@@ -53,7 +53,7 @@ func (db *DB) warmOne(ctx context.Context, k *Kind, id string) error {
 type Address struct {
 	Kind *Kind
 	ID   string
-	Last *atomic.Pointer[Machine] // the machine that a Ref last found; nil if no Ref is used
+	last *atomic.Pointer[Machine] // the machine that a Ref last found; nil if no Ref is used
 }
 
 // acquireLive is the fast path of acquire. If the machine's decoded state is cached and nobody
@@ -64,24 +64,24 @@ func (db *DB) acquireLive(a Address, now time.Time) *Machine {
 		return nil
 	}
 	var m *Machine
-	if a.Last != nil {
-		m = a.Last.Load()
+	if a.last != nil {
+		m = a.last.Load()
 	}
 	if m == nil {
-		m = a.Kind.Machines.Find(a.ID)
+		m = a.Kind.machines.find(a.ID)
 		if m == nil {
 			return nil
 		}
-		if a.Last != nil {
-			a.Last.Store(m)
+		if a.last != nil {
+			a.last.Store(m)
 		}
 	}
-	if !m.TryAcquire() {
+	if !m.tryAcquire() {
 		return nil
 	}
 	used := db.Cache.at(now)
-	loaded := !m.Gone && m.Live != nil && !m.Failed.Load()
-	trusted := loaded && m.epoch == a.Kind.Mutations.epoch.Load()
+	loaded := !m.gone && m.Live != nil && !m.failed.Load()
+	trusted := loaded && m.epoch == a.Kind.mutations.epoch.Load()
 	if !trusted || db.Cache.outlived(m, used) {
 		m.Release()
 		return nil
@@ -139,23 +139,23 @@ func (db *DB) Acquire(ctx context.Context, a Address, who *callback.Waiter) (*Ma
 		db.Release(m)
 		return nil, err
 	}
-	if db.Cache.opt.Off && m.Idle() && !m.Failed.Load() {
+	if db.Cache.opt.Off && m.idle() && !m.failed.Load() {
 		m.Forget()
 	}
 	// compareHead skips a machine with queued writes, so it may lack another process's writes.
-	mayBeStale := db.Opt.Shared && !m.Idle() && m.Known && !m.Failed.Load()
+	mayBeStale := db.Opt.Shared && !m.idle() && m.Known && !m.failed.Load()
 	m.compared = !mayBeStale
 	if err := db.compareHead(ctx, m); err != nil {
 		db.Release(m)
 		return nil, err
 	}
-	if epoch := k.Mutations.epoch.Load(); m.epoch != epoch { // One of the kind's functions was caught modifying a state.
+	if epoch := k.mutations.epoch.Load(); m.epoch != epoch { // One of the kind's functions was caught modifying a state.
 		m.epoch = epoch
 		if m.Known {
 			m.Live = nil
 		}
 	}
-	if m.Live != nil && !m.Failed.Load() {
+	if m.Live != nil && !m.failed.Load() {
 		db.Metrics.hits.Add(1)
 		return m, nil
 	}
@@ -225,9 +225,9 @@ func (db *DB) lockMachine(ctx context.Context, a Address, who *callback.Waiter) 
 		if err := m.Acquire(ctx, who); err != nil {
 			return nil, err
 		}
-		if !m.Gone {
-			if a.Last != nil {
-				a.Last.Store(m)
+		if !m.gone {
+			if a.last != nil {
+				a.last.Store(m)
 			}
 			return m, nil
 		}
@@ -239,7 +239,7 @@ func (db *DB) lockMachine(ctx context.Context, a Address, who *callback.Waiter) 
 // process has written to the machine. It does nothing if the machine has queued writes, or if
 // Options.Shared is not set, in which case no other process writes.
 func (db *DB) compareHead(ctx context.Context, m *Machine) error {
-	if !db.Opt.Shared || !m.Known || !m.Idle() || m.Failed.Load() {
+	if !db.Opt.Shared || !m.Known || !m.idle() || m.failed.Load() {
 		return nil
 	}
 	start := db.Timeout.Now()
@@ -248,7 +248,7 @@ func (db *DB) compareHead(ctx context.Context, m *Machine) error {
 	if err != nil && !errors.Is(err, engine.ErrDamaged) {
 		return err
 	}
-	if err != nil || head.Seq != m.Queued || head.Token != m.token.Token {
+	if err != nil || head.Seq != m.queued || head.Token != m.token.Token {
 		m.Forget()
 	}
 	return nil
@@ -275,8 +275,8 @@ func (db *DB) runOrRelease(m *Machine, fn func() error) (err error) {
 func (db *DB) refreshShared(ctx context.Context, m *Machine) error {
 	err := m.AwaitQueued(ctx)
 	switch {
-	case err != nil, m.Failed.Load():
-	case m.Unsaved == nil:
+	case err != nil, m.failed.Load():
+	case m.unsaved == nil:
 		err = db.compareHead(ctx, m)
 	case !m.Exists(): // Any other read stores the unsaved writes, and so finds a conflict.
 		err = db.recheck(ctx, m)
@@ -285,7 +285,7 @@ func (db *DB) refreshShared(ctx context.Context, m *Machine) error {
 		db.Release(m)
 		return err
 	}
-	if m.Live != nil && !m.Failed.Load() {
+	if m.Live != nil && !m.failed.Load() {
 		return nil
 	}
 	return db.runOrRelease(m, func() error { return db.load(ctx, m) })
@@ -294,7 +294,7 @@ func (db *DB) refreshShared(ctx context.Context, m *Machine) error {
 // load loads the live state of a locked machine, from its encoded state or from
 // the engine.
 func (db *DB) load(ctx context.Context, m *Machine) error {
-	if m.Failed.Load() {
+	if m.failed.Load() {
 		if err := db.forgetFailed(ctx, m); err != nil {
 			return err
 		}
@@ -319,7 +319,7 @@ func (db *DB) load(ctx context.Context, m *Machine) error {
 	if err := m.AwaitQueued(ctx); err != nil { // A Purge may still be queued after its caller stopped waiting.
 		return err
 	}
-	if err := db.Quarantine.Refuse(m.Kind.Name, m.ID); err != nil {
+	if err := db.quarantine.Refuse(m.Kind.Name, m.ID); err != nil {
 		return err
 	}
 	start := time.Now()
@@ -347,15 +347,15 @@ func (db *DB) load(ctx context.Context, m *Machine) error {
 	}
 	db.Metrics.rebuilt(time.Since(start), len(tried))
 	m.counts.rebuilds.Add(1)
-	db.Late.AddTo(&r.Head, m.Key, r.Seq)
+	db.late.addTo(&r.Head, m.Key, r.Seq)
 	m.SetRebuilt(db, r)
-	if m.Kind.Mutations.Found.Load() { // Validate or Phase may have modified the state.
+	if m.Kind.mutations.found.Load() { // Validate or Phase may have modified the state.
 		m.Live = nil
 		if err := m.decodeLive(); err != nil {
 			return err
 		}
 	}
-	if len(r.Tail.bytes) > minTail {
+	if len(r.tail.bytes) > minTail {
 		m.trim(db)
 	}
 	return nil
@@ -364,19 +364,19 @@ func (db *DB) load(ctx context.Context, m *Machine) error {
 // forgetFailed discards the cached state of a locked machine after one of its writes failed. It
 // first waits for all queued writes to resolve. The next load reads from the engine.
 func (db *DB) forgetFailed(ctx context.Context, m *Machine) error {
-	if m.doubt.Load() && db.Committer.Stopped.Load() != nil { // The engine may not reflect what the next Open finds.
+	if m.doubt.Load() && db.committer.stopped.Load() != nil { // The engine may not reflect what the next Open finds.
 		return fmt.Errorf("%w: a write to %s %q may or may not have been stored: reopen the database", savepoint.ErrInDoubt, m.Kind.Name, m.ID)
 	}
 	if err := m.AwaitQueued(ctx); err != nil {
 		return err
 	}
-	db.failUnsaved(m, ErrEarlierFailed)
+	db.failUnsaved(m, errEarlierFailed)
 	m.Forget()
 	m.latest.Store(nil)
 	m.dropped.Store(nil)
 	m.doubt.Store(false)
 	m.raced.Store(false)
-	m.Failed.Store(false)
+	m.failed.Store(false)
 	return nil
 }
 
@@ -386,10 +386,10 @@ func (m *Machine) AwaitQueued(ctx context.Context) error {
 	if m.pending.Load() == 0 || latest == nil {
 		return nil
 	}
-	start := m.Kind.Timeout.Now()
-	err := m.Kind.Timeout.limit(ctx, latest.await)
+	start := m.Kind.timeout.Now()
+	err := m.Kind.timeout.limit(ctx, latest.await)
 	if err == nil && latest.err != nil {
-		err = m.Kind.Timeout.since(start)
+		err = m.Kind.timeout.since(start)
 	}
 	if err != nil {
 		return fmt.Errorf("wait for queued writes of %s %q: %w", m.Kind.Name, m.ID, err)
@@ -400,8 +400,8 @@ func (m *Machine) AwaitQueued(ctx context.Context) error {
 // AwaitStored is like AwaitQueued, but also returns an error if one of the steps was not stored.
 func (m *Machine) AwaitStored(ctx context.Context) error {
 	err := m.AwaitQueued(ctx)
-	if err == nil && m.Failed.Load() {
-		return ErrEarlierFailed
+	if err == nil && m.failed.Load() {
+		return errEarlierFailed
 	}
 	return err
 }
@@ -410,12 +410,12 @@ func (m *Machine) AwaitStored(ctx context.Context) error {
 // loaded is removed from the cache.
 func (db *DB) Release(m *Machine) {
 	empty := !m.Known || m.Seq == 0
-	drop := m.Idle() && !m.doubt.Load() && empty
+	drop := m.idle() && !m.doubt.Load() && empty
 	size := m.size()
 	resized := size != m.reported
 	m.reported = size
 	if drop {
-		m.Gone = true
+		m.gone = true
 	}
 	justEnded := m.justEnded
 	foundEnded := m.foundEnded
@@ -445,8 +445,8 @@ func (db *DB) DropUnused(ctx context.Context, m *Machine) error {
 // releaseWhenDurable unlocks a machine, then waits until all writes that its in-memory state
 // included are durable.
 func (db *DB) releaseWhenDurable(ctx context.Context, m *Machine) error {
-	unsaved := m.Unsaved != nil
-	durable := !unsaved && m.Durable.Load() == m.Seq && m.pending.Load() == 0
+	unsaved := m.unsaved != nil
+	durable := !unsaved && m.durable.Load() == m.Seq && m.pending.Load() == 0
 	if durable {
 		db.Release(m)
 		return nil
@@ -512,7 +512,7 @@ func (db *DB) AwaitDurable(ctx context.Context, k *Kind, id string) (*Machine, e
 		if db.Closed.Load() {
 			return nil, savepoint.ErrClosed
 		}
-		m := k.Machines.Find(id)
+		m := k.machines.find(id)
 		if m == nil {
 			return NewMachine(k, id), nil
 		}
@@ -523,7 +523,7 @@ func (db *DB) AwaitDurable(ctx context.Context, k *Kind, id string) (*Machine, e
 		err := db.Timeout.since(start)
 		switch {
 		case err != nil:
-		case m.Failed.Load():
+		case m.failed.Load():
 			err = db.forgetFailed(ctx, m)
 		default:
 			err = db.compareHead(ctx, m)

@@ -43,7 +43,7 @@ const (
 // kindDeterminism tracks whether the Apply methods of a kind have been found to be
 // nondeterministic.
 type kindDeterminism struct {
-	Unsteady atomic.Bool   // one of them has, so replays prove nothing
+	unsteady atomic.Bool   // one of them has, so replays prove nothing
 	types    atomic.Uint32 // how many of them have
 }
 
@@ -51,11 +51,11 @@ type kindDeterminism struct {
 // was unknown until now.
 func (k *Kind) MarkNondeterministic(t *EventType) bool {
 	t.again.end()
-	k.Determinism.Unsteady.Store(true)
+	k.determinism.unsteady.Store(true)
 	if t.again.unsteady.Swap(true) {
 		return false
 	}
-	k.Determinism.types.Add(1)
+	k.determinism.types.Add(1)
 	return true
 }
 
@@ -128,7 +128,7 @@ func (d *Draft) sampleSecondRun(t *EventType) bool {
 		return false
 	}
 	mayBeReplayed := savepoint.KeepsEvents(d.M.Kind.Strategy) || d.state.unsaved
-	tooLarge := len(d.M.Encoded.State) > sampling.MaxSecondRun
+	tooLarge := len(d.M.encoded.state) > sampling.MaxSecondRun
 	if !mayBeReplayed || tooLarge {
 		return false
 	}
@@ -156,7 +156,7 @@ func (d *Draft) runAgain(t *EventType, before []byte) {
 		typ:    t,
 		id:     d.M.ID,
 		seq:    d.Seq,
-		record: bytes.Clone(d.Made.Records[len(d.Made.Records)-1]),
+		record: bytes.Clone(d.made.records[len(d.made.records)-1]),
 		before: before,
 		after:  k.EncodeOrNil(d.M.Live),
 		at:     time.Now(),
@@ -176,12 +176,12 @@ func applyAgain(db *DB, k *Kind, a *appliedEvent) (same bool) {
 	var fails error // the error from Apply
 	ended := async.Call("Apply", func() error {
 		return db.Callbacks.Run(func() error {
-			r := &Replay{Kind: k, ID: a.id}
+			r := &Replay{kind: k, id: a.id}
 			err := r.Begin(a.seq-1, a.before)
 			if err != nil {
 				return err
 			}
-			fails = r.ApplyTail(1, func(int) []byte { return a.record })
+			fails = r.applyTail(1, func(int) []byte { return a.record })
 			if fails == nil {
 				again, err = k.Encode(k.Value(r.St))
 			}
@@ -218,7 +218,7 @@ func testKeptEvents(db *DB, k *Kind) (unsteady bool) {
 			applyAgain(db, k, a)
 		}
 	}
-	return k.Determinism.Unsteady.Load()
+	return k.determinism.unsteady.Load()
 }
 
 // reportNondeterministic marks the type of the event in a as nondeterministic, and logs that once.
@@ -230,7 +230,7 @@ func (db *DB) reportNondeterministic(k *Kind, a *appliedEvent, again []byte, fai
 	if !first || !savepoint.KeepsEvents(k.Strategy) { // SnapshotOnly does not ask for determinism.
 		return
 	}
-	l := &db.Metrics.Mutations
+	l := &db.Metrics.mutations
 	var field string
 	if fails == nil {
 		field = changedField(k, a.after, again)
@@ -255,25 +255,25 @@ func (db *DB) reportNondeterministic(k *Kind, a *appliedEvent, again []byte, fai
 func findNondeterministic(db *DB, m *Machine, d *Draft, next *record.Envelope) {
 	k := m.Kind
 	var records [][]byte
-	for i := range m.Encoded.Tail.Ends {
-		records = append(records, m.Encoded.Tail.Record(i))
+	for i := range m.encoded.tail.ends {
+		records = append(records, m.encoded.tail.Record(i))
 	}
 	if d != nil {
-		records = append(records, d.Made.Records...)
+		records = append(records, d.made.records...)
 	}
 	if next != nil {
 		records = append(records, next.Append(nil))
 	}
-	state, seq := m.Encoded.State, m.Encoded.Seq
+	state, seq := m.encoded.state, m.encoded.seq
 	for _, b := range records {
 		var after [2][]byte
 		var r Replay
 		for i := range after {
-			r = Replay{Kind: k, ID: m.ID}
+			r = Replay{kind: k, id: m.ID}
 			if err := r.Begin(seq, state); err != nil {
 				return
 			}
-			if err := r.ApplyTail(1, func(int) []byte { return b }); err != nil {
+			if err := r.applyTail(1, func(int) []byte { return b }); err != nil {
 				return
 			}
 			after[i] = k.EncodeOrNil(r.St)

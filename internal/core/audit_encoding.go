@@ -44,8 +44,8 @@ type eventAudit struct {
 // PrepareAudit sets up the checks of a kind that is being registered, and returns a *KindError if
 // no machine of the kind could ever be created.
 func (db *DB) PrepareAudit(k *Kind) error {
-	k.Normal.report = func(id, by string, problem error) { db.reportNotNormalized(k, id, by, problem) }
-	k.Normal.shared.log = db.Log
+	k.normal.report = func(id, by string, problem error) { db.reportNotNormalized(k, id, by, problem) }
+	k.normal.shared.log = db.Log
 	k.audit.state = codec.AuditorOf(k.State)
 	for _, t := range k.Types {
 		typ := t.Typ

@@ -39,29 +39,29 @@ const confirmations = 8 // replays that must agree before they override the live
 // kindMutations tracks whether a kind's functions have been caught mutating a state, and counts the
 // calls from which the samples are drawn.
 type kindMutations struct {
-	Found atomic.Bool   // a function has mutated a state, so none is trusted from now on
+	found atomic.Bool   // a function has mutated a state, so none is trusted from now on
 	epoch atomic.Uint32 // live states from an earlier epoch are rebuilt from the records
 
 	updates, views, states, rejected sampling.Counter
-	phases, Timers, labels           derivedCalls
+	phases, timers, labels           derivedCalls
 	callbacks, rejecting             sampling.FuncCounters // of all Updates, and of the rejected ones
 }
 
 // due reports whether a call should be checked for mutations: rate selects it, or the kind has had
 // a mutation.
 func (m *kindMutations) due(rate sampling.Rate, calls *sampling.Counter) bool {
-	return rate.Due(calls) || m.Found.Load()
+	return rate.Due(calls) || m.found.Load()
 }
 
 // reportMutation logs and counts a mutation that has been undone. The argument by is the
 // application function that changed a machine's state, and field names what it changed. After the
 // kind's first mutation, its other cached machines may be affected too, so they are rebuilt from
 // their records at their next use.
-func (db *DB) reportMutation(k *Kind, id string, by Borrower, field string) {
-	if !k.Mutations.Found.Swap(true) {
-		k.Mutations.epoch.Add(1)
+func (db *DB) reportMutation(k *Kind, id string, by borrower, field string) {
+	if !k.mutations.found.Swap(true) {
+		k.mutations.epoch.Add(1)
 	}
-	first := db.Metrics.Mutations.Add(k, id, by, field)
+	first := db.Metrics.mutations.add(k, id, by, field)
 	if first {
 		db.Log.Error(fmt.Sprintf("%s changes %s of a %s, but only events may change the state: the change was undone; make the change in the Apply of an event instead", by, cmp.Or(field, "the state"), k.Name),
 			"kind", k.Name, "id", id)
@@ -76,8 +76,8 @@ type mutationLog struct {
 	logged logonce.Set // by kind and function
 }
 
-// Add counts a mutation and reports whether it is that function's first.
-func (l *mutationLog) Add(k *Kind, id string, by Borrower, field string) (first bool) {
+// add counts a mutation and reports whether it is that function's first.
+func (l *mutationLog) add(k *Kind, id string, by borrower, field string) (first bool) {
 	l.mu.Lock()
 	l.stats.Count++
 	l.stats.Kind = k.Name
@@ -102,10 +102,10 @@ func (l *mutationLog) snapshot() (report.Mutations, report.Nondeterminism) {
 func (d *Draft) sampleRejected() bool {
 	k := d.M.Kind
 	s := &d.state
-	size := len(d.M.Encoded.State)
-	sampled := k.Mutations.due(sampling.Rejections.For(size), &k.Mutations.rejected)
+	size := len(d.M.encoded.state)
+	sampled := k.mutations.due(sampling.Rejections.For(size), &k.mutations.rejected)
 	newCheck := s.checked != nil && sampling.NewFunctions.First(&s.checked.rejected)
-	newCallback := s.asked && sampling.NewFunctions.FirstOf(&k.Mutations.rejecting, s.callback)
+	newCallback := s.asked && sampling.NewFunctions.FirstOf(&k.mutations.rejecting, s.callback)
 	small := sampling.Weight(size) == 1
 	return small || sampled || newCheck || newCallback
 }
@@ -126,22 +126,22 @@ func (d *Draft) revertMutations() {
 		return
 	}
 	m.CheckSkipped() // The encoding may become the start of later replays.
-	live, err := appendState(d.Made.payload[:0], m.Kind.Value(m.Live))
+	live, err := appendState(d.made.payload[:0], m.Kind.Value(m.Live))
 	if err != nil { // A state that cannot be encoded cannot have been stored.
 		m.Live = nil
 		return
 	}
-	d.Made.payload = live
-	if !m.Encoded.Current(m.Seq) {
+	d.made.payload = live
+	if !m.encoded.current(m.Seq) {
 		enc := replayedState(d.DB, m, nil, nil, live)
 		if enc == nil {
 			enc = live
 		}
-		m.Encoded.reset(bytes.Clone(enc), m.Seq)
+		m.encoded.reset(bytes.Clone(enc), m.Seq)
 	}
-	if changed(m.Kind, m.Encoded.State, live) {
+	if changed(m.Kind, m.encoded.state, live) {
 		m.Live = nil
-		d.DB.reportMutation(m.Kind, m.ID, Borrower{Function: "a function that saw the state of a refused write"}, changedField(m.Kind, m.Encoded.State, live))
+		d.DB.reportMutation(m.Kind, m.ID, borrower{function: "a function that saw the state of a refused write"}, changedField(m.Kind, m.encoded.state, live))
 	}
 }
 
@@ -155,7 +155,7 @@ func EncodeProven(db *DB, m *Machine, d *Draft, next *record.Envelope) ([]byte, 
 	k := m.Kind
 	rate := sampling.StoredStates
 	if d != nil { // a long draft is compared less often, because each time all of its records are replayed
-		rate = rate.AtMostOneIn(len(d.Made.Records) / 4)
+		rate = rate.AtMostOneIn(len(d.made.records) / 4)
 	}
 	normalized := m.CheckSkipped()
 	enc, err := m.encodeLive()
@@ -165,7 +165,7 @@ func EncodeProven(db *DB, m *Machine, d *Draft, next *record.Envelope) ([]byte, 
 	}
 	suspect := !normalized || m.unproven
 	if !suspect {
-		sampled := k.Mutations.due(rate, &k.Mutations.states)
+		sampled := k.mutations.due(rate, &k.mutations.states)
 		if !sampled {
 			return enc, nil
 		}
@@ -179,7 +179,7 @@ func EncodeProven(db *DB, m *Machine, d *Draft, next *record.Envelope) ([]byte, 
 		return nil, err
 	}
 	if normalized { // Otherwise the cause is a wrong Kind.Normalized, which is reported separately.
-		db.reportMutation(m.Kind, m.ID, Borrower{Function: "a function that saw the state in an earlier call"}, changedField(k, replayed, enc))
+		db.reportMutation(m.Kind, m.ID, borrower{function: "a function that saw the state in an earlier call"}, changedField(k, replayed, enc))
 	}
 	return replayed, nil
 }
@@ -224,7 +224,7 @@ func replayAgain(m *Machine, d *Draft, next *record.Envelope) (enc []byte, value
 		return nil, nil, err
 	}
 	if d != nil {
-		if err := r.ApplyTail(len(d.Made.Records), func(i int) []byte { return d.Made.Records[i] }); err != nil {
+		if err := r.applyTail(len(d.made.records), func(i int) []byte { return d.made.records[i] }); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -272,15 +272,15 @@ func newLoan(db *DB, k *Kind, id string, st *any) *loan {
 	return &loan{db, k.At(id), st, before}
 }
 
-// To runs call, which passes the state to b, and then reclaims the state. It is small enough to
+// to runs call, which passes the state to b, and then reclaims the state. It is small enough to
 // be inlined, along with call.
-func (l *loan) To(b Borrower, call func()) {
+func (l *loan) to(b borrower, call func()) {
 	call()
 	l.reclaim(b)
 }
 
 // reclaim undoes and reports any change that b has made to the state, if the loan is compared.
-func (l *loan) reclaim(b Borrower) {
+func (l *loan) reclaim(b borrower) {
 	if l == nil {
 		return
 	}
@@ -295,25 +295,25 @@ func (l *loan) reclaim(b Borrower) {
 	}
 }
 
-// A Borrower identifies an application function in the report of a mutation. It fits in four words,
+// A borrower identifies an application function in the report of a mutation. It fits in four words,
 // so the compiler keeps it in registers.
-type Borrower struct {
-	Function string
-	Which    any // the *eventType that has the method, the callback itself, or nil
+type borrower struct {
+	function string
+	which    any // the *eventType that has the method, the callback itself, or nil
 }
 
 // name returns what the function is, such as "Check of event played".
-func (b Borrower) name() string {
-	if t, ok := b.Which.(*EventType); ok {
-		return b.Function + " of event " + t.Name
+func (b borrower) name() string {
+	if t, ok := b.which.(*EventType); ok {
+		return b.function + " of event " + t.Name
 	}
-	return b.Function
+	return b.function
 }
 
 // source returns the name and location of the callback, such as "game.(*Table).Deal.func1,
 // table.go:42", or "" if there is none.
-func (b Borrower) source() string {
-	v := reflect.ValueOf(b.Which)
+func (b borrower) source() string {
+	v := reflect.ValueOf(b.which)
 	if v.Kind() != reflect.Func {
 		return ""
 	}
@@ -325,7 +325,7 @@ func (b Borrower) source() string {
 	return fmt.Sprintf("%s, %s:%d", path.Base(f.Name()), path.Base(file), line)
 }
 
-func (b Borrower) String() string {
+func (b borrower) String() string {
 	if source := b.source(); source != "" {
 		return b.name() + " (" + source + ")"
 	}
@@ -346,18 +346,18 @@ func (d *Draft) NoteLent() { d.state.lent = true }
 // checkEvent calls the Check of an event, if it has one.
 func (d *Draft) checkEvent(t *EventType, ev any) (err error) {
 	k := d.M.Kind
-	d.state.compared = k.Mutations.due(sampling.Events.For(d.stateSize()), &t.writes)
+	d.state.compared = k.mutations.due(sampling.Events.For(d.stateSize()), &t.writes)
 	if t.checks {
 		d.state.checked = t
-		d.lend().To(Borrower{Function: "Check", Which: t}, func() { err = k.check(ev, d.Value(), &d.meta) })
+		d.lend().to(borrower{function: "Check", which: t}, func() { err = k.check(ev, d.Value(), &d.meta) })
 	}
 	return err
 }
 
-// LendToCallback lends the live state to the callback of an Update, which has asked for it. The
+// lendToCallback lends the live state to the callback of an Update, which has asked for it. The
 // callback keeps running while the library appends its events, so there is no call to wrap:
 // reclaimFromCallback ends the loan.
-func (d *Draft) LendToCallback() {
+func (d *Draft) lendToCallback() {
 	s := &d.state
 	k := d.M.Kind
 	if d.H.Deleted || s.loan != nil {
@@ -365,9 +365,9 @@ func (d *Draft) LendToCallback() {
 	}
 	if !s.asked {
 		s.asked = true
-		s.watched = k.Mutations.due(sampling.Updates.For(d.stateSize()), &k.Mutations.updates)
+		s.watched = k.mutations.due(sampling.Updates.For(d.stateSize()), &k.mutations.updates)
 		if !s.watched {
-			s.watched = sampling.NewFunctions.FirstOf(&k.Mutations.callbacks, s.callback)
+			s.watched = sampling.NewFunctions.FirstOf(&k.mutations.callbacks, s.callback)
 		}
 	}
 	s.loan = d.DB.lend(k, d.M.ID, &d.M.Live, s.watched)
@@ -377,7 +377,7 @@ func (d *Draft) LendToCallback() {
 // reclaimFromCallback ends the loan that lendToCallback began, if there is one.
 func (d *Draft) reclaimFromCallback() {
 	if s := &d.state; s.loan != nil {
-		s.loan.reclaim(Borrower{Function: "the callback of an Update", Which: s.callback})
+		s.loan.reclaim(borrower{function: "the callback of an Update", which: s.callback})
 		s.loan = nil
 	}
 }
@@ -385,11 +385,11 @@ func (d *Draft) reclaimFromCallback() {
 // lendToView lends the live state to the callback of a View. timed is set if the View is one of
 // sampling.TimedViews.
 func (db *DB) lendToView(m *Machine, timed bool) *loan {
-	s := &m.Kind.Mutations
+	s := &m.Kind.mutations
 	amongFirst := sampling.Views.First(&s.views)
-	compare := amongFirst || s.Found.Load()
+	compare := amongFirst || s.found.Load()
 	if !compare && timed {
-		compare = sampling.Views.For(len(m.Encoded.State)).Draw()
+		compare = sampling.Views.For(len(m.encoded.state)).Draw()
 	}
 	return db.lend(m.Kind, m.ID, &m.Live, compare)
 }
@@ -401,9 +401,9 @@ type derivedCalls struct {
 	size  atomic.Int64 // of the state that was compared last
 }
 
-// LendToDerive lends *st to the function whose calls are counted in calls.
-func (db *DB) LendToDerive(k *Kind, id string, st *any, calls *derivedCalls) *loan {
-	compare := k.Mutations.due(sampling.Derived.For(int(calls.size.Load())), &calls.count)
+// lendToDerive lends *st to the function whose calls are counted in calls.
+func (db *DB) lendToDerive(k *Kind, id string, st *any, calls *derivedCalls) *loan {
+	compare := k.mutations.due(sampling.Derived.For(int(calls.size.Load())), &calls.count)
 	l := db.lend(k, id, st, compare)
 	if l != nil {
 		calls.size.Store(int64(len(l.before)))
@@ -416,8 +416,8 @@ func (db *DB) LendToDerive(k *Kind, id string, st *any, calls *derivedCalls) *lo
 // PhaseOfRebuilt calls Kind.Phase on a replayed state.
 func (db *DB) PhaseOfRebuilt(k *Kind, id string, st *any) (phase string, err error) {
 	if k.Phases {
-		lent := db.LendToDerive(k, id, st, &k.Mutations.phases)
-		lent.To(Borrower{Function: "Phase"}, func() { phase, err = k.PhaseOf(k.Value(*st)) })
+		lent := db.lendToDerive(k, id, st, &k.mutations.phases)
+		lent.to(borrower{function: "Phase"}, func() { phase, err = k.PhaseOf(k.Value(*st)) })
 	}
 	return phase, err
 }
@@ -427,7 +427,7 @@ func (db *DB) PhaseOfRebuilt(k *Kind, id string, st *any) (phase string, err err
 func (db *DB) validRebuilt(k *Kind, id string, st *any) (err error) {
 	if k.Validates {
 		lent := db.lend(k, id, st, true)
-		lent.To(Borrower{Function: "Validate"}, func() { err = k.Valid(k.Value(*st)) })
+		lent.to(borrower{function: "Validate"}, func() { err = k.Valid(k.Value(*st)) })
 	}
 	return err
 }

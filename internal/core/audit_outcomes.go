@@ -51,10 +51,10 @@ func (d *Draft) storeOutcome(before []byte) {
 		return
 	}
 	d.ensureBase()
-	d.Snaps.outcome = &record.Outcome{Events: k.NondeterministicEvents()}
-	defer func() { d.Snaps.outcome = nil }()
+	d.snaps.outcome = &record.Outcome{Events: k.NondeterministicEvents()}
+	defer func() { d.snaps.outcome = nil }()
 	if before != nil {
-		d.Snaps.outcome.Before, _ = SumState(k, before) // The digest is optional.
+		d.snaps.outcome.Before, _ = SumState(k, before) // The digest is optional.
 	}
 	if err := d.Snapshot(record.TagNondeterministic, tagsFor(record.TagNondeterministic)); err != nil {
 		d.DB.Log.Warn("cannot take a snapshot after a nondeterministic event: only the event is stored, so a replay may produce a different state", "kind", k.Name, "id", d.M.ID, "error", err)
@@ -83,8 +83,8 @@ func (d *Draft) storedOutcome(ctx context.Context, reason string) (*record.Outco
 // outcome returns the Outcome of a snapshot with the given tags that the draft is adding.
 func (d *Draft) outcome(tags []string) record.Outcome {
 	switch {
-	case d.Snaps.outcome != nil:
-		return *d.Snaps.outcome
+	case d.snaps.outcome != nil:
+		return *d.snaps.outcome
 	case d.M.dependsOn == record.TagNondeterministic && IsOutcome(tags): // See machine.rescue.
 		return record.Outcome{Events: d.M.Kind.NondeterministicEvents()}
 	}
@@ -102,18 +102,18 @@ func (d *Draft) makeRoomForOutcome(size int) bool {
 		most = min(most, int64(limits.MaxStep)/2)
 	}
 	fits := func(bytes int64) bool {
-		items := len(d.Made.events) + len(d.Snaps.made)
+		items := len(d.made.events) + len(d.snaps.made)
 		itemsFit := limits.MaxItems == 0 || items+2 < limits.MaxItems
-		bytesFit := d.Made.size+int64(size) <= bytes
+		bytesFit := d.made.size+int64(size) <= bytes
 		return itemsFit && bytesFit
 	}
-	n := len(d.Snaps.made)
-	hasPrevious := n > 0 && d.Snaps.made[n-1].Seq > d.M.Seq // after one of the draft's own records
+	n := len(d.snaps.made)
+	hasPrevious := n > 0 && d.snaps.made[n-1].Seq > d.M.Seq // after one of the draft's own records
 	tooMany := limits.MaxItems > 0 && n > limits.MaxItems/8
 	if hasPrevious && (tooMany || !fits(most)) {
-		last := d.Snaps.made[n-1]
-		d.Snaps.made = d.Snaps.made[:n-1]
-		d.Made.size -= int64(len(last.Bytes))
+		last := d.snaps.made[n-1]
+		d.snaps.made = d.snaps.made[:n-1]
+		d.made.size -= int64(len(last.Bytes))
 		d.H.Snapshot = d.M.H.Snapshot
 		if d.M.snaps != nil {
 			d.M.snaps = d.M.snaps.Without(last.Seq)
@@ -131,7 +131,7 @@ func (d *Draft) makeRoomForOutcome(size int) bool {
 // write store a snapshot.
 func (m *Machine) rescue() {
 	k := m.Kind
-	known := uint8(k.Determinism.types.Load())
+	known := uint8(k.determinism.types.Load())
 	if m.rescued == known || m.Live == nil {
 		return
 	}
@@ -140,7 +140,7 @@ func (m *Machine) rescue() {
 		return
 	}
 	if enc := k.EncodeOrNil(m.Live); enc != nil {
-		m.Encoded = encodedState{State: enc, Seq: m.Seq}
+		m.encoded = encodedState{state: enc, seq: m.Seq}
 		m.dependsOn = record.TagNondeterministic
 	}
 }
@@ -161,34 +161,34 @@ func IsOutcome(tags []string) bool { return slices.Contains(tags, record.TagNond
 // Outcomes finds the snapshots that were stored after a machine's nondeterministic events. A replay
 // that passes such an event uses the snapshot instead of applying the event again.
 type Outcomes struct {
-	Log    StoredLog
+	log    StoredLog
 	seqs   []uint64
 	listed uint64 // the seq of the machine when seqs was read
 }
 
 // Outcomes returns the outcomes that are stored in the log.
-func (l StoredLog) Outcomes() *Outcomes { return &Outcomes{Log: l} }
+func (l StoredLog) Outcomes() *Outcomes { return &Outcomes{log: l} }
 
 // Apply is like r.apply, but if record seq is a nondeterministic event with a stored snapshot, it
 // takes the state from that snapshot.
 func (o *Outcomes) Apply(ctx context.Context, r *Replay, seq uint64, env *record.Envelope) error {
 	if seq > o.listed {
 		o.seqs = o.seqs[:0]
-		head, err := o.Log.Walk(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
+		head, err := o.log.Walk(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
 			if e.Err == nil && IsOutcome(e.Snapshot.Tags) {
 				o.seqs = append(o.seqs, e.Seq)
 			}
 			return nil
 		})
 		if err != nil {
-			return WrapEngineError(r.Kind, r.ID, err)
+			return WrapEngineError(r.kind, r.id, err)
 		}
 		o.listed = max(seq, head.Seq)
 	}
 	if _, found := slices.BinarySearch(o.seqs, seq); found {
-		s, err := o.Log.Snapshot(ctx, seq)
+		s, err := o.log.Snapshot(ctx, seq)
 		if err != nil {
-			return WrapEngineError(r.Kind, r.ID, err)
+			return WrapEngineError(r.kind, r.id, err)
 		}
 		if s != nil {
 			return r.Start(s)

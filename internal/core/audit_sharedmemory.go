@@ -288,7 +288,7 @@ func (s *eventSharing) warn(k *Kind, t *EventType, id, path string) {
 	}
 	s.warned = true
 	s.suspect.Store(true)
-	if log := k.Normal.shared.log; log != nil {
+	if log := k.normal.shared.log; log != nil {
 		log.Warn(fmt.Sprintf("Apply of %s/%s sets %s to %s, so from now on that memory is copied after each such event: %s",
 			k.Name, t.Name, pathIn(k.State, path), sharedCause, sharedRemedy), "kind", k.Name, "id", id)
 	}
@@ -324,7 +324,7 @@ func (m *Machine) separateFromReplay(db *DB, replayed any, live []byte) bool {
 	if st, err := k.Decode(live); err == nil {
 		reflect.ValueOf(k.Value(m.Live)).Elem().Set(reflect.ValueOf(k.Value(st)).Elem())
 	}
-	if k.Normal.shared.missed.Swap(true) {
+	if k.normal.shared.missed.Swap(true) {
 		return true
 	}
 	for _, t := range k.Types {
@@ -332,8 +332,8 @@ func (m *Machine) separateFromReplay(db *DB, replayed any, live []byte) bool {
 		t.sharing.probeAlways()
 		t.sharing.mu.Unlock()
 	}
-	k.Determinism.Unsteady.Store(true)
-	k.Determinism.types.Add(1)
+	k.determinism.unsteady.Store(true)
+	k.determinism.types.Add(1)
 	text := fmt.Sprintf("an Apply of %s has set %s to %s, so machines may have changed each other: %s",
 		k.Name, pathIn(k.State, path), sharedCause, sharedRemedy)
 	db.Log.Error(text, "kind", k.Name, "id", m.ID)
@@ -395,11 +395,11 @@ func (s *eventSharing) sightedMarks(k *Kind, id string, value any, marks codec.M
 // probeOther probes the fields of a machine's live state that still have an address, so that the
 // caller's probe meets their originals. It returns false if the machine is known to have none.
 func (s *eventSharing) probeOther(k *Kind, id string, end uintptr) bool {
-	m := k.Machines.Find(id)
+	m := k.machines.find(id)
 	if m == nil {
 		return true
 	}
-	if !m.TryAcquire() {
+	if !m.tryAcquire() {
 		return true
 	}
 	defer m.Release()

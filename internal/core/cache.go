@@ -54,7 +54,7 @@ type slot struct {
 	same  *Machine // the next one with the same hash; guarded by the tablePart
 }
 
-func NewCache(o config.CacheOptions, keepSums func([]*Machine, bool)) *cache {
+func newCache(o config.CacheOptions, keepSums func([]*Machine, bool)) *cache {
 	return &cache{opt: o, limit: withoutGarbage(o.Bytes), start: time.Now(), keepSums: keepSums,
 		trimPauses: pace.Backoff{First: firstTrim, Max: lastTrim}}
 }
@@ -111,13 +111,13 @@ func (c *cache) outlived(m *Machine, now int64) bool {
 // get returns the machine, creating an entry if it is not in memory, and marks it as used.
 func (c *cache) get(k *Kind, id string) *Machine {
 	now := c.at(time.Now())
-	if m := k.Machines.Find(id); m != nil && !c.outlived(m, now) {
+	if m := k.machines.find(id); m != nil && !c.outlived(m, now) {
 		m.use(now)
 		return m
 	}
 	c.mu.Lock()
 	defer c.unlock(false)
-	m := k.Machines.Find(id)
+	m := k.machines.find(id)
 	if m != nil && c.outlived(m, now) {
 		if c.evict(m) {
 			c.expired++
@@ -130,10 +130,10 @@ func (c *cache) get(k *Kind, id string) *Machine {
 	}
 	m = NewMachine(k, id)
 	m.use(now)
-	m.slot.size.encoded = MachineBytes
+	m.slot.size.encoded = machineBytes
 	c.size += m.slot.size.encoded
 	c.encoded.add(m)
-	k.Machines.add(m)
+	k.machines.add(m)
 	if c.opt.TTL > 0 && c.sweeper == nil && !c.closed {
 		c.sweeper = time.AfterFunc(c.opt.TTL+c.opt.TTL/4, c.sweep)
 	}
@@ -195,7 +195,7 @@ func (c *cache) drop(m *Machine) {
 	c.size -= m.slot.size.live + m.slot.size.encoded
 	c.liveSize -= m.slot.size.live
 	m.slot.size = machineSize{}
-	m.Kind.Machines.remove(m)
+	m.Kind.machines.remove(m)
 }
 
 // resize updates the size of a machine after a use, and evicts machines if necessary.
@@ -322,11 +322,11 @@ func (c *cache) EvictUnwritten(k *Kind, ids []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, id := range ids {
-		m := k.Machines.Find(id)
+		m := k.machines.find(id)
 		if m == nil {
 			continue
 		}
-		if m.TryAcquire() {
+		if m.tryAcquire() {
 			if !m.written && m.slot.level != nil {
 				c.evictLocked(m)
 			}
@@ -356,7 +356,7 @@ func (c *cache) shrink(l *level, remove func(*Machine) bool, done func() bool) {
 
 // evict removes a machine if it is not in use and all its writes are durable. c.mu is held.
 func (c *cache) evict(m *Machine) bool {
-	if !m.TryAcquire() {
+	if !m.tryAcquire() {
 		return false
 	}
 	defer m.Release()
@@ -365,10 +365,10 @@ func (c *cache) evict(m *Machine) bool {
 
 // evictLocked is like evict, for a caller that holds the machine's lock.
 func (c *cache) evictLocked(m *Machine) bool {
-	if !m.Idle() || m.doubt.Load() { // A failed machine can be evicted: it must be reloaded anyway.
+	if !m.idle() || m.doubt.Load() { // A failed machine can be evicted: it must be reloaded anyway.
 		return false
 	}
-	m.Gone = true
+	m.gone = true
 	c.drop(m)
 	c.evicted++
 	m.noteTail()
@@ -382,15 +382,15 @@ func (c *cache) evictLocked(m *Machine) bool {
 
 // demote drops the decoded state of a machine that is not in use. c.mu is held.
 func (c *cache) demote(m *Machine) bool {
-	if !m.TryAcquire() {
+	if !m.tryAcquire() {
 		return false
 	}
 	defer m.Release()
-	if m.Failed.Load() || m.Encoded.State == nil {
+	if m.failed.Load() || m.encoded.state == nil {
 		return false
 	}
 	m.Live = nil
-	m.Encoded.Tail.clip()
+	m.encoded.tail.clip()
 	m.reported = m.size()
 	c.setSize(m, m.reported)
 	c.demoted++
@@ -493,10 +493,10 @@ func (l *level) refillOld() {
 	slices.SortFunc(l.old, newerFirst)
 }
 
-// MachineTable indexes the in-memory machines of a kind by ID. Each part has its own lock, so calls
+// machineTable indexes the in-memory machines of a kind by ID. Each part has its own lock, so calls
 // on different machines rarely contend. The maps are keyed by hash rather than by string, so a
 // lookup needs few memory reads.
-type MachineTable struct{ parts [64]tablePart }
+type machineTable struct{ parts [64]tablePart }
 
 type tablePart struct {
 	mu     sync.Mutex
@@ -507,13 +507,13 @@ type tablePart struct {
 var tableSeed = maphash.MakeSeed()
 
 // part returns the part for an ID, and the ID's hash.
-func (t *MachineTable) part(id string) (*tablePart, uint64) {
+func (t *machineTable) part(id string) (*tablePart, uint64) {
 	hash := maphash.String(tableSeed, id)
 	return &t.parts[hash%uint64(len(t.parts))], hash
 }
 
-// Find returns the machine, or nil if it is not in memory.
-func (t *MachineTable) Find(id string) *Machine {
+// find returns the machine, or nil if it is not in memory.
+func (t *machineTable) find(id string) *Machine {
 	p, hash := t.part(id)
 	p.mu.Lock()
 	m := p.byHash[hash]
@@ -525,7 +525,7 @@ func (t *MachineTable) Find(id string) *Machine {
 }
 
 // add adds a machine, which must not be in the table already.
-func (t *MachineTable) add(m *Machine) {
+func (t *machineTable) add(m *Machine) {
 	p, hash := t.part(m.ID)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -537,7 +537,7 @@ func (t *MachineTable) add(m *Machine) {
 }
 
 // remove removes a machine, which must be in the table.
-func (t *MachineTable) remove(m *Machine) {
+func (t *machineTable) remove(m *Machine) {
 	p, hash := t.part(m.ID)
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -111,7 +111,7 @@ func (c *cache) sweepEnded() {
 // Bounding their memory matters more than its snapshot at Close. If m is busy, displaceEnded does
 // nothing and returns false. c.mu is held.
 func (c *cache) displaceEnded(m *Machine) bool {
-	if !m.TryAcquire() {
+	if !m.tryAcquire() {
 		return false
 	}
 	defer m.Release()
@@ -121,11 +121,11 @@ func (c *cache) displaceEnded(m *Machine) bool {
 // expireEnded removes a machine that has outlived endedTTL from c.ended, and evicts it unless it
 // has a reason to stay. If m is busy, it does nothing. c.mu is held.
 func (c *cache) expireEnded(m *Machine) {
-	if !m.TryAcquire() {
+	if !m.tryAcquire() {
 		return
 	}
 	defer m.Release()
-	needsClose := m.Kind.Tails == nil && m.Exists() && m.SnapshotAtClose()
+	needsClose := m.Kind.Tails == nil && m.Exists() && m.snapshotAtClose()
 	if needsClose { // Close would not find it again.
 		c.ended.remove(m)
 		return
@@ -138,7 +138,7 @@ func (c *cache) expireEnded(m *Machine) {
 // removeEnded does nothing and returns false. c.mu is held.
 func (c *cache) removeEnded(m *Machine) bool {
 	inPlay := m.Known && !m.Kind.Ended(&m.H)
-	unstored := m.Failed.Load() || m.doubt.Load() // Flush and Close have to report that.
+	unstored := m.failed.Load() || m.doubt.Load() // Flush and Close have to report that.
 	if inPlay || unstored {
 		c.ended.remove(m)
 		return true

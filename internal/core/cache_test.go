@@ -57,7 +57,7 @@ func TestLevel_LeastRecentlyUsed(t *testing.T) {
 // TestMachineTable_SameHash checks that machines whose IDs have the same hash can each be found
 // until they are removed.
 func TestMachineTable_SameHash(t *testing.T) {
-	var table MachineTable
+	var table machineTable
 	all := make([]*Machine, 4)
 	for i := range all {
 		all[i] = &Machine{ID: "g"}
@@ -84,7 +84,7 @@ func TestMachineTable_SameHash(t *testing.T) {
 func TestCache_Default(t *testing.T) {
 	for percent, want := range map[int]int64{100: 256 << 20, 300: 128 << 20, -1: 256 << 20, 900: 256 << 20} {
 		was := debug.SetGCPercent(percent)
-		assert.Equal(t, want, NewCache(config.CacheOptions{}.WithDefaults(), nil).limit, "GOGC=%d", percent)
+		assert.Equal(t, want, newCache(config.CacheOptions{}.WithDefaults(), nil).limit, "GOGC=%d", percent)
 		debug.SetGCPercent(was)
 	}
 }
@@ -128,24 +128,24 @@ func TestMachine_CommitterHasOneLine(t *testing.T) {
 // TestCache_CountsLateDigests checks that the digests kept for evicted machines count against the
 // cache's limit, but never take most of it.
 func TestCache_CountsLateDigests(t *testing.T) {
-	db := &DB{core: core{Cache: &cache{limit: 80 * lateBytes}}}
+	db := &DB{Cache: &cache{limit: 80 * lateBytes}}
 	for n := range int64(20) {
-		db.KeepSums(nil, false)
+		db.keepSums(nil, false)
 		assert.Equal(t, max(80-n, 70)*lateBytes, db.Cache.Room())
-		db.Late.add(string(rune('a'+n)), lateSum{})
+		db.late.add(string(rune('a'+n)), lateSum{})
 	}
 }
 
 // TestCache_DemoteClips checks that a demoted machine keeps its records but releases its spare
 // capacity.
 func TestCache_DemoteClips(t *testing.T) {
-	c := NewCache(config.CacheOptions{Bytes: 1 << 20}, nil)
-	m := c.get(&Kind{Machines: new(MachineTable)}, "a")
-	m.Encoded.State = []byte{0}
-	m.Encoded.Tail.Add([]byte("first"))
+	c := newCache(config.CacheOptions{Bytes: 1 << 20}, nil)
+	m := c.get(&Kind{machines: new(machineTable)}, "a")
+	m.encoded.state = []byte{0}
+	m.encoded.tail.add([]byte("first"))
 	before := m.size().encoded
 	assert.True(t, c.demote(m))
 	assert.Less(t, m.size().encoded, before-firstBytes/2)
-	m.Encoded.Tail.Add([]byte("second"))
-	assert.Equal(t, "first second", string(m.Encoded.Tail.Record(0))+" "+string(m.Encoded.Tail.Record(1)))
+	m.encoded.tail.add([]byte("second"))
+	assert.Equal(t, "first second", string(m.encoded.tail.Record(0))+" "+string(m.encoded.tail.Record(1)))
 }

@@ -14,29 +14,29 @@ import (
 // have writes that are not durable, or lack their closing snapshot or digest.
 func (db *DB) MachinesWithWork() []*Machine {
 	return slices.DeleteFunc(db.Cache.Machines(), func(m *Machine) bool {
-		if !m.TryAcquire() {
+		if !m.tryAcquire() {
 			return false
 		}
 		defer m.Release()
-		return m.Idle() && m.Durable.Load() == m.Seq && !m.dueAtClose()
+		return m.idle() && m.durable.Load() == m.Seq && !m.dueAtClose()
 	})
 }
 
 // dueAtClose reports whether a locked machine lacks its closing snapshot or digest.
 func (m *Machine) dueAtClose() bool {
-	if !m.Known || m.Failed.Load() || !m.Exists() {
+	if !m.Known || m.failed.Load() || !m.Exists() {
 		return false
 	}
 	if m.Kind.Upcasts(m.H.Version) {
 		return false
 	}
-	return m.SnapshotAtClose() || m.SumAtClose()
+	return m.snapshotAtClose() || m.SumAtClose()
 }
 
-// SnapshotAtClose reports whether Close has to store a snapshot of the machine.
-func (m *Machine) SnapshotAtClose() bool {
+// snapshotAtClose reports whether Close has to store a snapshot of the machine.
+func (m *Machine) snapshotAtClose() bool {
 	k := m.Kind
-	wanted := savepoint.ByPolicy(k.Strategy) && k.Policy.OnClose == savepoint.On
+	wanted := savepoint.ByPolicy(k.Strategy) && k.policy.OnClose == savepoint.On
 	hasNewRecords := m.written && m.Seq > m.H.Snapshot
 	return wanted && hasNewRecords && k.CanSnapshot(&m.H) // An import writes records of other versions too.
 }
@@ -53,11 +53,11 @@ func (m *Machine) SumAtClose() bool {
 // snapshot or digest. It omits those that are in use. size is that of the encoded state, in bytes.
 func (db *DB) EachDueAtClose(fn func(m *Machine, unsaved bool, size int)) {
 	for _, m := range db.Cache.Machines() {
-		if !m.TryAcquire() {
+		if !m.tryAcquire() {
 			continue
 		}
-		if unsaved := m.Unsaved != nil; unsaved || m.dueAtClose() {
-			fn(m, unsaved, len(m.Encoded.State))
+		if unsaved := m.unsaved != nil; unsaved || m.dueAtClose() {
+			fn(m, unsaved, len(m.encoded.state))
 		}
 		m.Release()
 	}
@@ -68,7 +68,7 @@ func (db *DB) EachDueAtClose(fn func(m *Machine, unsaved bool, size int)) {
 // process has only read is left to package tails: this process may be an older or faulty release.
 func (db *DB) StoreAtClose(ctx context.Context, machines []*Machine) error {
 	return db.WriteAll(ctx, machines, true, func(m *Machine) (*Ack, error) {
-		if !m.TryAcquire() { // the machine is in use
+		if !m.tryAcquire() { // the machine is in use
 			return nil, nil
 		}
 		due := m.dueAtClose()
@@ -80,7 +80,7 @@ func (db *DB) StoreAtClose(ctx context.Context, machines []*Machine) error {
 			switch {
 			case !d.M.Exists():
 				return nil
-			case d.M.SnapshotAtClose():
+			case d.M.snapshotAtClose():
 				return d.ClosingSnapshot(ctx)
 			case d.M.SumAtClose():
 				return d.EncodeState()
@@ -99,12 +99,12 @@ func (db *DB) AbandonAll(ctx context.Context) {
 	}
 	why = fmt.Errorf("%w: the write was not stored", why)
 	for _, m := range db.MachinesWithWork() {
-		db.Abandon(ctx, m.Kind, m.ID, why)
+		db.abandon(ctx, m.Kind, m.ID, why)
 	}
 }
 
 // DrainQueue closes the queue, and waits until the committer has finished the queued writes.
-func (db *DB) DrainQueue() { db.Queue.Close() }
+func (db *DB) DrainQueue() { db.queue.Close() }
 
 // FlushLog waits until the application's logger has received all messages, or ctx is done.
-func (db *DB) FlushLog(ctx context.Context) { db.Logs.Flush(ctx) }
+func (db *DB) FlushLog(ctx context.Context) { db.logs.Flush(ctx) }

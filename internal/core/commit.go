@@ -29,10 +29,10 @@ import (
 //     ErrLost, nothing more is committed either, but no step is in doubt.
 //  6. The only part of a machine that it writes is commitState, and it takes no machine locks.
 type committer struct {
-	Env     commitEnv
-	Stopped atomic.Pointer[error] // why commits have stopped
-	Since   atomic.Int64          // when the current commit began, in nanoseconds after began; 0 if there is none
-	Began   time.Time
+	env     commitEnv
+	stopped atomic.Pointer[error] // why commits have stopped
+	since   atomic.Int64          // when the current commit began, in nanoseconds after began; 0 if there is none
+	began   time.Time
 	now     time.Time // when the current group was committed; a clock reading per write would be too slow
 
 	// failedAt is when the engine last failed a step for a reason that affects every machine, or
@@ -72,10 +72,10 @@ type commitEnv struct {
 // the committer takes no machine locks. The fields from durable to snapshots share one cache line,
 // so that a write touches little memory.
 type commitState struct {
-	Durable atomic.Uint64 // seq of the latest record on disk
+	durable atomic.Uint64 // seq of the latest record on disk
 	pos     atomic.Uint64 // position of that record
 	pending atomic.Int32  // steps for this machine whose acks have not resolved
-	Failed  atomic.Bool   // a step was not stored, so memory is ahead of the engine and must be reloaded
+	failed  atomic.Bool   // a step was not stored, so memory is ahead of the engine and must be reloaded
 	doubt   atomic.Bool   // it is unknown whether a step was stored
 	raced   atomic.Bool   // the first failed step lost to another process; later steps can be retried
 
@@ -114,9 +114,9 @@ type part struct {
 	seq     uint64 // the machine's seq after the step
 }
 
-// CommitGroup makes one group durable and resolves its acks in order. It calls release, which frees
+// commitGroup makes one group durable and resolves its acks in order. It calls release, which frees
 // the group's queue slots, as soon as the engine returns.
-func (c *committer) CommitGroup(group []*step, release func()) {
+func (c *committer) commitGroup(group []*step, release func()) {
 	for _, s := range group {
 		c.admit(s)
 	}
@@ -132,7 +132,7 @@ func (c *committer) CommitGroup(group []*step, release func()) {
 		c.finish(s, s.result(results), err)
 		results = results[s.engineSteps():]
 	}
-	c.Env.notify(c.steps, c.Stopped.Load() != nil)
+	c.env.notify(c.steps, c.stopped.Load() != nil)
 	clear(c.live)
 	clear(c.steps)
 	clear(c.results)
@@ -147,22 +147,22 @@ func (c *committer) CommitGroup(group []*step, release func()) {
 // skippedInDoubt reports whether a skipped step is in doubt. It is if the committer had stopped,
 // for any reason but ErrLost; see rule 5 of committer.
 func (s *step) skippedInDoubt() bool {
-	committerStopped := s.skipped != ErrEarlierFailed && s.skipped != errNotSent
+	committerStopped := s.skipped != errEarlierFailed && s.skipped != errNotSent
 	return committerStopped && !errors.Is(s.skipped, engine.ErrLost)
 }
 
 // admit adds a step to the group for the engine, or records why the step is skipped.
 func (c *committer) admit(s *step) {
-	if why := c.Stopped.Load(); why != nil {
+	if why := c.stopped.Load(); why != nil {
 		s.skipped = *why
 		return
 	}
-	if !c.Env.timeout.send(s) {
+	if !c.env.timeout.send(s) {
 		s.skipped = errNotSent
 		return
 	}
 	if s.followsFailed() {
-		s.skipped = ErrEarlierFailed
+		s.skipped = errEarlierFailed
 		s.markFailed() // Its other machines are now ahead of the engine.
 		return
 	}
@@ -180,7 +180,7 @@ func (c *committer) admit(s *step) {
 // was not stored.
 func (s *step) followsFailed() bool {
 	for _, p := range s.parts {
-		if p.machine.Failed.Load() {
+		if p.machine.failed.Load() {
 			return true
 		}
 	}
@@ -201,7 +201,7 @@ func (s *step) followsRaced() bool {
 // markFailed records on each of the step's machines that a write was not stored.
 func (s *step) markFailed() {
 	for _, p := range s.parts {
-		p.machine.Failed.Store(true)
+		p.machine.failed.Store(true)
 	}
 }
 
@@ -215,25 +215,25 @@ func (c *committer) commit() error {
 		return nil
 	}
 	start := time.Now()
-	c.Since.Store(int64(start.Sub(c.Began)) + 1)
-	err := c.Env.commit(c.steps, c.results)
-	c.Env.timeout.commitEnded(start, c.results, err)
-	c.Env.committed(len(c.live), time.Since(start))
+	c.since.Store(int64(start.Sub(c.began)) + 1)
+	err := c.env.commit(c.steps, c.results)
+	c.env.timeout.commitEnded(start, c.results, err)
+	c.env.committed(len(c.live), time.Since(start))
 	if err != nil {
 		outcomeUnknown := !errors.Is(err, engine.ErrNothingStored)
 		if outcomeUnknown || errors.Is(err, engine.ErrStopped) {
 			c.stop(err)
 		}
 	}
-	c.Since.Store(0) // only after stop; see DB.stopWithFile
+	c.since.Store(0) // only after stop; see DB.stopWithFile
 	return err
 }
 
 // stop ends all writing. It may be called from any goroutine.
 func (c *committer) stop(cause error) {
 	why := fmt.Errorf("commit: %w", cause)
-	if c.Stopped.CompareAndSwap(nil, &why) {
-		c.Env.stopped(cause)
+	if c.stopped.CompareAndSwap(nil, &why) {
+		c.env.stopped(cause)
 	}
 }
 
@@ -248,7 +248,7 @@ func (c *committer) finish(s *step, result *engine.Result, groupErr error) {
 	}
 	switch {
 	case result.Err != nil && s.followsFailed() && !errors.Is(result.Err, savepoint.ErrInDoubt):
-		c.fail(s, ErrEarlierFailed, false)
+		c.fail(s, errEarlierFailed, false)
 	case result.Err != nil:
 		c.fail(s, result.Err, errors.Is(result.Err, savepoint.ErrInDoubt))
 	case groupErr != nil:
@@ -278,13 +278,13 @@ func (c *committer) succeed(s *step, result *engine.Result) {
 			p.machine.snapshots.Add(int32(n))
 		}
 		p.machine.pos.Store(result.Pos[i])
-		p.machine.Durable.Store(p.seq)
+		p.machine.durable.Store(p.seq)
 		p.machine.pending.Add(-1)
 	}
 	if len(s.parts) == 1 {
 		s.ack.head.Pos = result.Pos[0]
 	}
-	c.Env.stored(s, result)
+	c.env.stored(s, result)
 	c.resolve(s, nil)
 	for _, p := range s.parts {
 		p.machine.latest.CompareAndSwap(s.ack, nil)
@@ -297,14 +297,14 @@ func (c *committer) fail(s *step, err error, doubt bool) {
 		err = stoppedIfLost(err)
 	}
 	if doubt && len(s.writes) > 0 {
-		err = savepoint.InDoubt(token(s.writes[0].Machine, s.writes[0].Seq, s.ack.digest), err, c.Stopped.Load() == nil, nil)
+		err = savepoint.InDoubt(token(s.writes[0].Machine, s.writes[0].Seq, s.ack.digest), err, c.stopped.Load() == nil, nil)
 	}
 	var conflict *engine.Conflict
 	var raced bool // The step lost to another process, or follows one that did.
 	if !doubt {
 		conflict, raced = errors.AsType[*engine.Conflict](err)
 	}
-	if err == ErrEarlierFailed && s.followsRaced() {
+	if err == errEarlierFailed && s.followsRaced() {
 		raced = true
 	}
 	s.ack.again = raced
@@ -315,25 +315,25 @@ func (c *committer) fail(s *step, err error, doubt bool) {
 		if raced {
 			p.machine.raced.Store(true)
 		}
-		if s.ack.op == OpGo || s.ack.op == OpGoUpdate {
+		if s.ack.op == OpGo || s.ack.op == opGoUpdate {
 			p.machine.dropped.Store(s.ack)
 		} else if n := len(s.acks); n > 0 {
 			p.machine.dropped.Store(s.acks[n-1])
 		}
 		p.machine.notStored.Add(1)
-		p.machine.Failed.Store(true)
+		p.machine.failed.Store(true)
 		p.machine.pending.Add(-1)
 	}
 	if conflict != nil {
-		kind, id, _ := c.Env.machineOf(conflict.Machine)
+		kind, id, _ := c.env.machineOf(conflict.Machine)
 		err = &savepoint.ConflictError{Kind: kind, ID: id, Want: conflict.Want, Have: conflict.Have, Other: conflict.Other}
 	}
 	c.resolve(s, err)
 }
 
-// ErrEarlierFailed is the error for a step after an earlier write to one of its machines has
+// errEarlierFailed is the error for a step after an earlier write to one of its machines has
 // failed.
-var ErrEarlierFailed = fmt.Errorf("%w: a write queued before it failed", savepoint.ErrAborted)
+var errEarlierFailed = fmt.Errorf("%w: a write queued before it failed", savepoint.ErrAborted)
 
 // errNotSent is the error for a step that timed out in the queue.
 var errNotSent = fmt.Errorf("%w: %w: the database did not respond to an earlier write: try again later", engine.ErrNothingStored, savepoint.ErrUnavailable)
@@ -349,10 +349,10 @@ func stoppedIfLost(err error) error {
 // resolve resolves the acks of a step, the older ones first.
 func (c *committer) resolve(s *step, err error) {
 	for _, a := range s.acks {
-		c.Env.resolving(a, err, c.now)
+		c.env.resolving(a, err, c.now)
 		a.resolve(err)
 	}
-	c.Env.resolving(s.ack, err, c.now)
+	c.env.resolving(s.ack, err, c.now)
 	s.ack.resolve(err)
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
 
-// CommitEnv returns the functions through which the committer uses the database.
-func (db *DB) CommitEnv() commitEnv {
+// commitEnv returns the functions through which the committer uses the database.
+func (db *DB) commitEnv() commitEnv {
 	commit := func(steps []engine.Step, results []engine.Result) error {
 		db.Storing.Lock()
 		defer db.Storing.Unlock()
@@ -73,19 +73,19 @@ func (db *DB) fileStopped() error {
 
 // Stopped returns the reason why the database has stopped writing, or nil.
 func (db *DB) Stopped() error {
-	if cause := db.Committer.Stopped.Load(); cause != nil {
+	if cause := db.committer.stopped.Load(); cause != nil {
 		return *cause
 	}
 	return nil
 }
 
 // CommitRunning reports whether the engine is storing a group.
-func (db *DB) CommitRunning() bool { return db.Committer.Since.Load() != 0 }
+func (db *DB) CommitRunning() bool { return db.committer.since.Load() != 0 }
 
 // StopAndWakeReaders ends all writing from outside the committer's goroutine. It also wakes the
 // readers that are waiting for records, which the committer does only after a group.
 func (db *DB) StopAndWakeReaders(cause error) {
-	db.Committer.stop(cause)
+	db.committer.stop(cause)
 	db.Notifier.Committed(nil, true)
 }
 
@@ -93,8 +93,8 @@ func (db *DB) StopAndWakeReaders(cause error) {
 // enough: after a failed read, moves already fail while their machine is loaded.
 func (db *DB) stopWithFile() {
 	err := db.fileStopped()
-	committing := db.Committer.Since.Load() > 0 // If that commit has failed, its error is more exact.
-	if err != nil && !committing && db.Committer.Stopped.Load() == nil {
+	committing := db.committer.since.Load() > 0 // If that commit has failed, its error is more exact.
+	if err != nil && !committing && db.committer.stopped.Load() == nil {
 		db.StopAndWakeReaders(err)
 	}
 }

@@ -33,7 +33,7 @@ type commitRig struct {
 func newCommitRig(t *testing.T) *commitRig {
 	r := &commitRig{t: t, machines: map[string]*commitState{}, names: map[*Ack]string{}, refuse: map[string]error{}}
 	pos := uint64(0)
-	r.Env = commitEnv{
+	r.env = commitEnv{
 		commit: func(steps []engine.Step, results []engine.Result) error {
 			assert.Len(t, results, len(steps))
 			call := "commit"
@@ -116,7 +116,7 @@ func (r *commitRig) run(steps ...*step) (acks []*Ack) {
 		acks = append(acks, s.ack)
 	}
 	r.log = nil
-	r.CommitGroup(slices.Clone(steps), func() { r.log = append(r.log, "release") })
+	r.commitGroup(slices.Clone(steps), func() { r.log = append(r.log, "release") })
 	for _, a := range acks {
 		require.True(r.t, a.Resolved(), "%s is not answered", r.names[a])
 	}
@@ -148,8 +148,8 @@ func TestCommitter_Order(t *testing.T) {
 	}
 	for name, want := range map[string][2]uint64{"a": {3, 3}, "b": {1, 4}, "c": {1, 5}} {
 		m := r.machines[name]
-		assert.Equal(t, want, [2]uint64{m.Durable.Load(), m.pos.Load()}, "seq and position of %s", name)
-		assert.False(t, m.Failed.Load() || m.doubt.Load())
+		assert.Equal(t, want, [2]uint64{m.durable.Load(), m.pos.Load()}, "seq and position of %s", name)
+		assert.False(t, m.failed.Load() || m.doubt.Load())
 	}
 }
 
@@ -164,11 +164,11 @@ func TestCommitter_RefusedAlone(t *testing.T) {
 	require.NotErrorIs(t, acks[1].Err(), savepoint.ErrInDoubt)
 	require.NoError(t, acks[2].Err())
 	assert.Equal(t, []string{"one", "two failed", "three", "notify false"}, r.log[len(r.log)-4:])
-	assert.True(t, r.machines["b"].Failed.Load())
+	assert.True(t, r.machines["b"].failed.Load())
 	assert.False(t, r.machines["b"].doubt.Load())
-	assert.Zero(t, r.machines["b"].Durable.Load())
+	assert.Zero(t, r.machines["b"].durable.Load())
 	assert.EqualValues(t, 1, r.machines["b"].notStored.Load())
-	assert.False(t, r.machines["a"].Failed.Load() || r.machines["c"].Failed.Load())
+	assert.False(t, r.machines["a"].failed.Load() || r.machines["c"].failed.Load())
 	require.NoError(t, r.run(r.step("four", 2, "a"))[0].Err(), "the committer continues")
 }
 
@@ -203,14 +203,14 @@ func TestCommitter_AfterAFailedOne(t *testing.T) {
 	require.NoError(t, acks[2].Err())
 	require.Equal(t, "commit "+key("d", 1), r.log[0])
 	for _, name := range []string{"a", "b", "c"} {
-		assert.True(t, r.machines[name].Failed.Load(), name)
+		assert.True(t, r.machines[name].failed.Load(), name)
 		assert.False(t, r.machines[name].doubt.Load(), name)
 	}
 
 	acks = r.run(r.step("six", 4, "a"))
 	require.ErrorIs(t, acks[0].Err(), savepoint.ErrAborted)
 	require.Equal(t, []string{"release", "six failed", "notify false"}, r.log, "the engine is not asked for an empty group")
-	r.machines["a"].Failed.Store(false) // the machine was loaded again
+	r.machines["a"].failed.Store(false) // the machine was loaded again
 	require.NoError(t, r.run(r.step("seven", 1, "a"))[0].Err())
 }
 
@@ -242,7 +242,7 @@ func TestCommitter_Stops(t *testing.T) {
 	require.NotErrorIs(t, acks[1].Err(), savepoint.ErrInDoubt)
 	assert.True(t, r.machines["a"].doubt.Load())
 	assert.False(t, r.machines["b"].doubt.Load())
-	assert.Zero(t, r.machines["a"].Durable.Load())
+	assert.Zero(t, r.machines["a"].durable.Load())
 
 	r.commitErr = nil
 	clear(r.refuse)
@@ -255,7 +255,7 @@ func TestCommitter_Stops(t *testing.T) {
 	for _, name := range []string{"c", "d", "e"} {
 		assert.True(t, r.machines[name].doubt.Load(), name)
 	}
-	require.ErrorIs(t, *r.Stopped.Load(), broken)
+	require.ErrorIs(t, *r.stopped.Load(), broken)
 }
 
 // TestCommitter_NothingStored checks that an engine error that guarantees that nothing was stored
@@ -269,8 +269,8 @@ func TestCommitter_NothingStored(t *testing.T) {
 		require.NotErrorIs(t, a.Err(), savepoint.ErrInDoubt)
 	}
 	require.Equal(t, "notify false", r.log[len(r.log)-1])
-	require.Nil(t, r.Stopped.Load())
-	assert.True(t, r.machines["a"].Failed.Load())
+	require.Nil(t, r.stopped.Load())
+	assert.True(t, r.machines["a"].failed.Load())
 	assert.False(t, r.machines["a"].doubt.Load())
 	r.commitErr = nil
 	require.NoError(t, r.run(r.step("four", 1, "c"))[0].Err())
@@ -279,7 +279,7 @@ func TestCommitter_NothingStored(t *testing.T) {
 	refused := r.run(r.step("five", 1, "d"))[0].Err()
 	require.ErrorIs(t, refused, savepoint.ErrStopped)
 	require.NotErrorIs(t, refused, savepoint.ErrInDoubt)
-	require.NotNil(t, r.Stopped.Load(), "health and hooks say so")
+	require.NotNil(t, r.stopped.Load(), "health and hooks say so")
 }
 
 // TestCommitter_InDoubtAlone checks that an engine can leave one step in doubt and store the
@@ -293,7 +293,7 @@ func TestCommitter_InDoubtAlone(t *testing.T) {
 	assert.Equal(t, token(KeyOf("k", "a"), 1, record.Digest{1}), doubt.Token)
 	require.NoError(t, acks[1].Err())
 	assert.True(t, r.machines["a"].doubt.Load())
-	require.Nil(t, r.Stopped.Load())
+	require.Nil(t, r.stopped.Load())
 }
 
 // TestCommitter_Conflict checks that a conflict in the engine becomes a *ConflictError for the

@@ -34,83 +34,69 @@ import (
 	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
-// DB is an open database.
+// A DB is an open database. Its exported fields are set while it is being opened. Features read them,
+// and keep data of their own with [Attached].
 type DB struct {
-	Path string
-	Opt  config.Options
-	Log  *slog.Logger
-	Logs *async.Queue // writes to the application's logger
+	Path   string
+	Opt    config.Options
+	Log    *slog.Logger
+	Doc    savepoint.PublicDoc
+	Closed atomic.Bool // Shutdown has begun to reject calls
 
-	Above Upcalls
-	Doc   savepoint.PublicDoc
-	storage
-	core
-	services
-	attachments
+	// The engine, and what Open has found out about it.
+	Eng       engine.Engine
+	Notes     notes.Store
+	Owner     engine.Owner      // nil if the engine is not an Owner
+	Timeout   *engineTimeout    // nil if the engine has none
+	Erasure   *shredding.Engine // same as Engine if Options.KeyStore is set; otherwise nil
+	File      beside.File       // absolute, as the working directory may change
+	Unmounted []string          // describes what is stored next to a file that is mounted by itself
+	Report    engine.OpenReport
+	Eras      []engine.Era // the periods in which positions were assigned
+	LastPos   uint64       // the last position at Open
 
-	Closed atomic.Bool
-}
-
-// storage is the engine, and what Open has found out about it. It does not change afterwards.
-type storage struct {
-	Eng     engine.Engine
-	Notes   notes.Store
-	Owner   engine.Owner      // nil if the engine is not an Owner
-	Timeout *engineTimeout    // nil if the engine has none
-	Erasure *shredding.Engine // same as eng if Options.KeyStore is set; otherwise nil
-
-	File      beside.File // absolute, as the working directory may change
-	Dir       string      // for temporary files
-	Unmounted []string    // describes what is stored next to a file that is mounted by itself
-
-	Report  engine.OpenReport
-	Eras    []engine.Era // the periods in which positions were assigned
-	LastPos uint64       // the last position at Open
-
-	Claim   ownership.Owner // marks the data outside the file that belongs to this database
-	Outside *sealing.Keys   // keys for the archive and mirrors; nil without encryption
+	// The data outside the file.
+	Backup  *offsite.Backup
+	Mirrors *mirrors.Set    // nil if there are none
+	Claim   ownership.Owner // marks the data that belongs to this database
+	Outside *sealing.Keys   // for the archive and mirrors; nil without encryption
 	Sources []Source        // where to find data that the file has lost
-}
 
-// core is what loads and writes need.
-type core struct {
+	// What loads and writes need.
 	Kinds      KindRegister
 	Cache      *cache
-	Late       lateSums
-	Quarantine *quarantine.Set
 	Callbacks  *callback.Marks
-
-	Seed        fixedSeed
-	lastTxAlone atomic.Bool // the latest DB.Update wrote to only one machine; see guessJoint
-
-	Queue      *queue.Queue[*step] // passes steps from the calling goroutines to the committer
-	Committer  committer
+	Metrics    *metrics
 	Storing    pace.Mutex      // held during the engine's Commit, SetNote and SwapNote
 	Committing context.Context // for Commit; canceled after Shutdown, or a while after its ctx is done
 	EndCommits context.CancelFunc
-}
 
-// services holds the packages that work beside the core. They cannot see DB, and get the little
-// that they need in an Env. If one needs a machine's state, a feature implements an interface for
-// it.
-type services struct {
-	Tasks      *task.Group
-	Background context.Context // canceled with the last stage of tasks
-
+	// The services, which work beside the core. They cannot see DB, and get the little that they
+	// need in an Env. If one needs a machine's state, a feature implements an interface for it.
+	Tasks       *task.Group
+	Background  context.Context // canceled with the last stage of Tasks
 	Catalog     *catalog.Catalog
 	Maintainer  *maintain.Maintainer
 	Retainer    *retainer.Retainer
 	Scrub       scrub.Scrub
 	Uptime      *scheduler.Uptime
 	Projections *projection.Registry
-	Outdated    *outdated.Tracker
 	Processors  processor.History
 	Notifier    notify.Notifier
+	Health      *health.Judge
+	Hooks       *hooks.Caller // nil if there are none
 
-	Backup  *offsite.Backup
-	Mirrors *mirrors.Set // nil if there are none
+	// The core's own parts.
+	above       Upcalls
+	queue       *queue.Queue[*step] // passes steps from the calling goroutines to the committer
+	committer   committer
+	late        lateSums
+	quarantine  *quarantine.Set
+	outdated    *outdated.Tracker
+	logs        *async.Queue // writes to the application's logger
+	dir         string       // for temporary files
+	seed        fixedSeed
+	lastTxAlone atomic.Bool // the latest DB.Update wrote to only one machine; see guessJoint
 
-	Metrics *metrics
-	Health  *health.Judge
-	Hooks   *hooks.Caller // nil if there are none
+	attachments
 }

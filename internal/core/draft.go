@@ -39,7 +39,7 @@ type Draft struct {
 	meta  savepoint.Meta   // the Meta of the event being appended
 	draws *savepoint.Draws // the random numbers for its Apply
 	first *engine.Write    // a migration, stored in its own step before the rest; or nil
-	timer DraftTimer
+	timer draftTimer
 
 	copies *flatCopies // nil until an event needs it
 
@@ -48,14 +48,14 @@ type Draft struct {
 	restored uint64 // the seq of its first restored record, or 0
 
 	key   draftKey
-	Made  draftRecords
+	made  draftRecords
 	state draftState
-	Snaps draftSnapshots
+	snaps draftSnapshots
 }
 
 // draftRecords holds the records that a draft has created.
 type draftRecords struct {
-	Records [][]byte       // canonical bytes, including the records of first
+	records [][]byte       // canonical bytes, including the records of first
 	events  []engine.Event // the records of this step, for the engine
 	payload []byte         // the encoded event being appended; the next one overwrites it
 	size    int64          // size of the step so far, including first and snapshots
@@ -110,10 +110,10 @@ func NewDraft(db *DB, m *Machine, opt *savepoint.WriteOptions, read time.Time) *
 	d.H = m.H
 	d.Newer = m.Newer
 	d.Now, d.badNow = db.timeOfRecords(m, read)
-	d.Snaps.before = m.snaps
+	d.snaps.before = m.snaps
 	d.Back = m.Kind.Rollback.Load()
-	d.Made.step = stepPool.Get().(*step)
-	d.Made.events = d.Made.step.events
+	d.made.step = stepPool.Get().(*step)
+	d.made.events = d.made.step.events
 	d.H.Gaps = slices.Clip(m.H.Gaps) // An append must not write to the machine's array.
 	return d
 }
@@ -121,25 +121,25 @@ func NewDraft(db *DB, m *Machine, opt *savepoint.WriteOptions, read time.Time) *
 // takeStep detaches the draft's step and returns it. The step holds the memory of the draft's
 // records, and now belongs to the caller.
 func (d *Draft) takeStep() *step {
-	s := d.Made.step
-	s.events = d.Made.events
-	d.Made.step = nil
+	s := d.made.step
+	s.events = d.made.events
+	d.made.step = nil
 	return s
 }
 
 // free returns d to the pool. There must be no remaining references to it.
 func (d *Draft) free() {
-	if d.Made.step != nil {
+	if d.made.step != nil {
 		d.takeStep().free()
 	}
-	records := d.Made.Records
-	payload := d.Made.payload
+	records := d.made.records
+	payload := d.made.payload
 	clear(records)
 	if cap(payload) > maxScratch || cap(records) > maxScratch/256 {
 		records = nil
 		payload = nil
 	}
-	*d = Draft{draws: d.draws, copies: d.copies, Made: draftRecords{Records: records[:0], payload: payload[:0]}}
+	*d = Draft{draws: d.draws, copies: d.copies, made: draftRecords{records: records[:0], payload: payload[:0]}}
 	draftPool.Put(d)
 }
 
@@ -147,11 +147,11 @@ func (d *Draft) free() {
 func (d *Draft) Value() any { return d.M.Kind.Value(d.M.Live) }
 
 // Record returns the encoding of a record that the draft has added. The draft owns the bytes.
-func (d *Draft) Record(seq uint64) []byte { return d.Made.Records[seq-d.M.Seq-1] }
+func (d *Draft) Record(seq uint64) []byte { return d.made.records[seq-d.M.Seq-1] }
 
-// ValueForCallback returns the *S that a callback sees. For a deleted machine, that is the state
+// valueForCallback returns the *S that a callback sees. For a deleted machine, that is the state
 // that the next event starts from.
-func (d *Draft) ValueForCallback() any {
+func (d *Draft) valueForCallback() any {
 	if !d.H.Deleted {
 		return d.Value()
 	}
@@ -172,7 +172,7 @@ func (d *Draft) ValueForCallback() any {
 func (d *Draft) Head() savepoint.Head {
 	h := PublicHead(d.M.Kind, d.M.ID, d.Seq, &d.H)
 	if h.Upcast {
-		d.M.Kind.setUpcastPhase(&h, d.ValueForCallback())
+		d.M.Kind.setUpcastPhase(&h, d.valueForCallback())
 	}
 	return h
 }
@@ -195,7 +195,7 @@ func (d *Draft) Empty() bool {
 	if d.Seq != d.M.Seq {
 		return false
 	}
-	sameSnapshots := len(d.Snaps.made) == 0 && len(d.Snaps.drop) == 0
+	sameSnapshots := len(d.snaps.made) == 0 && len(d.snaps.drop) == 0
 	sameDigest := d.H.StateSeq == d.M.H.StateSeq
 	return sameSnapshots && sameDigest
 }
@@ -235,12 +235,12 @@ func (d *Draft) Replace(reason string, enc []byte) error {
 		d.H.Revision++
 		env.Revision = d.H.Revision
 		d.H.RevisionName = env.RevisionName
-		d.Snaps.revised = true
+		d.snaps.revised = true
 	}
 	if !saved || !d.H.Deleted {
 		return d.AddState(&env, st, enc, saved)
 	}
-	first, err := k.PhaseOf(d.ValueForCallback()) // A recreated machine starts from New.
+	first, err := k.PhaseOf(d.valueForCallback()) // A recreated machine starts from New.
 	if err == nil {
 		err = d.AddState(&env, st, enc, false)
 	}
@@ -264,7 +264,7 @@ func (d *Draft) checkLegal(event, from, to string) error {
 func (d *Draft) AddState(env *record.Envelope, st any, enc []byte, legal bool) error {
 	d.state.loan = nil
 	d.state.appended = false
-	d.state.compared = d.M.Kind.Mutations.due(sampling.FullStates, &d.M.Kind.Mutations.updates)
+	d.state.compared = d.M.Kind.mutations.due(sampling.FullStates, &d.M.Kind.mutations.updates)
 	d.SetLive(st)
 	d.noteFullState(len(enc))
 	d.H.FollowLife(env)
@@ -283,7 +283,7 @@ func (d *Draft) SetLive(st any) {
 
 // SetEncoded records the encoded state after the draft's latest record. Replays in memory then
 // start from it.
-func (d *Draft) SetEncoded(enc []byte) { d.state.setEncoded(len(d.Made.Records), enc) }
+func (d *Draft) SetEncoded(enc []byte) { d.state.setEncoded(len(d.made.records), enc) }
 
 // setEncoded records the encoded state after the first n records of the draft.
 func (s *draftState) setEncoded(n int, enc []byte) {
@@ -308,10 +308,10 @@ func (d *Draft) checkGrowth() error {
 	size := len(s.encoded)
 	later := s.later
 	if s.encodedUpTo == 0 {
-		size = len(m.Encoded.State)
-		later += len(m.Encoded.Tail.bytes)
+		size = len(m.encoded.state)
+		later += len(m.encoded.tail.bytes)
 	}
-	if s.encodedUpTo != len(d.Made.Records) {
+	if s.encodedUpTo != len(d.made.records) {
 		room := d.DB.Opt.MaxState - size
 		mayHaveOutgrown := growthFactor*later > max(room, size/64)
 		if !mayHaveOutgrown && !d.sizeCheckDue() && !d.elementCheckDue(size+later) {
@@ -419,15 +419,15 @@ func (d *Draft) Migrate() error {
 	var first engine.Write
 	d.H.Labels = nil // They were computed by the older version.
 	d.engineWrite(&first)
-	if err := d.DB.Fits(&first, d.Made.size); err != nil {
+	if err := d.DB.Fits(&first, d.made.size); err != nil {
 		return err
 	}
 	d.first = &first
-	d.Made.events = nil
-	d.Snaps.made = nil
-	d.Snaps.drop = nil
-	d.Snaps.Encoded = nil
-	d.Snaps.Current = false
+	d.made.events = nil
+	d.snaps.made = nil
+	d.snaps.drop = nil
+	d.snaps.encoded = nil
+	d.snaps.current = false
 	return nil
 }
 
@@ -495,7 +495,7 @@ func (d *Draft) AddRecord(env *record.Envelope, legal bool) error {
 	var phase string
 	var err error
 	state := d.lend()
-	state.To(Borrower{Function: "Phase"}, func() { phase, err = k.PhaseOf(d.Value()) })
+	state.to(borrower{function: "Phase"}, func() { phase, err = k.PhaseOf(d.Value()) })
 	if err != nil {
 		return err
 	}
@@ -504,7 +504,7 @@ func (d *Draft) AddRecord(env *record.Envelope, legal bool) error {
 			return err
 		}
 	}
-	state.To(Borrower{Function: "Validate"}, func() { err = k.Valid(d.Value()) })
+	state.to(borrower{function: "Validate"}, func() { err = k.Valid(d.Value()) })
 	if err != nil && env.Name != record.Deleted && env.Name != record.Marked {
 		invalid := fmt.Errorf("the state after %q is not valid: %w", env.Name, err)
 		if env.Reason != "" && env.Reason != record.Saved { // The library created this state, so it is not a refusal.
@@ -523,7 +523,7 @@ func (d *Draft) EncodeRecord(env *record.Envelope) error {
 		d.key.stamp(env)
 	}
 	if env.Because != "" && !savepoint.KeepsEvents(k.Strategy) {
-		d.Snaps.because = env.Because
+		d.snaps.because = env.Because
 	}
 	if followsRollback := d.Newer != nil && d.Newer.TakenBack != 0; followsRollback {
 		inheritsNewer := env.Newer == nil && env.IsMaintenance() && !Reinstates(env)
@@ -541,8 +541,8 @@ func (d *Draft) EncodeRecord(env *record.Envelope) error {
 	}
 	d.Seq++
 	d.Newer = env.Newer
-	d.Snaps.Current = false // These two belonged to the previous record.
-	d.Snaps.Encoded = nil
+	d.snaps.current = false // These two belonged to the previous record.
+	d.snaps.encoded = nil
 	d.H.Digest = d.H.Digest.Next(b)
 	d.H.FollowTime(env)
 	d.H.Phase = env.To
@@ -552,19 +552,19 @@ func (d *Draft) EncodeRecord(env *record.Envelope) error {
 		d.H.Created = env.Time
 	}
 	d.H.Bytes += uint64(len(b))
-	d.Made.Records = append(d.Made.Records, b)
-	if d.state.encodedUpTo < len(d.Made.Records) {
+	d.made.records = append(d.made.records, b)
+	if d.state.encodedUpTo < len(d.made.records) {
 		d.state.later += len(b)
 	}
-	d.Made.events = append(d.Made.events, engine.Event{Bytes: b, Terms: env.Terms()})
-	d.Made.size += int64(len(b)) + 32
+	d.made.events = append(d.made.events, engine.Event{Bytes: b, Terms: env.Terms()})
+	d.made.size += int64(len(b)) + 32
 	return nil
 }
 
 // appendScratch lets fn append to the step's scratch buffer, and returns the bytes that fn added.
 // Slices returned earlier remain valid when the buffer grows.
 func (d *Draft) appendScratch(fn func(dst []byte) []byte) []byte {
-	s := d.Made.step
+	s := d.made.step
 	from := len(s.bytes)
 	s.bytes = fn(s.bytes)
 	return s.bytes[from:len(s.bytes):len(s.bytes)]
@@ -728,17 +728,17 @@ func (d *Draft) copyFlat(t *EventType, ev any) any {
 func (d *Draft) EncodeEvent(t *EventType, ev any) (b []byte, err error) {
 	defer savepoint.Guard(t.encoding, &err)
 	if t.copier != nil {
-		d.Made.payload, err = t.copier.Append(d.Made.payload[:0], ev)
+		d.made.payload, err = t.copier.Append(d.made.payload[:0], ev)
 	} else {
-		d.Made.payload, err = codec.Append(d.Made.payload[:0], ev)
+		d.made.payload, err = codec.Append(d.made.payload[:0], ev)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: encode event %q: %w", savepoint.ErrBadEvent, t.Name, err)
 	}
-	if n := len(d.Made.payload); n > d.DB.Opt.MaxEvent {
+	if n := len(d.made.payload); n > d.DB.Opt.MaxEvent {
 		return nil, fmt.Errorf("%w: event %q has %d bytes, more than Options.MaxEvent %d", savepoint.ErrTooLarge, t.Name, n, d.DB.Opt.MaxEvent)
 	}
-	return d.Made.payload, nil
+	return d.made.payload, nil
 }
 
 // prepareForEvent prepares the machine for a new event. A machine of an older version is migrated,

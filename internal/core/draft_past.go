@@ -33,7 +33,7 @@ func (d *Draft) StartLogAt(h record.Head) {
 func (d *Draft) SetBaseState(st any, enc []byte, keys []record.Key) {
 	m := d.M
 	d.SetLive(st)
-	m.Encoded = encodedState{State: enc, Seq: d.Seq}
+	m.encoded = encodedState{state: enc, seq: d.Seq}
 	m.Keys = nil
 	for _, key := range keys {
 		m.Keys = appendKey(m.Keys, KnownKey{Key: key})
@@ -44,7 +44,7 @@ func (d *Draft) SetBaseState(st any, enc []byte, keys []record.Key) {
 // load would start. enc is the encoding of st. It removes the replaced state's digest from the head.
 func (d *Draft) SetSnapshotState(st any, enc []byte) {
 	d.SetLive(st)
-	d.Snaps.Encoded = enc
+	d.snaps.encoded = enc
 	if d.H.StateSeq == d.Seq {
 		d.H.State = record.StateSum{}
 		d.H.StateSeq = 0
@@ -77,7 +77,7 @@ func (d *Draft) DropSnapshotsBetween(ctx context.Context, after, before uint64) 
 func (d *Draft) SetLatestState(r *RebuiltState) {
 	m := d.M
 	m.Live = r.St
-	m.Encoded = encodedState{State: r.Enc, Seq: r.encSeq, Tail: r.Tail}
+	m.encoded = encodedState{state: r.enc, seq: r.encSeq, tail: r.tail}
 	m.Newer = r.newer
 	d.Newer = r.newer
 }
@@ -144,12 +144,12 @@ func (d *Draft) AppendPast(t *EventType, ev any, env *record.Envelope, accepted 
 // belong to another version. The caller adds the record.
 func (d *Draft) ReplayEvent(env *record.Envelope) error {
 	m := d.M
-	r := Replay{Kind: m.Kind, ID: m.ID, St: m.Live, Seq: d.Seq, Unwalked: m.unwalked}
+	r := Replay{kind: m.Kind, id: m.ID, St: m.Live, Seq: d.Seq, unwalked: m.unwalked}
 	d.state.touched = true
 	err := r.Apply(d.Seq+1, env)
 	m.Live = r.St
-	m.unwalked = r.Unwalked
-	m.Walked = true
+	m.unwalked = r.unwalked
+	m.walked = true
 	return err
 }
 
@@ -158,25 +158,25 @@ func (d *Draft) ReplayEvent(env *record.Envelope) error {
 func (d *Draft) Follow(env *record.Envelope) {
 	d.H.Follow(env, 0)
 	d.key.ends = env.Name == record.Replaced && EndsWrite(env)
-	d.Snaps.revised = env.Revision != 0 && d.M.Kind.Strategy == savepoint.Versioned
+	d.snaps.revised = env.Revision != 0 && d.M.Kind.Strategy == savepoint.Versioned
 	d.followUnwalked(env)
 }
 
 // followUnwalked makes the policy's snapshot optional if the state was not normalized after the
 // event in env. A snapshot would normalize it, and later events could then replay differently.
 func (d *Draft) followUnwalked(env *record.Envelope) {
-	d.Snaps.optional = env.Unwalked && savepoint.KeepsEvents(d.M.Kind.Strategy)
+	d.snaps.optional = env.Unwalked && savepoint.KeepsEvents(d.M.Kind.Strategy)
 }
 
 // HasSnapshot reports whether the draft has a snapshot of its current state.
-func (d *Draft) HasSnapshot() bool { return d.Snaps.Current }
+func (d *Draft) HasSnapshot() bool { return d.snaps.current }
 
 // SkipInReplays keeps the draft's records from being replayed onto the machine's state in memory.
-func (d *Draft) SkipInReplays() { d.SetEncoded(d.M.Encoded.State) }
+func (d *Draft) SkipInReplays() { d.SetEncoded(d.M.encoded.state) }
 
 // MayLeaveUnwalked reports whether all replays agree if the state is not normalized after the next
 // event. They do not if one starts from an encoding of a state that violates Kind.Normalized.
 func (d *Draft) MayLeaveUnwalked() bool {
-	encoded := d.H.Snapshot == d.Seq || d.M.Encoded.Current(d.Seq)
-	return !encoded || d.M.Walked || d.M.CheckSkipped()
+	encoded := d.H.Snapshot == d.Seq || d.M.encoded.current(d.Seq)
+	return !encoded || d.M.walked || d.M.CheckSkipped()
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
 
-// A DraftTimer is the timer that a machine will have once a draft is accepted.
-type DraftTimer struct {
+// A draftTimer is the timer that a machine will have once a draft is accepted.
+type draftTimer struct {
 	scheduler.Timer
-	Outcome TimerOutcome
+	outcome TimerOutcome
 }
 
 // A TimerOutcome is the result of calling Kind.Timer on a draft's new state; see askTimer.
@@ -30,13 +30,13 @@ func (d *Draft) askTimer() {
 	if k.Timer == nil || !k.Timers.Running() || d.Seq == d.M.Seq {
 		return
 	}
-	d.timer.Timer, d.timer.Outcome = d.DB.Above.NextTimer(d)
+	d.timer.Timer, d.timer.outcome = d.DB.above.NextTimer(d)
 }
 
 // noteTimer passes the result of askTimer to the kind's timer queue. It is called once the draft is
 // accepted.
 func (d *Draft) noteTimer() {
-	switch q := &d.M.Kind.Timers; d.timer.Outcome {
+	switch q := &d.M.Kind.Timers; d.timer.outcome {
 	case TimerUnknown:
 		q.Recheck(d.M.ID)
 	case TimerNone:
@@ -49,7 +49,7 @@ func (d *Draft) noteTimer() {
 // CallTimer returns the results of Kind.Timer for a state with the head h.
 func (db *DB) CallTimer(k *Kind, st *any, h savepoint.Head) (due time.Time, ev any, err error) {
 	k.SetHead(*st, &h)
-	db.LendToDerive(k, h.ID, st, &k.Mutations.Timers).To(Borrower{Function: "Timer"}, func() { due, ev, err = k.Timer(*st) })
+	db.lendToDerive(k, h.ID, st, &k.mutations.timers).to(borrower{function: "Timer"}, func() { due, ev, err = k.Timer(*st) })
 	k.SetHead(*st, &h) // A View shows the head next, and Timer may have changed it.
 	return due, ev, err
 }

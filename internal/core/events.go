@@ -22,7 +22,7 @@ type EventType struct {
 	copier  *codec.FlatCopier // copies the event faster than decoding it; or nil
 	audited bool              // the event or the state has parts that auditEvent examines
 
-	Drop     func(path string) bool // selects stored fields to discard; nil if there are none
+	drop     func(path string) bool // selects stored fields to discard; nil if there are none
 	place    int                    // index among the kind's types
 	encoding string                 // PanicError.In for a panic during encoding
 	checks   bool                   // it is a Checker
@@ -102,7 +102,7 @@ func (t *EventType) Decode(payload []byte) (any, error) {
 		elem = elem.Elem()
 	}
 	p := reflect.New(elem)
-	d := codec.Decoder{Drop: t.Drop}
+	d := codec.Decoder{Drop: t.drop}
 	if err := d.Unmarshal(payload, p.Interface()); err != nil {
 		return nil, fmt.Errorf("decode event %q: %w", t.Name, err)
 	}

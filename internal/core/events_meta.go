@@ -66,14 +66,14 @@ func setMeta(m *savepoint.Meta, kind, id string, seq uint64, e *record.Envelope)
 
 // A fixedSeed holds the seed that a test has set with savepointtest.FixSeed. There is deliberately
 // no option for it: players who know the seed can predict every roll.
-type fixedSeed struct{ Value atomic.Pointer[uint64] }
+type fixedSeed struct{ value atomic.Pointer[uint64] }
 
 // get returns the seed, or nil if seeds are random. s is nil for a kind that is not registered.
 func (s *fixedSeed) get() *uint64 {
 	if s == nil {
 		return nil
 	}
-	return s.Value.Load()
+	return s.value.Load()
 }
 
 // Micros converts a time to its stored form, microseconds since 1970. A time that is out of range

@@ -204,7 +204,7 @@ func (db *DB) BackupTo(ctx context.Context, w io.Writer) (engine.BackupReport, e
 	if _, err := db.backuper(); err != nil {
 		return engine.BackupReport{}, err
 	}
-	hidden, err := atomicfile.NewTempDir(db.Dir)
+	hidden, err := atomicfile.NewTempDir(db.dir)
 	if err != nil {
 		return engine.BackupReport{}, savepoint.Outwardf("backup: %w", err)
 	}
@@ -267,9 +267,9 @@ func (db *DB) Vacuum(ctx context.Context) (engine.VacuumReport, error) {
 	return report, savepoint.Outward(err)
 }
 
-// ReadEras reads the file's eras (see [engine.Era]) and its last position. The eras do not change
+// readEras reads the file's eras (see [engine.Era]) and its last position. The eras do not change
 // while the file is open, unless the engine is an [engine.Witness].
-func (db *DB) ReadEras() error {
+func (db *DB) readEras() error {
 	f, ok := contract.As[engine.Feeder](db.Eng)
 	if !ok {
 		return nil

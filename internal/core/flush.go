@@ -24,7 +24,7 @@ func (db *DB) FlushMachines(ctx context.Context, machines []*Machine) error {
 			return nil, err
 		}
 		ack := m.awaited()
-		unsaved := m.Unsaved != nil
+		unsaved := m.unsaved != nil
 		var flushed bool // There is nothing to wait for or to report.
 		if ack.Resolved() {
 			flushed = ack.err == nil || db.failureReported(m, ack)
@@ -45,7 +45,7 @@ func (db *DB) FlushMachines(ctx context.Context, machines []*Machine) error {
 // that did not wait for the disk, since its caller may rely on that. Shutdown returns it only if it
 // is news. Under package keep it always is, because keep itself reads the Acks of background saves.
 func (db *DB) failureReported(m *Machine, latest *Ack) bool {
-	if m.doubt.Load() || db.Committer.Stopped.Load() != nil {
+	if m.doubt.Load() || db.committer.stopped.Load() != nil {
 		return false
 	}
 	callerKnows := latest.told.Load() || latest.op == OpFlush
@@ -92,7 +92,7 @@ func (db *DB) WriteAll(ctx context.Context, machines []*Machine, optional bool, 
 			continue
 		}
 		if errors.Is(err, savepoint.ErrStopped) { // No later save can store them either.
-			db.Abandon(ctx, w.machine.Kind, w.machine.ID, err)
+			db.abandon(ctx, w.machine.Kind, w.machine.ID, err)
 		}
 		if err != nil && first == nil {
 			first = err
@@ -107,11 +107,11 @@ func (db *DB) WriteAll(ctx context.Context, machines []*Machine, optional bool, 
 // saveLater starts a timer that stores the unsaved writes of a locked machine at the end of the
 // snapshot interval. A failed save is retried after another interval.
 func (db *DB) saveLater(m *Machine) {
-	every := m.Kind.Policy.Every
-	if m.Unsaved.saver != nil || every <= 0 {
+	every := m.Kind.policy.Every
+	if m.unsaved.saver != nil || every <= 0 {
 		return
 	}
-	m.Unsaved.saver = time.AfterFunc(every, func() {
+	m.unsaved.saver = time.AfterFunc(every, func() {
 		ctx := db.Background
 		err := parallel.Contain(func() error { return db.save(ctx, m.Kind, m.ID, nil) })
 		if err == nil || db.Closed.Load() { // Close stores the writes itself, and reports a failure.
@@ -121,8 +121,8 @@ func (db *DB) saveLater(m *Machine) {
 		if err := m.Acquire(ctx, callback.Library); err != nil {
 			return
 		}
-		if m.Unsaved != nil {
-			m.Unsaved.saver = nil
+		if m.unsaved != nil {
+			m.unsaved.saver = nil
 			db.saveLater(m)
 		}
 		m.Release()
@@ -134,7 +134,7 @@ func (db *DB) saveLater(m *Machine) {
 func (db *DB) save(ctx context.Context, k *Kind, id string, last *Ack) error {
 	_, err := db.goSave(ctx, k, id).Wait(ctx)
 	if errors.Is(err, savepoint.ErrStopped) { // No later save can store them either.
-		db.Abandon(ctx, k, id, err)
+		db.abandon(ctx, k, id, err)
 	}
 	if err == nil && last != nil {
 		_, err = last.Wait(ctx)
@@ -145,17 +145,17 @@ func (db *DB) save(ctx context.Context, k *Kind, id string, last *Ack) error {
 // goSave queues a step that stores the unsaved writes of a machine.
 func (db *DB) goSave(ctx context.Context, k *Kind, id string) *Ack {
 	return db.Write(ctx, k.At(id), OpFlush, savepoint.DefaultWriteOptions, func(d *Draft) error {
-		if d.M.Unsaved == nil {
+		if d.M.unsaved == nil {
 			return nil
 		}
 		return d.Snapshot(record.SnapshotInterval, nil)
 	})
 }
 
-// Abandon fails the unsaved writes of a machine with the error why. If there were any, the machine
+// abandon fails the unsaved writes of a machine with the error why. If there were any, the machine
 // is reloaded on its next use.
-func (db *DB) Abandon(ctx context.Context, k *Kind, id string, why error) {
-	m := k.Machines.Find(id)
+func (db *DB) abandon(ctx context.Context, k *Kind, id string, why error) {
+	m := k.machines.find(id)
 	if m == nil {
 		return
 	}
@@ -164,7 +164,7 @@ func (db *DB) Abandon(ctx context.Context, k *Kind, id string, why error) {
 	}
 	hadUnsaved := db.failUnsaved(m, why)
 	if hadUnsaved {
-		m.Failed.Store(true)
+		m.failed.Store(true)
 	}
 	m.Release()
 }

@@ -364,9 +364,9 @@ func keyOfRecord(seq, life uint64, e *record.Envelope) KnownKey {
 	}}
 }
 
-// SizeOfKeys estimates the memory that a machine's keys use, in bytes. It assumes that all names
+// sizeOfKeys estimates the memory that a machine's keys use, in bytes. It assumes that all names
 // are as long as the last one.
-func SizeOfKeys(keys []KnownKey) int64 {
+func sizeOfKeys(keys []KnownKey) int64 {
 	if len(keys) == 0 {
 		return 0
 	}

@@ -250,8 +250,8 @@ func (d *Draft) storedContent(ctx context.Context, key *KnownKey, state bool) (n
 	seq := key.Seq
 	if !savepoint.KeepsEvents(k.Strategy) {
 		wroteLatest := key.Version == k.Packed && m.Seq == seq
-		if state && wroteLatest && m.Encoded.Current(seq) {
-			return record.Replaced, m.Encoded.State, nil
+		if state && wroteLatest && m.encoded.current(seq) {
+			return record.Replaced, m.encoded.state, nil
 		}
 		return "", nil, nil
 	}

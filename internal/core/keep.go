@@ -82,12 +82,12 @@ func (r *Replay) applyOlderPatch(seq uint64, e *record.Envelope) error {
 	o := &r.older
 	doc := o.doc
 	if doc == nil {
-		enc, err := r.Kind.Encode(r.Kind.Value(r.St))
+		enc, err := r.kind.Encode(r.kind.Value(r.St))
 		if err != nil {
 			return err
 		}
 		_, doc = patch.SplitOrigin(enc)
-		if doc == nil && r.Kind.Untyped() { // It may be a minor version without a migration.
+		if doc == nil && r.kind.Untyped() { // It may be a minor version without a migration.
 			doc = enc
 		} else if doc == nil {
 			return fmt.Errorf("the record holds changes saved by version %s, but the state that they apply to has a different version", savepoint.UnpackVersion(e.Version))
@@ -119,7 +119,7 @@ func (r *Replay) upcastOlder() error {
 	if err != nil {
 		return err
 	}
-	st, err := r.Kind.Decode(enc)
+	st, err := r.kind.Decode(enc)
 	if err == nil {
 		r.St = st
 	}
@@ -517,8 +517,8 @@ func (d *Draft) OnlyMaintainedSince(ctx context.Context, then bridge.Stamp) (boo
 	if err := m.AwaitQueued(ctx); err != nil {
 		return false, err
 	}
-	if m.Failed.Load() {
-		return false, ErrEarlierFailed
+	if m.failed.Load() {
+		return false, errEarlierFailed
 	}
 	digest := record.Digest(then.Digest) // It also reveals a redaction of earlier records.
 	_, err := d.DB.LogOf(m.Kind, m.ID).Walk(ctx, machinelog.Records(then.Seq, now.Seq), func(e *machinelog.Entry) error {

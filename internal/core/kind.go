@@ -4,6 +4,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,9 +28,9 @@ import (
 // data as any: a state is a *State[S], a value is a *S, and an event is an Event[S].
 type Kind struct {
 	// How the kind is identified.
-	KindNames
+	kindNames
 	kindNumbers
-	Given map[string]any // the Kind's fields by name, for comparing two registrations
+	given map[string]any // the Kind's fields by name, for comparing two registrations
 
 	// Its version, and the data of other versions.
 	Version    savepoint.Version
@@ -55,19 +56,19 @@ type Kind struct {
 	// settler normalizes a state that the application built to the form that it has after encoding
 	// and decoding. It is nil if every state already has that form.
 	settler *codec.Settler
-	Cloner  *codec.Copier // nil if only a round trip can copy a state
+	cloner  *codec.Copier // nil if only a round trip can copy a state
 
 	// Its phases.
 	Final    map[string]bool
 	AsStored bool                       // see Kind.FinalAsStored
 	Legal    map[string]map[string]bool // nil allows all
-	InPhases sync.Map                   // keys: the phases that machines may be in, if legal is not nil
+	inPhases sync.Map                   // keys: the phases that machines may be in, if legal is not nil
 
 	// What is stored, and for how long.
 	Strategy   savepoint.Strategy
-	Policy     config.SnapshotPolicy
-	Spread     bool // pruning keeps some older snapshots besides the latest ones
-	Adaptive   bool // policy.Events is the default, which adapts to large states
+	policy     config.SnapshotPolicy
+	spread     bool // pruning keeps some older snapshots besides the latest ones
+	adaptive   bool // policy.Events is the default, which adapts to large states
 	revisions  savepoint.RevisionNaming
 	onConflict savepoint.ConflictPolicy
 	Retention  config.RetentionPolicy
@@ -75,21 +76,21 @@ type Kind struct {
 	derive     []func(*Draft) error // what each write computes from its new state; see planWrites
 
 	// The checks of the application's code.
-	Normal      normalization
+	normal      normalization
 	audit       kindAudit
-	Mutations   kindMutations
-	Determinism kindDeterminism
+	mutations   kindMutations
+	determinism kindDeterminism
 	order       atomic.Int32 // whether the encoding order is stable; see changed
 	hints       kindHints
-	Digests     sampling.DigestBudget
+	digests     sampling.DigestBudget
 
 	// Its part of the database that it is registered with.
-	Callbacks *callback.Marks
-	Timeout   *engineTimeout
-	Seed      *fixedSeed
-	Machines  *MachineTable
-	Prepared  *sync.Map     // by ID, the preparedState that no load has used yet; nil without a warm start
-	Viewed    atomic.Int32  // how many subscriptions package view has
+	callbacks *callback.Marks
+	timeout   *engineTimeout
+	seed      *fixedSeed
+	machines  *machineTable
+	prepared  *sync.Map     // by ID, the preparedState that no load has used yet; nil without a warm start
+	viewed    atomic.Int32  // how many subscriptions package view has
 	Tails     *tails.Keeper // nil unless Close stores the snapshots of all machines
 
 	Timers  scheduler.Queue
@@ -98,8 +99,8 @@ type Kind struct {
 	attachments
 }
 
-// KindNames holds the current and former names of a kind.
-type KindNames struct {
+// kindNames holds the current and former names of a kind.
+type kindNames struct {
 	Name   string
 	Stored string   // the name used in the file and the archive: name, or a former one
 	Former []string // see Kind.FormerNames
@@ -112,19 +113,26 @@ type kindNumbers struct {
 }
 
 // KeyOf returns the engine key of the machine with the given ID.
-func (k *KindNames) KeyOf(id string) string { return record.MachineKey(k.Stored, id) }
+func (k *kindNames) KeyOf(id string) string { return record.MachineKey(k.Stored, id) }
 
 // At returns the address of a machine of the kind.
 func (k *Kind) At(id string) Address { return Address{Kind: k, ID: id} }
+
+// Ref is like At, for an address that outlives the call and remembers its machine.
+func (k *Kind) Ref(id string) Address {
+	at := k.At(strings.Clone(id))
+	at.last = new(atomic.Pointer[Machine])
+	return at
+}
 
 // Value returns the *S of a state.
 func (k *Kind) Value(st any) any { return k.KindFuncs.Value(st) }
 
 // KindNamed returns a kind that has only a name, for reporting an error.
-func KindNamed(name string) *Kind { return &Kind{KindNames: KindNames{Name: name}} }
+func KindNamed(name string) *Kind { return &Kind{kindNames: kindNames{Name: name}} }
 
 // Cached returns the machine with the given ID, unlocked, or nil if it is not in memory.
-func (k *Kind) Cached(id string) *Machine { return k.Machines.Find(id) }
+func (k *Kind) Cached(id string) *Machine { return k.machines.find(id) }
 
 // ReplaysApply reports whether loading a machine may run the application's Apply methods.
 func (k *Kind) ReplaysApply() bool { return k.Patched == nil && savepoint.KeepsEvents(k.Strategy) }
@@ -164,7 +172,7 @@ type KindFuncs struct {
 
 // check calls the event's Check method, if it has one.
 func (k *Kind) check(ev, value any, m *savepoint.Meta) error {
-	if fixed := k.Seed.get(); fixed != nil {
+	if fixed := k.seed.get(); fixed != nil {
 		savepoint.SetDraws(m, new(savepoint.Draws))
 		savepoint.DrawsOf(m).Again(savepoint.DeriveSeed(*fixed, "Check", m))
 		defer savepoint.DrawsOf(m).State.Store(savepoint.DrawsEnded)
@@ -176,7 +184,7 @@ func (k *Kind) check(ev, value any, m *savepoint.Meta) error {
 // the result.
 func (k *Kind) apply(ev, value any, m *savepoint.Meta) error {
 	if savepoint.DrawsOf(m) != nil {
-		savepoint.DrawsOf(m).Fixed = k.Seed.get()
+		savepoint.DrawsOf(m).Fixed = k.seed.get()
 	}
 	return k.Change(ev, value, m)
 }

@@ -37,10 +37,10 @@ type KindSpec struct {
 // NewKind also returns any reasons why the kind cannot be registered.
 func NewKind(k *KindSpec) (u *Kind, problems []string) {
 	u = &Kind{
-		KindNames:  KindNames{Name: k.Name, Stored: k.Name, Former: k.FormerNames},
+		kindNames:  kindNames{Name: k.Name, Stored: k.Name, Former: k.FormerNames},
 		Version:    k.Version,
 		Strategy:   k.Strategy,
-		Policy:     k.Snapshot,
+		policy:     k.Snapshot,
 		Retention:  k.Retention,
 		revisions:  k.Revisions,
 		onConflict: k.OnConflict,
@@ -51,7 +51,7 @@ func NewKind(k *KindSpec) (u *Kind, problems []string) {
 		KindFuncs:  k.Funcs,
 		Patched:    k.Patched,
 	}
-	u.Normal.declared = k.Normalized
+	u.normal.declared = k.Normalized
 	u.Fields.Without = setOf(k.Without)
 	return u, u.deriveFields(k.Given, k.Legal, k.Migrations)
 }
@@ -69,7 +69,7 @@ func setOf(texts []string) map[string]bool {
 func (k *Kind) deriveFields(given reflect.Value, legal map[string][]string, migrations []upcast.Migration) (problems []string) {
 	k.byType = map[reflect.Type]*EventType{}
 	k.Types = map[string]*EventType{}
-	k.Given = fieldsOf(given)
+	k.given = fieldsOf(given)
 	if k.Version == (savepoint.Version{}) {
 		k.Version = savepoint.V(1, 0, 0)
 	}
@@ -156,7 +156,7 @@ func (k *Kind) examineTypes() []string {
 	}
 	if len(found) == 0 {
 		k.settler = codec.SettlerOf(k.State)
-		k.Cloner = codec.CopierOf(k.State)
+		k.cloner = codec.CopierOf(k.State)
 	}
 	return codec.Describe(found)
 }
@@ -165,9 +165,9 @@ func (k *Kind) examineTypes() []string {
 // the two.
 func (k *Kind) SetDefaults(o *config.Options) (problems []string) {
 	config.OrDefault(&k.Strategy, o.Strategy)
-	k.Spread = k.Policy.Keep == 0 && o.DefaultKeep && savepoint.KeepsEvents(k.Strategy)
-	k.Adaptive = k.Policy.Events == 0 && o.DefaultEvents
-	k.Policy = k.Policy.Or(o.Snapshot)
+	k.spread = k.policy.Keep == 0 && o.DefaultKeep && savepoint.KeepsEvents(k.Strategy)
+	k.adaptive = k.policy.Events == 0 && o.DefaultEvents
+	k.policy = k.policy.Or(o.Snapshot)
 	if k.Retention.ArchiveAfter > 0 && !savepoint.KeepsEvents(k.Strategy) {
 		problems = append(problems, "Retention.ArchiveAfter is set, but a kind with strategy "+k.Strategy.String()+" keeps no records to archive: remove ArchiveAfter, or use the Hybrid strategy")
 	}
@@ -207,8 +207,8 @@ func (k *Kind) Mismatches(u *Kind) []string {
 	if len(problems) == 0 && len(k.Types) != len(u.Types) {
 		problems = append(problems, "it is already registered with more events")
 	}
-	for _, field := range slices.Sorted(maps.Keys(k.Given)) {
-		if !reflect.DeepEqual(k.Given[field], u.Given[field]) {
+	for _, field := range slices.Sorted(maps.Keys(k.given)) {
+		if !reflect.DeepEqual(k.given[field], u.given[field]) {
 			problems = append(problems, fmt.Sprintf("it is already registered with a different %s", field))
 		}
 	}
@@ -217,17 +217,17 @@ func (k *Kind) Mismatches(u *Kind) []string {
 
 // Bind gives the kind its part of the database with which it is being registered.
 func (k *Kind) Bind(db *DB) {
-	k.Machines = new(MachineTable)
-	k.Callbacks = db.Callbacks
-	k.Timeout = db.Timeout
-	k.Seed = &db.Seed
+	k.machines = new(machineTable)
+	k.callbacks = db.Callbacks
+	k.timeout = db.Timeout
+	k.seed = &db.seed
 }
 
 // SetDroppers configures which fields may be skipped when states and events are decoded.
 func (k *Kind) SetDroppers() {
 	k.Fields.Drop = k.Fields.Dropper(k.Name, "")
 	for name, t := range k.Types {
-		t.Drop = k.Fields.Dropper(k.Name, name)
+		t.drop = k.Fields.Dropper(k.Name, name)
 	}
 }
 

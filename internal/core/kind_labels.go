@@ -54,7 +54,7 @@ func (d *Draft) setLabels() error {
 // LabelsOfState calls Kind.Labels for *st. If Labels is caught modifying the state, *st is replaced
 // by an unmodified copy.
 func (db *DB) LabelsOfState(k *Kind, id string, st *any) (labels []string, err error) {
-	lent := db.LendToDerive(k, id, st, &k.Mutations.labels)
-	lent.To(Borrower{Function: "Labels"}, func() { labels, err = k.Labels(*st) })
+	lent := db.lendToDerive(k, id, st, &k.mutations.labels)
+	lent.to(borrower{function: "Labels"}, func() { labels, err = k.Labels(*st) })
 	return labels, err
 }

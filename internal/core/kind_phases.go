@@ -15,21 +15,21 @@ func (k *Kind) PhaseOf(value any) (p string, err error) {
 
 // LearnPhases collects the phases that a machine of a kind with Legal may be in.
 func (k *Kind) LearnPhases() {
-	k.InPhases.Store(engine.OtherPhases, true)
+	k.inPhases.Store(engine.OtherPhases, true)
 	for from, tos := range k.Legal {
-		k.InPhases.Store(from, true)
+		k.inPhases.Store(from, true)
 		for to := range tos {
-			k.InPhases.Store(to, true)
+			k.inPhases.Store(to, true)
 		}
 	}
-	if phase, err := k.FirstPhase(); err == nil {
-		k.InPhases.Store(phase, true)
+	if phase, err := k.firstPhase(); err == nil {
+		k.inPhases.Store(phase, true)
 	}
 }
 
-// FirstPhase returns the phase of the state that New returns.
-func (k *Kind) FirstPhase() (phase string, err error) {
-	err = k.Callbacks.Run(func() error {
+// firstPhase returns the phase of the state that New returns.
+func (k *Kind) firstPhase() (phase string, err error) {
+	err = k.callbacks.Run(func() error {
 		enc, err := k.First()
 		if err != nil {
 			return err
@@ -56,7 +56,7 @@ func (k *Kind) leavesNewerPhase(from, to string) bool {
 
 // KnowsPhase reports whether Legal mentions a phase.
 func (k *Kind) KnowsPhase(phase string) bool {
-	_, known := k.InPhases.Load(phase)
+	_, known := k.inPhases.Load(phase)
 	return known
 }
 
@@ -82,7 +82,7 @@ func (k *Kind) checkUpcastPhase(value any) error {
 		return nil
 	}
 	if k.Fields.AnyPhase {
-		_, logged := k.InPhases.LoadOrStore(phase, true)
+		_, logged := k.inPhases.LoadOrStore(phase, true)
 		if !logged {
 			k.Fields.Log.Warn("migrations leave machines in a phase that the application does not know, so those machines are stuck in that phase: list the phase in Kind.Legal, or rename it in the state migration", "kind", k.Name, "phase", phase)
 		}

@@ -89,12 +89,12 @@ func (r *KindRegister) FindOrStub(name string) *Kind {
 	if k := r.byKey[name]; k != nil {
 		return k
 	}
-	return &Kind{KindNames: KindNames{Name: name, Stored: name}, Migrations: new(upcast.Graph), Machines: noMachines,
+	return &Kind{kindNames: kindNames{Name: name, Stored: name}, Migrations: new(upcast.Graph), machines: noMachines,
 		Catalog: r.catalog.Unregistered(name)}
 }
 
 // noMachines is the empty machine table that all unregistered kinds share.
-var noMachines = new(MachineTable)
+var noMachines = new(machineTable)
 
 // FindStored returns the registered kind that has the given stored name, or nil.
 func (r *KindRegister) FindStored(stored string) *Kind {

@@ -14,13 +14,13 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// RebuildTarget specifies the state to rebuild, and the limits for doing so.
-type RebuildTarget struct {
-	Kind       *Kind
-	ID         string
-	To         uint64       // rebuild the state after this record; engine.All = the latest
-	Limit      int          // how many records may be replayed; 0 = no limit
-	AssumedSeq uint64       // the seq to assume if the head is corrupt; 0 = a corrupt head is an error
+// rebuildTarget specifies the state to rebuild, and the limits for doing so.
+type rebuildTarget struct {
+	kind       *Kind
+	id         string
+	to         uint64       // rebuild the state after this record; engine.All = the latest
+	limit      int          // how many records may be replayed; 0 = no limit
+	assumedSeq uint64       // the seq to assume if the head is corrupt; 0 = a corrupt head is an error
 	prefix     *validPrefix // tracks the last valid state; or nil
 	unchecked  bool         // the caller expects that the latest state may differ from its digest
 }
@@ -40,15 +40,15 @@ type RebuiltState struct {
 
 	Applied  uint64      // as in replay
 	TailEnd  uint64      // the last event of the record.StateTail that it started from, or 0; applied does not count those
-	Unwalked bool        // as in replay
-	Branch   OlderBranch // as in replay
+	unwalked bool        // as in replay
+	branch   OlderBranch // as in replay
 
-	StandIn bool // the machine is deleted, and st is the result of New because its state is unreadable
+	standIn bool // the machine is deleted, and st is the result of New because its state is unreadable
 
 	St     any    // *State[S]; nil until there is a state to start at
-	Enc    []byte // the encoded state at encSeq
+	enc    []byte // the encoded state at encSeq
 	encSeq uint64
-	Tail   Tail // the records after encSeq
+	tail   Tail // the records after encSeq
 
 	Source   string // where the replay started: "snapshot", "new", "replaced", or the name of a source
 	From     uint64 // the seq of that snapshot or record
@@ -78,27 +78,27 @@ func (r *RebuiltState) ExternalSource() string {
 
 // Continue returns a replay that applies further records of the machine to r's state.
 func (r *RebuiltState) Continue(k *Kind, id string) Replay {
-	return Replay{Kind: k, ID: id, St: r.St, Unwalked: r.Unwalked, OlderBranch: r.Branch}
+	return Replay{kind: k, id: id, St: r.St, unwalked: r.unwalked, OlderBranch: r.branch}
 }
 
 // Storable reports whether a replay may start from an encoding of r's state. It may not if the state
 // only stands in for an unreadable one, or violates Kind.Normalized.
 func (r *RebuiltState) Storable(k *Kind, id string) bool {
-	if r.StandIn {
+	if r.standIn {
 		return false
 	}
-	return !r.Unwalked || k.CheckDeclaration(id, nil, k.Value(r.St))
+	return !r.unwalked || k.checkDeclaration(id, nil, k.Value(r.St))
 }
 
-// RebuildResult is the combined result of all attempts to rebuild one state; see attempt.
-type RebuildResult struct {
-	State *RebuiltState    // nil if no attempt reached the target
-	Best  *RebuiltState    // the furthest good state of all attempts; nil if no attempt had one
-	Tried []report.Attempt // the attempts that failed, in order
+// rebuildResult is the combined result of all attempts to rebuild one state; see attempt.
+type rebuildResult struct {
+	state *RebuiltState    // nil if no attempt reached the target
+	best  *RebuiltState    // the furthest good state of all attempts; nil if no attempt had one
+	tried []report.Attempt // the attempts that failed, in order
 	start LogVersion       // as the first failed attempt saw it
 
 	damaged     []uint64 // the seqs of corrupt or missing snapshots
-	ReplacedErr error    // why the attempt from a replaced record failed; nil if there was none
+	replacedErr error    // why the attempt from a replaced record failed; nil if there was none
 }
 
 // Rebuild returns the state right after record to, or the latest state if to is engine.All. Every
@@ -113,17 +113,17 @@ type RebuildResult struct {
 // reads. best is the good state with the highest seq that any attempt reached, and tried lists the
 // attempts that failed.
 func (db *DB) Rebuild(ctx context.Context, k *Kind, id string, to uint64, limit int) (r, best *RebuiltState, tried []report.Attempt, err error) {
-	res, err := db.rebuildFor(ctx, RebuildTarget{Kind: k, ID: id, To: to, Limit: limit})
-	return res.State, res.Best, res.Tried, err
+	res, err := db.rebuildFor(ctx, rebuildTarget{kind: k, id: id, to: to, limit: limit})
+	return res.state, res.best, res.tried, err
 }
 
 // RebuildUnchecked is like rebuild, but does not report a state that differs from its digest.
 func (db *DB) RebuildUnchecked(ctx context.Context, k *Kind, id string, to uint64) (*RebuiltState, error) {
-	res, err := db.rebuildFor(ctx, RebuildTarget{Kind: k, ID: id, To: to, unchecked: true})
-	return res.State, err
+	res, err := db.rebuildFor(ctx, rebuildTarget{kind: k, id: id, to: to, unchecked: true})
+	return res.state, err
 }
 
-func (db *DB) rebuildFor(ctx context.Context, t RebuildTarget) (res RebuildResult, err error) {
+func (db *DB) rebuildFor(ctx context.Context, t rebuildTarget) (res rebuildResult, err error) {
 	err = RetryRewritten(ctx, func() (err error) {
 		res, err = db.rebuildTargetOnce(ctx, t)
 		return err
@@ -133,40 +133,40 @@ func (db *DB) rebuildFor(ctx context.Context, t RebuildTarget) (res RebuildResul
 
 // RebuildOnce is like Rebuild, but returns ErrRewritten instead of starting again.
 func (db *DB) RebuildOnce(ctx context.Context, k *Kind, id string, to uint64, limit int) (r, best *RebuiltState, tried []report.Attempt, err error) {
-	res, err := db.rebuildTargetOnce(ctx, RebuildTarget{Kind: k, ID: id, To: to, Limit: limit})
-	return res.State, res.Best, res.Tried, err
+	res, err := db.rebuildTargetOnce(ctx, rebuildTarget{kind: k, id: id, to: to, limit: limit})
+	return res.state, res.best, res.tried, err
 }
 
-func (db *DB) rebuildTargetOnce(ctx context.Context, t RebuildTarget) (RebuildResult, error) {
-	res, err := db.TryInOrder(ctx, t)
+func (db *DB) rebuildTargetOnce(ctx context.Context, t rebuildTarget) (rebuildResult, error) {
+	res, err := db.tryInOrder(ctx, t)
 	if err != nil {
-		err = db.LogOf(t.Kind, t.ID).Explain(ctx, res.start, err)
+		err = db.LogOf(t.kind, t.id).Explain(ctx, res.start, err)
 		state, err := db.fromSources(ctx, t, &res, err)
 		if err != nil {
-			return res, db.MarkOutdated(ctx, t.Kind, t.ID, t.To == engine.All, err)
+			return res, db.MarkOutdated(ctx, t.kind, t.id, t.to == engine.All, err)
 		}
-		res.State, res.Best = state, state
+		res.state, res.best = state, state
 	}
 	if !t.unchecked {
-		db.checkLatest(ctx, t.Kind, t.ID, res.State)
+		db.checkLatest(ctx, t.kind, t.id, res.state)
 	}
 	return res, nil
 }
 
-// TryInOrder makes attempts until one reaches the target: from each snapshot, latest first, then
+// tryInOrder makes attempts until one reaches the target: from each snapshot, latest first, then
 // from the latest record that holds a full state, then from the result of New. If all attempts
 // fail, it returns the first of these errors that applies:
 //   - an outage, which ends the attempts;
 //   - the cause of ctx, if ctx is done;
 //   - the application's error, if its code failed during a replay from a snapshot;
 //   - the error of the first attempt.
-func (db *DB) TryInOrder(ctx context.Context, t RebuildTarget) (res RebuildResult, err error) {
-	a := NewAttempt(db, t)
-	defer a.Free()
+func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResult, err error) {
+	a := newAttempt(db, t)
+	defer a.free()
 	var first, fault error // the first error overall, and the first from the application
-	snapTo := t.To
+	snapTo := t.to
 	for {
-		state, err := a.FromSnapshotOf(ctx, snapTo)
+		state, err := a.fromSnapshotOf(ctx, snapTo)
 		if err == nil {
 			return res.withState(state), nil
 		}
@@ -194,11 +194,11 @@ func (db *DB) TryInOrder(ctx context.Context, t RebuildTarget) (res RebuildResul
 		}
 		res.addFailure(a, err)
 	}
-	res.ReplacedErr = err
+	res.replacedErr = err
 	if IsOutage(err) {
 		return res, err
 	}
-	if ctx.Err() == nil && savepoint.KeepsEvents(t.Kind.Strategy) && !DamagedHead(first) {
+	if ctx.Err() == nil && savepoint.KeepsEvents(t.kind.Strategy) && !DamagedHead(first) {
 		state, err := a.fromNew(ctx)
 		if err == nil {
 			return res.withState(state), nil
@@ -224,10 +224,10 @@ func IsOutage(err error) bool {
 	return noResponse && !Rebuildable(err)
 }
 
-// FromSnapshotOf makes an attempt from the latest snapshot at or before snapTo. If the application
+// fromSnapshotOf makes an attempt from the latest snapshot at or before snapTo. If the application
 // cannot read that snapshot or a record after it, fromSnapshotOf tries again. The second attempt
 // skips ahead from the snapshot to the latest record that holds a full state.
-func (a *attempt) FromSnapshotOf(ctx context.Context, snapTo uint64) (*RebuiltState, error) {
+func (a *attempt) fromSnapshotOf(ctx context.Context, snapTo uint64) (*RebuiltState, error) {
 	state, err := a.fromSnapshot(ctx, snapTo, attemptOptions{})
 	if err == nil || !IsProgramError(err) {
 		return state, err
@@ -236,7 +236,7 @@ func (a *attempt) FromSnapshotOf(ctx context.Context, snapTo uint64) (*RebuiltSt
 	atLatestRecord := s.Seq > 0 && s.Seq == a.stored.Seq
 	newerThanHead := s.Version > a.out.Latest.Version
 	if atLatestRecord && newerThanHead && errors.Is(err, savepoint.ErrNewer) {
-		return a.FromSnapshotOf(ctx, s.Seq-1) // Up to 0.2.0, a Rebuild by a newer version left such a snapshot.
+		return a.fromSnapshotOf(ctx, s.Seq-1) // Up to 0.2.0, a Rebuild by a newer version left such a snapshot.
 	}
 	failed := a.out
 	state, secondErr := a.fromSnapshot(ctx, snapTo, attemptOptions{skipToFullState: true})
@@ -251,26 +251,26 @@ func (a *attempt) FromSnapshotOf(ctx context.Context, snapTo uint64) (*RebuiltSt
 // file has failed with err. It uses the first source that has the missing data, and returns err if
 // none does, or an outage if one interrupts it. Sources are consulted only for corruption; if the
 // application cannot apply a record, the application must be fixed.
-func (db *DB) fromSources(ctx context.Context, t RebuildTarget, res *RebuildResult, err error) (*RebuiltState, error) {
+func (db *DB) fromSources(ctx context.Context, t rebuildTarget, res *rebuildResult, err error) (*RebuiltState, error) {
 	sourceMayHelp := len(db.Sources) > 0 && Damaged(err) && !DamagedHead(err)
 	if !sourceMayHelp || ctx.Err() != nil {
 		return nil, err
 	}
-	a := NewAttempt(db, t)
-	defer a.Free()
+	a := newAttempt(db, t)
+	defer a.free()
 	for _, s := range db.Sources {
 		state, err := fromSource(ctx, a, s)
 		if err == nil {
 			if m, ok := s.(mirrors.Source); ok {
 				m.CountRebuilt()
 			}
-			db.Log.Warn("a machine cannot be rebuilt from the file, so it was rebuilt from a "+s.Name()+": call Store.Recover to store the result", "kind", t.Kind.Name, "id", t.ID, "seq", state.Seq)
+			db.Log.Warn("a machine cannot be rebuilt from the file, so it was rebuilt from a "+s.Name()+": call Store.Recover to store the result", "kind", t.kind.Name, "id", t.id, "seq", state.Seq)
 			return state, nil
 		}
 		if IsOutage(err) {
 			return nil, err
 		}
-		res.Tried = append(res.Tried, report.Attempt{Source: s.Name(), From: a.out.From, Good: a.out.From, Err: err.Error()})
+		res.tried = append(res.tried, report.Attempt{Source: s.Name(), From: a.out.From, Good: a.out.From, Err: err.Error()})
 	}
 	return nil, err
 }
@@ -288,7 +288,7 @@ func fromSource(ctx context.Context, a *attempt, s Source) (*RebuiltState, error
 	if err != nil {
 		return nil, err
 	}
-	c, err := s.Find(ctx, a.Kind.Stored, a.ID, a.lastSeq())
+	c, err := s.Find(ctx, a.kind.Stored, a.id, a.lastSeq())
 	if errors.Is(err, fs.ErrNotExist) {
 		err = errors.New("it has no snapshot of the machine")
 	}
@@ -343,15 +343,15 @@ func proveChain(ctx context.Context, a *attempt) error {
 	switch {
 	case Damaged(err):
 		return fmt.Errorf("%w: because of this corruption, the snapshot from the mirror or backup cannot be verified to belong to this machine", err)
-	case err == nil && r.Chain.At() != a.out.Latest.Digest:
+	case err == nil && r.chain.At() != a.out.Latest.Digest:
 		return a.corrupt("chain", r.Seq, errors.New("the snapshot belongs to a different machine, or to an earlier one with the same ID"))
 	}
 	return err
 }
 
 // withState returns r with the state of the attempt that reached the target.
-func (r RebuildResult) withState(state *RebuiltState) RebuildResult {
-	r.State, r.Best = state, state
+func (r rebuildResult) withState(state *RebuiltState) rebuildResult {
+	r.state, r.best = state, state
 	if state != nil {
 		state.damaged = r.damaged
 	}
@@ -359,10 +359,10 @@ func (r RebuildResult) withState(state *RebuiltState) RebuildResult {
 }
 
 // addFailure records an attempt that did not reach the target.
-func (r *RebuildResult) addFailure(a *attempt, err error) {
+func (r *rebuildResult) addFailure(a *attempt, err error) {
 	r.damaged = append(r.damaged, a.out.damaged...)
-	r.Best = Furthest(r.Best, a.out)
-	r.Tried = append(r.Tried, report.Attempt{Source: a.out.Source, From: a.out.From, Good: a.out.Seq, Err: err.Error()})
+	r.best = Furthest(r.best, a.out)
+	r.tried = append(r.tried, report.Attempt{Source: a.out.Source, From: a.out.From, Good: a.out.Seq, Err: err.Error()})
 }
 
 // Furthest returns whichever of a and b has the greater seq. It ignores a nil argument, and b if it

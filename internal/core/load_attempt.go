@@ -27,7 +27,7 @@ import (
 //     at which the replay starts are not applied, but they are checked and included in the digest.
 //   - stored is the head as the attempt first read it. Records appended later are not read.
 type attempt struct {
-	RebuildTarget
+	rebuildTarget
 	db  *DB
 	log StoredLog
 
@@ -76,27 +76,27 @@ const (
 // attemptPool recycles attempts and their buffers.
 var attemptPool = sync.Pool{New: func() any { return new(attempt) }}
 
-// NewAttempt returns an attempt that has not been started. The caller must release it with free.
-func NewAttempt(db *DB, t RebuildTarget) *attempt {
+// newAttempt returns an attempt that has not been started. The caller must release it with free.
+func newAttempt(db *DB, t rebuildTarget) *attempt {
 	a := attemptPool.Get().(*attempt)
 	a.db = db
-	a.RebuildTarget = t
-	a.log = db.LogOf(t.Kind, t.ID)
+	a.rebuildTarget = t
+	a.log = db.LogOf(t.kind, t.id)
 	return a
 }
 
 // start resets a for one more attempt.
 func (a *attempt) start(source string) {
-	*a = attempt{RebuildTarget: a.RebuildTarget, db: a.db, log: a.log,
-		tail: a.tail, replay: Replay{Chain: a.replay.Chain, Kind: a.Kind, ID: a.ID, events: a.replay.events}}
+	*a = attempt{rebuildTarget: a.rebuildTarget, db: a.db, log: a.log,
+		tail: a.tail, replay: Replay{chain: a.replay.chain, kind: a.kind, id: a.id, events: a.replay.events}}
 	a.out = &RebuiltState{Source: source}
 }
 
-// Free returns a to the pool. The states that it produced do not share its memory.
-func (a *attempt) Free() {
-	*a = attempt{tail: a.tail, replay: Replay{Chain: a.replay.Chain, events: eventDecoder{Decoder: a.replay.events.Decoder}}}
+// free returns a to the pool. The states that it produced do not share its memory.
+func (a *attempt) free() {
+	*a = attempt{tail: a.tail, replay: Replay{chain: a.replay.chain, events: eventDecoder{Decoder: a.replay.events.Decoder}}}
 	a.tail.reset()
-	if a.tail.Size() > int64(maxTail) {
+	if a.tail.size() > int64(maxTail) {
 		a.tail = Tail{}
 	}
 	attemptPool.Put(a)
@@ -105,7 +105,7 @@ func (a *attempt) Free() {
 // fromSnapshot rebuilds the state from the latest snapshot at or before snapTo.
 func (a *attempt) fromSnapshot(ctx context.Context, snapTo uint64, o attemptOptions) (*RebuiltState, error) {
 	a.start(record.SourceSnapshot)
-	got, err := a.read(ctx, a.log, machinelog.NewestSnapshot(snapTo).AndRecords(a.To), o)
+	got, err := a.read(ctx, a.log, machinelog.NewestSnapshot(snapTo).AndRecords(a.to), o)
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +146,7 @@ func (a *attempt) read(ctx context.Context, log StoredLog, want machinelog.Range
 		a.tail.reset()
 	}
 	a.reading = reading{attemptOptions: o}
-	started := a.out.St != nil || a.replay.Chained
+	started := a.out.St != nil || a.replay.chained
 	if !started {
 		a.reading.stop = stopNoSnapshot
 	}
@@ -157,7 +157,7 @@ func (a *attempt) read(ctx context.Context, log StoredLog, want machinelog.Range
 		a.reading.stop, a.reading.err = stopFailed, failed
 	}
 	a.reading.head = head
-	a.out.Tail = a.tail.clone()
+	a.out.tail = a.tail.clone()
 	return a.reading, err
 }
 
@@ -187,20 +187,20 @@ func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToFullState bool) (stopR
 		return stopFailed, a.log.Lost(e)
 	}
 	a.snap = *e.Snapshot
-	a.out.Enc = append([]byte(nil), a.snap.State...)
+	a.out.enc = append([]byte(nil), a.snap.State...)
 	a.snap.State = nil
 	a.out.Seq = e.Seq
 	a.out.Head = HeadOf(&a.snap)
 	a.out.newer = a.snap.Newer
 	a.out.shape = a.snap.Shape
-	a.out.TailEnd = record.StateTailEnd(a.out.Enc)
+	a.out.TailEnd = record.StateTailEnd(a.out.enc)
 	reason := a.snap.OwnReason()
 	a.out.migrated = reason == record.Migrated || reason == record.SnapshotBeforeMigration
 	a.replay.ChainFrom(e.Seq, a.snap.Digest)
 	for _, key := range a.snap.Keys {
 		a.out.Keys = appendKey(a.out.Keys, KnownKey{Key: key})
 	}
-	if skipToFullState || a.Kind.Upcasts(a.snap.Version) {
+	if skipToFullState || a.kind.Upcasts(a.snap.Version) {
 		return stopOlder, nil
 	}
 	if err := a.startAtSnapshot(); err != nil {
@@ -223,9 +223,9 @@ func HeadOf(s *record.Snapshot) record.Head {
 // startAtSnapshot starts the replay at the snapshot's state, upcast if need be.
 func (a *attempt) startAtSnapshot() (err error) {
 	s := &a.snap
-	a.out.Enc, err = a.replay.UpcasterFor().State(s.Seq, s.Version, a.out.Enc)
+	a.out.enc, err = a.replay.UpcasterFor().State(s.Seq, s.Version, a.out.enc)
 	if err == nil {
-		err = a.replay.Begin(s.Seq, a.out.Enc)
+		err = a.replay.Begin(s.Seq, a.out.enc)
 	}
 	if err == nil {
 		err = a.replay.preferNewer(s.Seq, s.Newer)
@@ -248,12 +248,12 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 		return nil
 	case e.Err != nil:
 		return a.log.Lost(e)
-	case a.Limit > 0 && out.Replayed >= a.Limit:
-		return fmt.Errorf("%s %q: more than %s would have to be replayed: raise the limit (RecoverOptions.MaxReplay) or take a snapshot", a.Kind.Name, a.ID, plural.Count(a.Limit, "record"))
+	case a.limit > 0 && out.Replayed >= a.limit:
+		return fmt.Errorf("%s %q: more than %s would have to be replayed: raise the limit (RecoverOptions.MaxReplay) or take a snapshot", a.kind.Name, a.id, plural.Count(a.limit, "record"))
 	case e.Seq < fullSeq:
 		err = a.replay.Pass(e)
 	default:
-		b := a.tail.Add(e.Bytes)
+		b := a.tail.add(e.Bytes)
 		env.Payload = b[len(b)-len(env.Payload):] // Application decoders must never see the engine's memory.
 		err = a.replay.Next(e)
 	}
@@ -284,9 +284,9 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 		return nil
 	}
 	out.St = a.replay.St
-	out.Unwalked = a.replay.Unwalked
+	out.unwalked = a.replay.unwalked
 	out.Replayed++
-	tailTooLong := len(a.tail.bytes) > max(maxTail, longestTail(out.Enc))
+	tailTooLong := len(a.tail.bytes) > max(maxTail, longestTail(out.enc))
 	if tailTooLong && a.replay.Converted == nil {
 		return a.shortenTail()
 	}
@@ -302,7 +302,7 @@ func (a *attempt) startAtFullState(seq uint64, e *record.Envelope) error {
 	}
 	a.out.St = a.replay.St
 	a.out.encSeq = seq
-	a.out.Enc = append([]byte(nil), enc...)
+	a.out.enc = append([]byte(nil), enc...)
 	a.tail.reset()
 	return nil
 }
@@ -315,8 +315,8 @@ func (a *attempt) updateHead(seq uint64, e *record.Envelope, b []byte) {
 	if e.KeySum != DeletionSum { // see newKey
 		life = h.Life
 	}
-	if a.replay.Chained {
-		h.Digest = a.replay.Chain.At()
+	if a.replay.chained {
+		h.Digest = a.replay.chain.At()
 	}
 	if e.Key != "" {
 		a.out.Keys = appendKey(a.out.Keys, keyOfRecord(seq, life, e))
@@ -337,21 +337,21 @@ func (a *attempt) shortenTail() error {
 	if err := a.catchUp(); err != nil {
 		return err
 	}
-	value := a.Kind.Value(a.out.St)
+	value := a.kind.Value(a.out.St)
 	normalized := true
-	if a.out.Unwalked {
-		normalized = a.Kind.CheckDeclaration(a.ID, nil, value)
+	if a.out.unwalked {
+		normalized = a.kind.checkDeclaration(a.id, nil, value)
 	}
-	if !normalized || a.Kind.Undecodable(value) != nil {
+	if !normalized || a.kind.Undecodable(value) != nil {
 		return nil
 	}
-	enc, err := a.Kind.Encode(value)
+	enc, err := a.kind.Encode(value)
 	if err != nil {
 		return a.corrupt("state", a.out.Seq, ProgramFault{err})
 	}
-	a.out.Enc = enc
+	a.out.enc = enc
 	a.out.encSeq = a.out.Seq
-	a.out.Tail = Tail{}
+	a.out.tail = Tail{}
 	a.tail.reset()
 	return nil
 }
@@ -362,8 +362,8 @@ func (a *attempt) setStored(head engine.Head) error {
 	damage := head.Err
 	a.stored = head
 	a.out.Stored = head
-	if damage != nil && a.AssumedSeq > 0 && !errors.Is(damage, record.ErrNewer) {
-		a.stored = engine.Head{Seq: a.AssumedSeq}
+	if damage != nil && a.assumedSeq > 0 && !errors.Is(damage, record.ErrNewer) {
+		a.stored = engine.Head{Seq: a.assumedSeq}
 		a.out.Stored = a.stored
 		return nil
 	}
@@ -371,7 +371,7 @@ func (a *attempt) setStored(head engine.Head) error {
 		return a.corrupt("head", head.Seq, damage)
 	}
 	if head.Number == 0 {
-		return fmt.Errorf("%w: %s %q", savepoint.ErrNotFound, a.Kind.Name, a.ID)
+		return fmt.Errorf("%w: %s %q", savepoint.ErrNotFound, a.kind.Name, a.id)
 	}
 	err := a.out.Latest.Parse(head.Bytes, a.log.Key)
 	if err == nil && !record.IsHeadToken(head.Token, a.out.Latest.Digest) {
@@ -384,7 +384,7 @@ func (a *attempt) setStored(head engine.Head) error {
 }
 
 // lastSeq returns the seq that the attempt has to reach.
-func (a *attempt) lastSeq() uint64 { return min(a.To, a.stored.Seq) }
+func (a *attempt) lastSeq() uint64 { return min(a.to, a.stored.Seq) }
 
 // deletedByNewer reports whether the attempt is for the latest state of a machine that a newer
 // release has deleted, and whose state this application cannot read. failed is nil, or the error of
@@ -394,11 +394,11 @@ func (a *attempt) deletedByNewer(failed error) bool {
 	if !h.Deleted || a.lastSeq() != a.stored.Seq {
 		return false
 	}
-	_, err := a.Kind.Path(savepoint.UnpackVersion(h.Version))
+	_, err := a.kind.Path(savepoint.UnpackVersion(h.Version))
 	if newerVersion := errors.Is(err, savepoint.ErrNewer); newerVersion {
 		return true
 	}
-	return IsProgramError(failed) && !a.Kind.Upcasts(h.Version)
+	return IsProgramError(failed) && !a.kind.Upcasts(h.Version)
 }
 
 // deletedState returns the result for a deleted machine without reading its stored state, and uses
@@ -412,8 +412,8 @@ func (a *attempt) deletedState(ctx context.Context) (*RebuiltState, error) {
 		return nil, err
 	}
 	r.Head = r.Latest
-	r.Tail = Tail{}
-	r.StandIn = true
+	r.tail = Tail{}
+	r.standIn = true
 	r.Seq = a.stored.Seq
 	r.encSeq = a.stored.Seq
 	r.Pos = a.stored.Pos
@@ -441,21 +441,21 @@ func (a *attempt) readKeys(ctx context.Context) error {
 
 // absentState returns the state of a machine that does not exist yet.
 func (a *attempt) absentState() (*RebuiltState, error) {
-	enc, err := a.Kind.First()
+	enc, err := a.kind.First()
 	if err != nil {
 		return nil, err
 	}
 	if err := a.replay.Begin(0, enc); err != nil {
 		return nil, err
 	}
-	phase, err := a.db.PhaseOfRebuilt(a.Kind, a.ID, &a.replay.St)
+	phase, err := a.db.PhaseOfRebuilt(a.kind, a.id, &a.replay.St)
 	if err != nil {
 		return nil, err
 	}
 	a.out.Source = record.SourceNew
-	a.out.Enc = enc
+	a.out.enc = enc
 	a.out.St = a.replay.St
-	a.out.Head = record.Head{Phase: phase, Version: a.Kind.Packed}
+	a.out.Head = record.Head{Phase: phase, Version: a.kind.Packed}
 	return a.out, nil
 }
 
@@ -516,8 +516,8 @@ func (a *attempt) result() (*RebuiltState, error) {
 	if out.Seq != end {
 		return nil, a.log.Missing(out.Seq+1, end)
 	}
-	if end == a.stored.Seq && a.AssumedSeq == 0 {
-		if sum := a.replay.Chain.At(); a.replay.Chained && sum != out.Latest.Digest {
+	if end == a.stored.Seq && a.assumedSeq == 0 {
+		if sum := a.replay.chain.At(); a.replay.chained && sum != out.Latest.Digest {
 			return nil, a.corrupt("chain", end, fmt.Errorf("the digest of the records is %x, but the head has %x", sum, out.Latest.Digest))
 		}
 		created := out.Head.Created
@@ -535,37 +535,37 @@ func (a *attempt) result() (*RebuiltState, error) {
 	if out.Head.Deleted {
 		return out, nil
 	}
-	out.Branch = a.replay.OlderBranch
+	out.branch = a.replay.OlderBranch
 	out.Applied = a.replay.Applied
-	usesNewerState := out.Branch.Converted != nil
-	mayHaveDroppedFields := a.Kind.LacksFields() && out.encSeq == out.Seq
+	usesNewerState := out.branch.Converted != nil
+	mayHaveDroppedFields := a.kind.LacksFields() && out.encSeq == out.Seq
 	if usesNewerState || mayHaveDroppedFields { // The state may differ from its stored form.
-		enc, err := a.Kind.Encode(a.Kind.Value(out.St))
+		enc, err := a.kind.Encode(a.kind.Value(out.St))
 		if err != nil {
 			return nil, a.corrupt("state", out.Seq, ProgramFault{err})
 		}
-		out.Enc = enc
+		out.enc = enc
 		out.encSeq = out.Seq
-		out.Tail = Tail{}
+		out.tail = Tail{}
 	}
-	upcast := a.Kind.Upcasts(out.Head.Version)
-	err := a.db.validRebuilt(a.Kind, a.ID, &out.St)
+	upcast := a.kind.Upcasts(out.Head.Version)
+	err := a.db.validRebuilt(a.kind, a.id, &out.St)
 	if err != nil {
 		err = fmt.Errorf("the state is not valid: %w", err)
 	} else if upcast && end == a.stored.Seq { // A past state may be in a phase that cannot be left.
-		err = a.Kind.checkUpcastPhase(a.Kind.Value(out.St))
+		err = a.kind.checkUpcastPhase(a.kind.Value(out.St))
 	}
 	switch {
 	case err == nil:
 		// A rollback may have stored the newer version's name for the phase.
-		mayHaveNewerPhase := out.migrated || a.Kind.RolledBack
+		mayHaveNewerPhase := out.migrated || a.kind.RolledBack
 		if mayHaveNewerPhase && !upcast {
-			if phase, err := a.db.PhaseOfRebuilt(a.Kind, a.ID, &out.St); err == nil {
+			if phase, err := a.db.PhaseOfRebuilt(a.kind, a.id, &out.St); err == nil {
 				out.Head.Phase = phase
 			}
 		}
-		if a.To == engine.All && a.AssumedSeq == 0 {
-			a.db.Above.CheckRebuilt(a.db, a.Kind, a.ID, out)
+		if a.to == engine.All && a.assumedSeq == 0 {
+			a.db.above.CheckRebuilt(a.db, a.kind, a.id, out)
 		}
 		return out, nil
 	case upcast:
@@ -586,7 +586,7 @@ func (a *attempt) lacksTombstone() bool {
 }
 
 func (a *attempt) corrupt(part string, seq uint64, why error) error {
-	return Corrupt(a.Kind, a.ID, part, seq, why)
+	return Corrupt(a.kind, a.id, part, seq, why)
 }
 
 // replacedRecord is a machine's latest readable record that holds a full state (see Replaced), with
@@ -605,7 +605,7 @@ type replacedRecord struct {
 func (a *attempt) latestReplaced(ctx context.Context) (found replacedRecord, err error) {
 	a.start(record.SourceReplaced)
 	ended := false // The backward walk has passed a deletion, so only the keys of Delete calls count.
-	head, err := a.log.Walk(ctx, machinelog.Records(0, a.To).Backward(true).DespiteHead(), func(e *machinelog.Entry) error {
+	head, err := a.log.Walk(ctx, machinelog.Records(0, a.to).Backward(true).DespiteHead(), func(e *machinelog.Entry) error {
 		switch env := e.Record; {
 		case found.Record == nil && e.Whole():
 			found.Entry = *e
@@ -631,7 +631,7 @@ func (a *attempt) latestReplaced(ctx context.Context) (found replacedRecord, err
 	if err != nil {
 		return found, err
 	}
-	if found.Record == nil || a.To < a.out.Latest.Base { // Records before the base are leftovers.
+	if found.Record == nil || a.to < a.out.Latest.Base { // Records before the base are leftovers.
 		return found, a.corrupt("event", 0, errors.New("no record with a full state is readable"))
 	}
 	if found.revision == 0 && a.out.Latest.Base > 0 && a.out.Latest.Revision > 0 {
@@ -705,14 +705,14 @@ func (a *attempt) followTimes(ctx context.Context, to uint64) error {
 // result is used only if it agrees with everything stored: the phases in each record, the state
 // digests, and the digest of all records.
 func (a *attempt) fromNew(ctx context.Context) (*RebuiltState, error) {
-	to := a.To
-	defer func() { a.To = to }()
-	a.To = engine.All // the head has the digest of all records
+	to := a.to
+	defer func() { a.to = to }()
+	a.to = engine.All // the head has the digest of all records
 	state, err := a.replayFromNew(ctx)
 	if err != nil || to >= a.stored.Seq {
 		return state, err
 	}
-	a.To = to
+	a.to = to
 	return a.replayFromNew(ctx)
 }
 
@@ -720,7 +720,7 @@ func (a *attempt) fromNew(ctx context.Context) (*RebuiltState, error) {
 // each with compareRecord.
 func (a *attempt) replayFromNew(ctx context.Context) (*RebuiltState, error) {
 	a.start(record.SourceNew)
-	k := a.Kind
+	k := a.kind
 	enc, err := k.First()
 	if err != nil {
 		return nil, a.corrupt("state", 0, err)
@@ -735,16 +735,16 @@ func (a *attempt) replayFromNew(ctx context.Context) (*RebuiltState, error) {
 	if err := a.replay.Begin(0, enc); err != nil {
 		return nil, err
 	}
-	phase, err := a.db.PhaseOfRebuilt(k, a.ID, &a.replay.St)
+	phase, err := a.db.PhaseOfRebuilt(k, a.id, &a.replay.St)
 	if err != nil {
 		return nil, a.corrupt("state", 0, err)
 	}
-	a.out.Enc = enc
+	a.out.enc = enc
 	a.out.St = a.replay.St
 	a.out.Head = record.Head{Phase: phase, Version: k.Packed}
 	a.prefix.extend(a, 0)
 	a.replay.ChainFrom(0, record.Digest{})
-	got, err := a.read(ctx, a.log, machinelog.Records(0, a.To), attemptOptions{compare: true})
+	got, err := a.read(ctx, a.log, machinelog.Records(0, a.to), attemptOptions{compare: true})
 	if err != nil {
 		return nil, err
 	}
@@ -758,7 +758,7 @@ func (a *attempt) replayFromNew(ctx context.Context) (*RebuiltState, error) {
 		return nil, a.corrupt("snapshot", h.Base, fmt.Errorf("cannot replay from Kind.New, because the log has no records before seq %d", h.Base+1))
 	case got.stop == stopFailed:
 		return nil, got.err
-	case a.AssumedSeq > 0:
+	case a.assumedSeq > 0:
 		return nil, a.corrupt("chain", a.out.Seq, errors.New("cannot replay from the start of the log: without the head, there is no way to verify that New still returns the machine's original initial state"))
 	}
 	if h.StateSeq == a.out.Seq {
@@ -776,10 +776,10 @@ func (a *attempt) replayFromNew(ctx context.Context) (*RebuiltState, error) {
 // compareRecord checks that the replay agrees with the phases and the state digest stored in e, the
 // record that was just applied. before is the replay's phase before that record.
 func (a *attempt) compareRecord(e *record.Envelope, before string) error {
-	if a.Kind.Upcasts(e.Version) {
+	if a.kind.Upcasts(e.Version) {
 		return fmt.Errorf("the record was written by version %s of the kind, so there is no way to verify that New still returns the same initial state as in that version", savepoint.UnpackVersion(e.Version))
 	}
-	after, err := a.db.PhaseOfRebuilt(a.Kind, a.ID, &a.replay.St)
+	after, err := a.db.PhaseOfRebuilt(a.kind, a.id, &a.replay.St)
 	if err != nil {
 		return err
 	}
@@ -792,14 +792,14 @@ func (a *attempt) compareRecord(e *record.Envelope, before string) error {
 // compareState returns an error if the replay's state does not match a stored state digest. It does
 // nothing if the digest is zero, or was computed for a different shape of the state.
 func (a *attempt) compareState(stored record.StateSum) error {
-	if stored == (record.StateSum{}) || stored.Shape != a.Kind.Shape {
+	if stored == (record.StateSum{}) || stored.Shape != a.kind.Shape {
 		return nil
 	}
-	enc, err := a.Kind.Encode(a.Kind.Value(a.replay.St))
+	enc, err := a.kind.Encode(a.kind.Value(a.replay.St))
 	if err != nil {
 		return err
 	}
-	if sum, err := SumState(a.Kind, enc); err != nil || sum != stored {
+	if sum, err := SumState(a.kind, enc); err != nil || sum != stored {
 		return errors.Join(errors.New("a replay from the state that New returns does not match the stored state digest (a checksum of the original state)"), err)
 	}
 	return nil

@@ -25,7 +25,7 @@ func (p *validPrefix) extend(a *attempt, seq uint64) {
 	if covered || a.replay.Name == record.Deleted {
 		return
 	}
-	if a.db.validRebuilt(a.Kind, a.ID, &a.replay.St) == nil {
+	if a.db.validRebuilt(a.kind, a.id, &a.replay.St) == nil {
 		p.found = true
 		p.seq = seq
 	}
@@ -35,24 +35,24 @@ func (p *validPrefix) extend(a *attempt, seq uint64) {
 // RebuildFromFile tries to rebuild a machine's latest state without the mirrors. It returns the
 // furthest good state, which may be nil, and an error unless that is the latest one.
 func (db *DB) RebuildFromFile(ctx context.Context, k *Kind, id string) (best *RebuiltState, err error) {
-	res, err := db.TryInOrder(ctx, RebuildTarget{Kind: k, ID: id, To: engine.All})
-	return res.Best, err
+	res, err := db.tryInOrder(ctx, rebuildTarget{kind: k, id: id, to: engine.All})
+	return res.best, err
 }
 
 // RebuildWithoutHead is like LongestValid for a machine whose head is corrupt, and whose log ends at
 // the seq top. It fails if the replay stops for another reason than corruption, because the
 // remaining records are intact. tried lists the attempts that corruption has ended.
 func (db *DB) RebuildWithoutHead(ctx context.Context, k *Kind, id string, top uint64, limit int) (best *RebuiltState, tried []report.Attempt, err error) {
-	t := RebuildTarget{Kind: k, ID: id, To: top, Limit: limit, AssumedSeq: top}
-	res, err := db.TryInOrder(ctx, t)
+	t := rebuildTarget{kind: k, id: id, to: top, limit: limit, assumedSeq: top}
+	res, err := db.tryInOrder(ctx, t)
 	if err != nil && !Damaged(err) {
 		return nil, nil, err
 	}
-	if res.ReplacedErr != nil && !Damaged(res.ReplacedErr) {
-		return nil, nil, res.ReplacedErr
+	if res.replacedErr != nil && !Damaged(res.replacedErr) {
+		return nil, nil, res.replacedErr
 	}
-	best, err = db.longestValid(ctx, t, res.Best)
-	return best, res.Tried, err
+	best, err = db.longestValid(ctx, t, res.best)
+	return best, res.tried, err
 }
 
 // LongestValid returns the state at the end of the longest valid prefix of the log, or nil if there
@@ -60,15 +60,15 @@ func (db *DB) RebuildWithoutHead(ctx context.Context, k *Kind, id string, top ui
 // is at or before it. The result is rebuilt afresh, because a failed Apply may have modified the
 // state in best.
 func (db *DB) LongestValid(ctx context.Context, k *Kind, id string, limit int, best *RebuiltState) (*RebuiltState, error) {
-	return db.longestValid(ctx, RebuildTarget{Kind: k, ID: id, Limit: limit}, best)
+	return db.longestValid(ctx, rebuildTarget{kind: k, id: id, limit: limit}, best)
 }
 
-func (db *DB) longestValid(ctx context.Context, t RebuildTarget, best *RebuiltState) (*RebuiltState, error) {
+func (db *DB) longestValid(ctx context.Context, t rebuildTarget, best *RebuiltState) (*RebuiltState, error) {
 	if best == nil || best.St == nil {
 		return nil, nil
 	}
 	var p validPrefix
-	t.To = best.Seq
+	t.to = best.Seq
 	t.prefix = &p
 	s, err := db.rebuildUnverified(ctx, t)
 	if IsOutage(err) {
@@ -77,22 +77,22 @@ func (db *DB) longestValid(ctx context.Context, t RebuildTarget, best *RebuiltSt
 	if err == nil || ctx.Err() != nil || !p.found {
 		return s, ctx.Err()
 	}
-	t.To = p.seq
+	t.to = p.seq
 	t.prefix = nil
 	return db.rebuildUnverified(ctx, t)
 }
 
 // rebuildUnverified rebuilds the state at record t.to. Unlike tryInOrder, it accepts a state that
 // cannot be verified because the machine's head or the digest of its records is missing.
-func (db *DB) rebuildUnverified(ctx context.Context, t RebuildTarget) (*RebuiltState, error) {
-	res, err := db.TryInOrder(ctx, t)
-	best := res.Best
-	reachedTarget := best != nil && best.Seq == t.To
+func (db *DB) rebuildUnverified(ctx context.Context, t rebuildTarget) (*RebuiltState, error) {
+	res, err := db.tryInOrder(ctx, t)
+	best := res.best
+	reachedTarget := best != nil && best.Seq == t.to
 	if err == nil || IsOutage(err) || !reachedTarget {
-		return res.State, err
+		return res.state, err
 	}
-	if best.Head.Deleted || db.validRebuilt(t.Kind, t.ID, &best.St) == nil {
+	if best.Head.Deleted || db.validRebuilt(t.kind, t.id, &best.St) == nil {
 		return best, nil
 	}
-	return res.State, err
+	return res.state, err
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// A PreparedState is a machine's latest state at the time of the extract.
-type PreparedState struct {
+// A preparedState is a machine's latest state at the time of the extract.
+type preparedState struct {
 	*RebuiltState
-	Sum record.StateSum
+	sum record.StateSum
 }
 
 // PrepareStates rebuilds as many of the given machines of an extract as fit in *room bytes, and
@@ -26,7 +26,7 @@ func (db *DB) PrepareStates(ctx context.Context, k *Kind, ids []string, room *in
 	if most := db.Opt.Cache.Machines; most > 0 {
 		ids = ids[:min(len(ids), most)]
 	}
-	k.Prepared = new(sync.Map)
+	k.prepared = new(sync.Map)
 	for _, id := range ids {
 		if *room <= 0 || ctx.Err() != nil {
 			break
@@ -34,30 +34,30 @@ func (db *DB) PrepareStates(ctx context.Context, k *Kind, ids []string, room *in
 		_ = db.Callbacks.Run(func() error { // A machine that fails here is loaded from the file.
 			p, err := db.prepareState(ctx, k, id)
 			if err == nil && p.Head.Digest != (record.Digest{}) {
-				k.Prepared.Store(id, p)
-				*room -= MachineBytes + codec.MemoryOf(k.Value(p.St)) + int64(cap(p.Enc)) + p.Tail.Size() + SizeOfKeys(p.Keys)
+				k.prepared.Store(id, p)
+				*room -= machineBytes + codec.MemoryOf(k.Value(p.St)) + int64(cap(p.enc)) + p.tail.size() + sizeOfKeys(p.Keys)
 			}
 			return err
 		})
 	}
-	return !k.Mutations.Found.Load() && len(k.Fields.Left()) == 0
+	return !k.mutations.found.Load() && len(k.Fields.Left()) == 0
 }
 
 // prepareState rebuilds a machine as a load from the original file would. It skips the snapshot
 // that only the extract has, which lacks the idempotency keys.
-func (db *DB) prepareState(ctx context.Context, k *Kind, id string) (p PreparedState, err error) {
+func (db *DB) prepareState(ctx context.Context, k *Kind, id string) (p preparedState, err error) {
 	stored, h, err := db.LogOf(k, id).ReadHead(ctx)
 	if err != nil {
 		return p, err
 	}
-	a := NewAttempt(db, RebuildTarget{Kind: k, ID: id, To: stored.Seq})
-	defer a.Free()
-	if p.RebuiltState, err = a.FromSnapshotOf(ctx, max(h.Snapshot, h.Base)); err != nil {
+	a := newAttempt(db, rebuildTarget{kind: k, id: id, to: stored.Seq})
+	defer a.free()
+	if p.RebuiltState, err = a.fromSnapshotOf(ctx, max(h.Snapshot, h.Base)); err != nil {
 		return p, err
 	}
 	enc, err := k.Encode(k.Value(p.St))
 	if err == nil {
-		p.Sum, err = SumState(k, enc)
+		p.sum, err = SumState(k, enc)
 	}
 	return p, err
 }
@@ -69,12 +69,12 @@ const preloadAfter = 5 * time.Second
 // AdoptPrepared gives k, which is being registered, the states that were prepared for the same kind
 // in an extract.
 func (db *DB) AdoptPrepared(k, rehearsed *Kind) {
-	k.Prepared = rehearsed.Prepared
+	k.prepared = rehearsed.prepared
 	db.Tasks.Start(task.Task{Name: "cache the prepared states of " + k.Name, After: preloadAfter, Stage: task.BeforeWrites, Run: func(ctx context.Context) error {
-		defer k.Prepared.Clear()
+		defer k.prepared.Clear()
 		y := db.Catalog.NewYielder()
 		return parallel.Contain(func() error {
-			k.Prepared.Range(func(id, _ any) bool {
+			k.prepared.Range(func(id, _ any) bool {
 				y.Yield()
 				db.Preload(ctx, k, id.(string))
 				return ctx.Err() == nil
@@ -86,10 +86,10 @@ func (db *DB) AdoptPrepared(k, rehearsed *Kind) {
 
 // Preload loads a machine into the cache if it has a prepared state.
 func (db *DB) Preload(ctx context.Context, k *Kind, id string) {
-	if k.Prepared == nil {
+	if k.prepared == nil {
 		return
 	}
-	if _, ok := k.Prepared.Load(id); !ok {
+	if _, ok := k.prepared.Load(id); !ok {
 		return
 	}
 	if m, err := db.Acquire(ctx, k.At(id), callback.Library); err == nil { // Its next use reports an error.
@@ -101,16 +101,16 @@ func (db *DB) Preload(ctx context.Context, k *Kind, id string) {
 // after it. It returns nil if there is no prepared state, or the stored head does not confirm it.
 // Each prepared state is used at most once.
 func (db *DB) fromPrepared(ctx context.Context, k *Kind, id string) *RebuiltState {
-	if k.Prepared == nil {
+	if k.prepared == nil {
 		return nil
 	}
-	found, ok := k.Prepared.LoadAndDelete(id)
+	found, ok := k.prepared.LoadAndDelete(id)
 	if !ok {
 		return nil
 	}
-	p := found.(PreparedState)
-	a := NewAttempt(db, RebuildTarget{Kind: k, ID: id, To: engine.All})
-	defer a.Free()
+	p := found.(preparedState)
+	a := newAttempt(db, rebuildTarget{kind: k, id: id, to: engine.All})
+	defer a.free()
 	a.start(p.Source)
 	head, err := a.log.Head(ctx)
 	if err == nil {
@@ -123,11 +123,11 @@ func (db *DB) fromPrepared(ctx context.Context, k *Kind, id string) *RebuiltStat
 	p.Latest = a.out.Latest
 	a.out = p.RebuiltState
 	a.replay.St = p.St
-	a.replay.Unwalked = p.Unwalked
+	a.replay.unwalked = p.unwalked
 	a.replay.Applied = p.Applied
 	a.replay.ChainFrom(p.Seq, p.Head.Digest)
 	if p.Seq < head.Seq {
-		a.tail = p.Tail
+		a.tail = p.tail
 		if err := a.replayRest(ctx, a.log, attemptOptions{keepTail: true}); err != nil {
 			return nil
 		}
@@ -140,7 +140,7 @@ func (db *DB) fromPrepared(ctx context.Context, k *Kind, id string) *RebuiltStat
 }
 
 // canStartLoad reports whether a load may start at p. now holds the machine's stored head.
-func (p PreparedState) canStartLoad(k *Kind, now *RebuiltState) bool {
+func (p preparedState) canStartLoad(k *Kind, now *RebuiltState) bool {
 	h := &now.Latest
 	rewritten := p.Version().Rewrites != now.Version().Rewrites
 	otherMachine := p.Latest.Created != h.Created || p.Seq > now.Stored.Seq // with the same ID
@@ -158,6 +158,6 @@ func (p PreparedState) canStartLoad(k *Kind, now *RebuiltState) bool {
 	}
 	// A load would start at another snapshot, which holds what the old release has computed. The
 	// rehearsal does not prove that p is the same, because it cannot compare every move.
-	sameDigest := h.StateSeq == p.Seq && h.Version == k.Packed && h.State == p.Sum
+	sameDigest := h.StateSeq == p.Seq && h.Version == k.Packed && h.State == p.sum
 	return h.Snapshot == p.Seq && sameDigest
 }

@@ -34,10 +34,10 @@ type LogPages struct {
 	// it returns an error, reading stops.
 	Check func(error) error
 
-	BoundsSet  bool        // the fields below are set
+	boundsSet  bool        // the fields below are set
 	Version    LogVersion  // the log's version when the latest page was read
 	ParsedHead record.Head // its base is raised when a compaction is seen
-	Damage     error       // the head is corrupt, so the latest seq is unknown
+	damage     error       // the head is corrupt, so the latest seq is unknown
 	low, Top   uint64      // every seq in (low, top] must exist
 	next       uint64      // the seq expected next, in the direction of reading
 	returned   int         // the number of records returned, not counting gaps
@@ -60,7 +60,7 @@ func (db *DB) PagesOf(k *Kind, id string, want EventRange) *LogPages {
 // KnownBase returns the seq after which the log began when the latest page was read, or 0 if the head is
 // missing or corrupt.
 func (p *LogPages) KnownBase() uint64 {
-	if !p.BoundsSet || p.Damage != nil {
+	if !p.boundsSet || p.damage != nil {
 		return 0
 	}
 	return p.ParsedHead.Base
@@ -104,7 +104,7 @@ func (p *LogPages) page(ctx context.Context) (out []LogEntry, more bool, err err
 	if p.db.Closed.Load() {
 		return nil, false, savepoint.ErrClosed
 	}
-	if !p.BoundsSet {
+	if !p.boundsSet {
 		if err := p.begin(ctx); err != nil {
 			return nil, false, err
 		}
@@ -144,7 +144,7 @@ func (p *LogPages) page(ctx context.Context) (out []LogEntry, more bool, err err
 		p.Previous = previous
 		p.returned = returned
 		return nil, false, ErrRewritten
-	case err != nil || head.Err != nil || p.Damage != nil:
+	case err != nil || head.Err != nil || p.damage != nil:
 	case head.Number != p.Version.Number:
 		return nil, false, ErrPurged
 	case h.Parse(head.Bytes, p.Key) == nil:
@@ -152,7 +152,7 @@ func (p *LogPages) page(ctx context.Context) (out []LogEntry, more bool, err err
 		out = p.dropCompacted(h.Base, out)
 	}
 	if err == nil && !more && !p.full() {
-		err = p.Damage
+		err = p.damage
 	}
 	oldestLacksPredecessor := predecessorUnread || p.want.Newest
 	if err == nil && len(out) > 0 && oldestLacksPredecessor {
@@ -176,7 +176,7 @@ func (p *LogPages) begin(ctx context.Context) error {
 	if err == nil && !savepoint.KeepsEvents(p.Kind.Strategy) && p.ParsedHead.Base == head.Seq { // Otherwise there are records from an earlier strategy.
 		return fmt.Errorf("%w: a kind with strategy %s keeps no records", savepoint.ErrUnsupported, p.Kind.Strategy)
 	}
-	p.BoundsSet = true
+	p.boundsSet = true
 	p.Version = VersionOf(&head, &p.ParsedHead)
 	p.Top = p.want.To
 	if p.Top == 0 {
@@ -185,10 +185,10 @@ func (p *LogPages) begin(ctx context.Context) error {
 	if err == nil {
 		p.Top = min(p.Top, head.Seq)
 	} else {
-		p.Damage = &savepoint.CorruptError{Kind: p.Kind.Name, ID: p.ID, Part: "head", Seq: head.Seq, Why: err}
+		p.damage = &savepoint.CorruptError{Kind: p.Kind.Name, ID: p.ID, Part: "head", Seq: head.Seq, Why: err}
 		p.ParsedHead.Base = engine.All // No record is known to be missing.
 	}
-	if p.Damage == nil { // A write under SnapshotOnly moves the base and leaves earlier records stored.
+	if p.damage == nil { // A write under SnapshotOnly moves the base and leaves earlier records stored.
 		p.want.After = max(p.want.After, p.ParsedHead.Base)
 	}
 	p.low = max(p.want.After, p.ParsedHead.Base)

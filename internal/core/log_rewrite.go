@@ -57,12 +57,12 @@ func (db *DB) acquireIfSaved(ctx context.Context, k *Kind, id string) (*Machine,
 	if err != nil {
 		return nil, err
 	}
-	if m.Unsaved != nil && !m.Failed.Load() {
+	if m.unsaved != nil && !m.failed.Load() {
 		m.Release()
 		return nil, nil
 	}
 	err = m.AwaitQueued(ctx)
-	if err == nil && m.Failed.Load() {
+	if err == nil && m.failed.Load() {
 		err = db.forgetFailed(ctx, m)
 	}
 	if err == nil {
@@ -98,7 +98,7 @@ func (db *DB) Rewrite(ctx context.Context, at Address, r Rewriting) error {
 	var ack *Ack
 	defer func() { // Deferred because an application function may call runtime.Goexit.
 		if ack == nil && !r.DryRun {
-			db.Queue.Release()
+			db.queue.Release()
 		}
 		db.Release(m)
 	}()
@@ -128,19 +128,19 @@ func (db *DB) PushDraft(ctx context.Context, d *Draft, ack *Ack) (*Ack, error) {
 	}
 	migrated := d.first
 	d.publish(ack)
-	db.addWriteReport(ack, d.M, withFirst(migrated, d.Made.events))
+	db.addWriteReport(ack, d.M, withFirst(migrated, d.made.events))
 	d.M.setQueued(&w, ack)
 	ack.head = d.M.head()
 	ack.kind = d.M.Kind
 	ack.digest = digestAfter(&w, &d.M.H)
-	db.pushWrite(ack, d.M, w, d.Made.size)
+	db.pushWrite(ack, d.M, w, d.made.size)
 	return ack, nil
 }
 
 // PushHead queues a write that changes the history of a locked machine, but not its seq or state.
 // It returns ack.
 func (db *DB) PushHead(m *Machine, h *record.Head, w engine.Write, ack *Ack) *Ack {
-	writtenByOtherProcess := m.Known && (m.Queued != w.Seq || m.token.Token != w.Was)
+	writtenByOtherProcess := m.Known && (m.queued != w.Seq || m.token.Token != w.Was)
 	if writtenByOtherProcess {
 		m.Forget()
 	}
@@ -207,7 +207,7 @@ func (db *DB) amendLockedHead(ctx context.Context, m *Machine, amend func(h *rec
 	if err := m.AwaitQueued(ctx); err != nil {
 		return nil, err
 	}
-	if !m.Idle() || m.Failed.Load() {
+	if !m.idle() || m.failed.Load() {
 		return nil, nil
 	}
 	var h record.Head

@@ -35,7 +35,7 @@ type Machine struct {
 	decodedState
 	Seq     uint64
 	H       record.Head
-	Encoded encodedState // the second level of the cache
+	encoded encodedState // the second level of the cache
 	Keys    []KnownKey
 
 	queueState
@@ -69,7 +69,7 @@ type Machine struct {
 type machineFlags struct {
 	Known    bool // the machine is loaded: its fields up to keys are set
 	compared bool // the state in memory is the latest, even if other processes write
-	Gone     bool // evicted: a caller that waited for the lock must look it up again
+	gone     bool // evicted: a caller that waited for the lock must look it up again
 	written  bool // this process has added records since the machine entered memory
 
 	confirmed bool // DB.confirm has succeeded since the machine was loaded
@@ -87,7 +87,7 @@ type machineFlags struct {
 type decodedState struct {
 	epoch uint32 // the kindMutations epoch when live was created
 
-	Walked       bool // an event was applied to live since it was rebuilt or failed a check
+	walked       bool // an event was applied to live since it was rebuilt or failed a check
 	unwalked     bool // normalization was skipped since live was last known to be normalized
 	replayedTail bool // live was rebuilt from encoded since the last write
 
@@ -100,9 +100,9 @@ type decodedState struct {
 
 // queueState tracks this process's writes to a machine.
 type queueState struct {
-	Queued  uint64           // seq after the latest queued step, or of the engine's head if there is none
+	queued  uint64           // seq after the latest queued step, or of the engine's head if there is none
 	token   record.HeadToken // the token of that head
-	Unsaved *unsavedWrites   // nil if there are none
+	unsaved *unsavedWrites   // nil if there are none
 }
 
 // unsavedWrites holds the writes made by Go under SnapshotOnly that no queued step stores yet.
@@ -118,10 +118,10 @@ func NewMachine(k *Kind, id string) *Machine {
 
 // Acquire takes the lock, or returns an error as [callback.Lock.Acquire] does.
 func (m *Machine) Acquire(ctx context.Context, who *callback.Waiter) error {
-	if m.TryAcquire() {
+	if m.tryAcquire() {
 		return nil
 	}
-	if err := m.lock.Acquire(ctx, m.Kind.Callbacks, who); err != nil {
+	if err := m.lock.Acquire(ctx, m.Kind.callbacks, who); err != nil {
 		return fmt.Errorf("wait for %s %q: %w", m.Kind.Name, m.ID, err)
 	}
 	return nil
@@ -134,31 +134,31 @@ func (m *Machine) use(now int64) {
 	}
 }
 
-func (m *Machine) TryAcquire() bool { return m.lock.TryAcquire() }
+func (m *Machine) tryAcquire() bool { return m.lock.TryAcquire() }
 
 func (m *Machine) Release() { m.lock.Release() }
 
 // Exists reports whether the machine exists in the sense of IfSeq and Load.
 func (m *Machine) Exists() bool { return m.Seq > 0 && !m.H.Deleted }
 
-// Idle reports whether none of the machine's writes is queued or unsaved.
-func (m *Machine) Idle() bool { return m.pending.Load() == 0 && m.Unsaved == nil }
+// idle reports whether none of the machine's writes is queued or unsaved.
+func (m *Machine) idle() bool { return m.pending.Load() == 0 && m.unsaved == nil }
 
 // HasLiveState reports whether the live state of a locked machine may be used: it exists, the machine
 // is still cached, and none of its writes has failed.
-func (m *Machine) HasLiveState() bool { return m.Live != nil && !m.Gone && !m.Failed.Load() }
+func (m *Machine) HasLiveState() bool { return m.Live != nil && !m.gone && !m.failed.Load() }
 
 // IsDurable reports whether the latest record of a locked machine is durable.
-func (m *Machine) IsDurable() bool { return m.Durable.Load() >= m.Seq }
+func (m *Machine) IsDurable() bool { return m.durable.Load() >= m.Seq }
 
 // UnsavedAfter reports whether a locked machine has writes that are only in memory. They follow the
 // record queued.
-func (m *Machine) UnsavedAfter() (queued uint64, unsaved bool) { return m.Queued, m.Unsaved != nil }
+func (m *Machine) UnsavedAfter() (queued uint64, unsaved bool) { return m.queued, m.unsaved != nil }
 
 // head returns the public head at the latest record.
 func (m *Machine) head() savepoint.Head {
 	h := PublicHead(m.Kind, m.ID, m.Seq, &m.H)
-	if m.Durable.Load() == m.Seq {
+	if m.durable.Load() == m.Seq {
 		h.Pos = m.pos.Load()
 	}
 	if h.Upcast && m.Live != nil {
@@ -180,9 +180,9 @@ func PublicHead(k *Kind, id string, seq uint64, h *record.Head) savepoint.Head {
 // awaited returns the Ack of a write that resolves once the state in memory is durable.
 func (m *Machine) awaited() *Ack {
 	latest := m.latest.Load()
-	if m.Unsaved != nil {
-		latest = m.Unsaved.acks[len(m.Unsaved.acks)-1]
-	} else if m.Durable.Load() == m.Seq && m.pending.Load() == 0 {
+	if m.unsaved != nil {
+		latest = m.unsaved.acks[len(m.unsaved.acks)-1]
+	} else if m.durable.Load() == m.Seq && m.pending.Load() == 0 {
 		latest = nil
 	}
 	if latest == nil {
@@ -194,27 +194,27 @@ func (m *Machine) awaited() *Ack {
 // setQueued records that a step with the machine's latest state is about to be queued. w is the
 // machine's write in that step, and ack is the step's Ack.
 func (m *Machine) setQueued(w *engine.Write, ack *Ack) {
-	m.Queued = m.Seq
+	m.queued = m.Seq
 	m.token.Set(w.Token, m.H.Digest)
 	m.latest.Store(ack)
 }
 
 // addUnsaved adds the ack of a write that no step stores yet.
 func (m *Machine) addUnsaved(ack *Ack) {
-	if m.Unsaved == nil {
-		m.Unsaved = &unsavedWrites{}
+	if m.unsaved == nil {
+		m.unsaved = &unsavedWrites{}
 	}
-	m.Unsaved.acks = append(m.Unsaved.acks, ack)
+	m.unsaved.acks = append(m.unsaved.acks, ack)
 }
 
 // takeUnsaved returns the acks of the unsaved writes, for the step that stores
 // them, and stops the timer that would have saved them.
 func (m *Machine) takeUnsaved() []*Ack {
-	u := m.Unsaved
+	u := m.unsaved
 	if u == nil {
 		return nil
 	}
-	m.Unsaved = nil
+	m.unsaved = nil
 	if u.saver != nil {
 		u.saver.Stop()
 	}
@@ -229,7 +229,7 @@ func (m *Machine) Forget() {
 	m.H = record.Head{}
 	m.closedAt = 0
 	m.Live = nil
-	m.Encoded = encodedState{}
+	m.encoded = encodedState{}
 	m.Newer = nil
 	m.Keys = nil
 	m.snaps = nil
@@ -248,17 +248,17 @@ func (m *Machine) SetRebuilt(db *DB, r *RebuiltState) {
 	m.Origin = origins.Add(1)
 	m.Seq = r.Seq
 	m.H = r.Head
-	m.Queued = r.Seq
+	m.queued = r.Seq
 	m.Loaded = r.Seq
 	m.token.Set(r.Stored.Token, r.Latest.Digest)
-	m.setLive(r.St, r.Unwalked)
-	m.Encoded = encodedState{State: r.Enc, Seq: r.encSeq, Tail: r.Tail}
+	m.setLive(r.St, r.unwalked)
+	m.encoded = encodedState{state: r.enc, seq: r.encSeq, tail: r.tail}
 	m.Keys = r.Keys
 	m.damaged = r.damaged
 	m.dependsOn = r.ExternalSource()
 	m.Newer = r.newer
 	m.pos.Store(r.Pos)
-	m.Durable.Store(r.Seq)
+	m.durable.Store(r.Seq)
 	if r.Head.Version == m.Kind.Packed && !r.Head.Deleted && m.Seq > 0 {
 		if phase, err := db.PhaseOfRebuilt(m.Kind, m.ID, &m.Live); err == nil {
 			m.H.Phase = phase // The stored name may come from a newer version that was rolled back.
@@ -274,15 +274,15 @@ func (m *Machine) SetRecovering(s *RebuiltState) {
 	m.Known = true
 	m.Seq = s.Stored.Seq
 	m.H = s.Latest
-	m.Queued = s.Stored.Seq
+	m.queued = s.Stored.Seq
 	m.Loaded = s.Stored.Seq
 	m.token.Set(s.Stored.Token, s.Latest.Digest)
 	m.Live = s.St
-	m.Encoded = encodedState{State: s.Enc, Seq: s.encSeq}
+	m.encoded = encodedState{state: s.enc, seq: s.encSeq}
 	m.Keys = s.Keys
 	m.damaged = s.damaged
 	m.pos.Store(s.Stored.Pos)
-	m.Durable.Store(s.Stored.Seq)
+	m.durable.Store(s.Stored.Seq)
 	m.foundEnded = m.Kind.Ended(&m.H)
 }
 
@@ -304,7 +304,7 @@ func (m *Machine) replayLive() (applied uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	m.setLive(r.St, r.Unwalked)
+	m.setLive(r.St, r.unwalked)
 	m.replayedTail = true
 	return r.Applied, nil
 }
@@ -313,18 +313,18 @@ func (m *Machine) replayLive() (applied uint64, err error) {
 func (m *Machine) setLive(st any, unwalked bool) {
 	m.Live = st
 	m.liveBytes = 0
-	m.Walked = false
+	m.walked = false
 	m.unwalked = unwalked
 	m.unproven = false
 }
 
 // Replayed returns a replay of encoded, which ends at the machine's latest record.
 func (m *Machine) Replayed() (*Replay, error) {
-	r := &Replay{Kind: m.Kind, ID: m.ID}
-	if err := r.Begin(m.Encoded.Seq, m.Encoded.State); err != nil {
+	r := &Replay{kind: m.Kind, id: m.ID}
+	if err := r.Begin(m.encoded.seq, m.encoded.state); err != nil {
 		return nil, err
 	}
-	if err := r.ApplyTail(len(m.Encoded.Tail.Ends), m.Encoded.Tail.Record); err != nil {
+	if err := r.applyTail(len(m.encoded.tail.ends), m.encoded.tail.Record); err != nil {
 		return nil, err
 	}
 	return r, nil
@@ -336,7 +336,7 @@ func (m *Machine) trim(db *DB) {
 	if m.Live == nil {
 		return
 	}
-	due := len(m.Encoded.Tail.bytes) > max(minTail, longestTail(m.Encoded.State))
+	due := len(m.encoded.tail.bytes) > max(minTail, longestTail(m.encoded.state))
 	if !due {
 		due = m.slowTail()
 	}
@@ -347,7 +347,7 @@ func (m *Machine) trim(db *DB) {
 	if err != nil || !m.resumable() {
 		return // The records can still reproduce the state.
 	}
-	m.Encoded = encodedState{State: state, Seq: m.Seq}
+	m.encoded = encodedState{state: state, seq: m.Seq}
 }
 
 // resumable reports whether a replay of later records may start from an encoding of the live state.
@@ -367,7 +367,7 @@ type machineSize struct{ live, encoded int64 }
 
 // The sizes of a machine's parts, in bytes.
 var (
-	MachineBytes  = codec.Allocated(int64(reflect.TypeFor[Machine]().Size())) + 64 // including its entry in kind.machines
+	machineBytes  = codec.Allocated(int64(reflect.TypeFor[Machine]().Size())) + 64 // including its entry in kind.machines
 	liveHeadBytes = int64(reflect.TypeFor[savepoint.Head]().Size())                // the part of a State other than its value
 	ackBytes      = codec.Allocated(int64(reflect.TypeFor[Ack]().Size()))
 )
@@ -378,12 +378,12 @@ var minGrown = threshold.New[int64]("savepoint.minGrown", 1<<10, 0)
 // size returns the machine's estimated memory use. It measures the live state again only if much
 // has been written since the last measurement; see liveBytes.
 func (m *Machine) size() (s machineSize) {
-	s.encoded = MachineBytes + codec.Allocated(int64(len(m.Key))) +
-		codec.Allocated(int64(cap(m.Encoded.State))) + m.Encoded.Tail.Size()
+	s.encoded = machineBytes + codec.Allocated(int64(len(m.Key))) +
+		codec.Allocated(int64(cap(m.encoded.state))) + m.encoded.tail.size()
 	if m.snaps != nil {
 		s.encoded += 24 + codec.Allocated(int64(cap(m.snaps.All))*int64(reflect.TypeFor[snapshots.Entry]().Size()))
 	}
-	s.encoded += SizeOfKeys(m.Keys) + int64(m.Newer.Size())
+	s.encoded += sizeOfKeys(m.Keys) + int64(m.Newer.Size())
 	if m.Live != nil {
 		if m.liveBytes == 0 || m.grown >= max(m.liveBytes/4, minGrown) {
 			m.liveBytes = liveHeadBytes + codec.MemoryOf(m.Kind.Value(m.Live))

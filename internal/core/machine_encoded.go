@@ -10,19 +10,19 @@ import (
 // encodedState is an encoded state and the records after it. Replaying them produces the machine's
 // latest state.
 type encodedState struct {
-	State []byte
-	Seq   uint64 // the seq of state
-	Tail  Tail
+	state []byte
+	seq   uint64 // the seq of state
+	tail  Tail
 }
 
-// Current reports whether e.state is the state at seq, with no records after it.
-func (e *encodedState) Current(seq uint64) bool { return e.Seq == seq && len(e.Tail.Ends) == 0 }
+// current reports whether e.state is the state at seq, with no records after it.
+func (e *encodedState) current(seq uint64) bool { return e.seq == seq && len(e.tail.ends) == 0 }
 
 // reset makes state, at seq, the encoded state and drops all records. It keeps
 // the tail's memory.
 func (e *encodedState) reset(state []byte, seq uint64) {
-	e.State, e.Seq = state, seq
-	e.Tail.reset()
+	e.state, e.seq = state, seq
+	e.tail.reset()
 }
 
 // minTail is how many bytes of records an encodedState may always hold, however small its state is;
@@ -37,7 +37,7 @@ var maxLongTail = threshold.New("savepoint.maxLongTail", 1<<30, 64)
 // collector should not have to trace each of them.
 type Tail struct {
 	bytes []byte
-	Ends  []uint32 // where each record ends in bytes
+	ends  []uint32 // where each record ends in bytes
 }
 
 // The initial capacity of a tail, enough for a few events.
@@ -46,13 +46,13 @@ const (
 	firstEnds  = 8
 )
 
-// Add copies a record to the end and returns the copy.
-func (t *Tail) Add(b []byte) []byte {
+// add copies a record to the end and returns the copy.
+func (t *Tail) add(b []byte) []byte {
 	from := len(t.bytes)
 	t.bytes = withRoom(t.bytes, len(b), firstBytes)
-	t.Ends = withRoom(t.Ends, 1, firstEnds)
+	t.ends = withRoom(t.ends, 1, firstEnds)
 	t.bytes = append(t.bytes, b...)
-	t.Ends = append(t.Ends, uint32(len(t.bytes)))
+	t.ends = append(t.ends, uint32(len(t.bytes)))
 	return t.bytes[from:]
 }
 
@@ -74,25 +74,25 @@ func withRoom[T any](b []T, n, first int) []T {
 // Record returns the record at index i. The result aliases the tail's memory.
 func (t *Tail) Record(i int) []byte {
 	var from uint32
-	end := t.Ends[i]
+	end := t.ends[i]
 	if i > 0 {
-		from = t.Ends[i-1]
+		from = t.ends[i-1]
 	}
 	return t.bytes[from:end:end]
 }
 
 // Len returns the number of records.
-func (t *Tail) Len() int { return len(t.Ends) }
+func (t *Tail) Len() int { return len(t.ends) }
 
 // reset drops all records and keeps the memory.
 func (t *Tail) reset() {
 	t.bytes = t.bytes[:0]
-	t.Ends = t.Ends[:0]
+	t.ends = t.ends[:0]
 }
 
 // clone returns a copy with no spare capacity.
 func (t *Tail) clone() Tail {
-	return Tail{slices.Clip(slices.Clone(t.bytes)), slices.Clip(slices.Clone(t.Ends))}
+	return Tail{slices.Clip(slices.Clone(t.bytes)), slices.Clip(slices.Clone(t.ends))}
 }
 
 // clip frees the spare capacity if that is more than half of the buffer.
@@ -102,7 +102,7 @@ func (t *Tail) clip() {
 	}
 }
 
-// Size is the number of bytes that the tail occupies.
-func (t *Tail) Size() int64 {
-	return codec.Allocated(int64(cap(t.bytes))) + codec.Allocated(4*int64(cap(t.Ends)))
+// size is the number of bytes that the tail occupies.
+func (t *Tail) size() int64 {
+	return codec.Allocated(int64(cap(t.bytes))) + codec.Allocated(4*int64(cap(t.ends)))
 }

@@ -26,11 +26,11 @@ import (
 
 // New returns a database that has no engine yet. opt must have its defaults.
 func New(path string, opt config.Options, above Upcalls, doc savepoint.PublicDoc) *DB {
-	db := &DB{Path: path, Opt: opt, Above: above, Doc: doc}
-	db.Quarantine = quarantine.New()
+	db := &DB{Path: path, Opt: opt, above: above, Doc: doc}
+	db.quarantine = quarantine.New()
 	db.File = beside.Locate(atomicfile.Abs(path))
-	db.Dir = filepath.Dir(db.File.Home())
-	db.Logs, db.Log = async.NewLog(opt.Logger)
+	db.dir = filepath.Dir(db.File.Home())
+	db.logs, db.Log = async.NewLog(opt.Logger)
 	db.Opt.Logger = db.Log // also for the engine
 	db.Tasks = task.NewGroup(db.Log)
 	db.Background = db.Tasks.Context()
@@ -45,9 +45,9 @@ func (db *DB) UseEngine() error {
 	if r, ok := contract.As[engine.Reporter](db.Eng); ok {
 		db.Report = r.OpenReport()
 	}
-	db.Metrics = NewMetrics()
-	db.Metrics.Size.Local = db.Opt.Engine == nil
-	return db.ReadEras()
+	db.Metrics = newMetrics()
+	db.Metrics.size.Local = db.Opt.Engine == nil
+	return db.readEras()
 }
 
 // openNotes sets db.Notes.
@@ -66,13 +66,13 @@ func (db *DB) openNotes() {
 // Start starts the cache and the committer. The services must exist by then.
 func (db *DB) Start() {
 	db.Committing, db.EndCommits = context.WithCancel(context.Background())
-	db.Timeout = NewEngineTimeout(db.Eng)
-	db.Outdated = outdated.NewTracker(db.Tasks, db.Log)
-	db.Health = health.New(db.Opt.Health, db.Metrics.Start)
+	db.Timeout = newEngineTimeout(db.Eng)
+	db.outdated = outdated.NewTracker(db.Tasks, db.Log)
+	db.Health = health.New(db.Opt.Health, db.Metrics.start)
 	db.Kinds.init(db)
-	db.Cache = NewCache(db.Opt.Cache, db.KeepSums)
+	db.Cache = newCache(db.Opt.Cache, db.keepSums)
 	db.Hooks = hooks.New(db.Opt.Hooks, db.Log)
-	db.Committer.Env = db.CommitEnv()
-	db.Committer.Began = db.Metrics.Start
-	db.Queue = queue.New(db.Opt.Queue, db.Opt.QueueBytes, db.Committer.CommitGroup)
+	db.committer.env = db.commitEnv()
+	db.committer.began = db.Metrics.start
+	db.queue = queue.New(db.Opt.Queue, db.Opt.QueueBytes, db.committer.commitGroup)
 }

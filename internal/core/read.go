@@ -33,8 +33,8 @@ func (db *DB) LoadCopy(ctx context.Context, at Address) (st any, err error) {
 // CopyLatest returns the latest state of a locked machine, either as a new *State[S] or encoded.
 // The caller must not modify enc.
 func (m *Machine) CopyLatest() (st any, enc []byte, err error) {
-	if m.Encoded.Current(m.Seq) { // The live state may have a mutation that no sample has found.
-		return nil, m.Encoded.State, nil
+	if m.encoded.current(m.Seq) { // The live state may have a mutation that no sample has found.
+		return nil, m.encoded.state, nil
 	}
 	st = m.Kind.Clone(m.Live)
 	if st != nil {
@@ -164,9 +164,9 @@ func (db *DB) viewOnce(ctx context.Context, at Address, fn any, start time.Time)
 			*st = m.head()
 		}
 		head := *st
-		db.lendToView(m, !start.IsZero()).To(Borrower{Function: "the callback of a View", Which: fn}, func() { err = m.Kind.View(fn, live) })
+		db.lendToView(m, !start.IsZero()).to(borrower{function: "the callback of a View", which: fn}, func() { err = m.Kind.View(fn, live) })
 		*st = head
-		if err != nil && db.Opt.Shared && m.Unsaved != nil { // Nothing else compares this state with the stored one.
+		if err != nil && db.Opt.Shared && m.unsaved != nil { // Nothing else compares this state with the stored one.
 			if stale := db.recheck(ctx, m); stale != nil {
 				return stale
 			}

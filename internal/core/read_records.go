@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/statedoc"
 )
 
-// ReadEvents yields the records of a machine, decoded with decode.
-func (db *DB) ReadEvents(ctx context.Context, at Address, r EventRange, decode func(*LogPages, *LogEntry) (savepoint.AnyRecord, error), yield func(savepoint.AnyRecord, error) bool) {
+// readEvents yields the records of a machine, decoded with decode.
+func (db *DB) readEvents(ctx context.Context, at Address, r EventRange, decode func(*LogPages, *LogEntry) (savepoint.AnyRecord, error), yield func(savepoint.AnyRecord, error) bool) {
 	_, err := db.AwaitDurable(ctx, at.Kind, at.ID)
 	if err == nil {
 		log := db.PagesOf(at.Kind, at.ID, r)
@@ -23,6 +23,16 @@ func (db *DB) ReadEvents(ctx context.Context, at Address, r EventRange, decode f
 	if err != nil && !errors.Is(err, engine.Stop) {
 		yield(savepoint.AnyRecord{}, savepoint.Outwardf("events of %s %.60q: %w", at.Kind.Name, at.ID, err))
 	}
+}
+
+// Events implements Store.Events.
+func (db *DB) Events(ctx context.Context, k *Kind, id string, r EventRange, yield func(savepoint.AnyRecord, error) bool) {
+	db.readEvents(ctx, k.At(id), r, (*LogPages).Entry, yield)
+}
+
+// AnyEvents implements DB.Events.
+func (db *DB) AnyEvents(ctx context.Context, kind, id string, r EventRange, yield func(savepoint.AnyRecord, error) bool) {
+	db.readEvents(ctx, db.Kinds.FindOrStub(kind).At(id), r, (*LogPages).anyEntry, yield)
 }
 
 // Records yields each record, decoded with decode, and each gap as an error. It returns engine.Stop
@@ -43,8 +53,8 @@ func (p *LogPages) Entry(e *LogEntry) (savepoint.AnyRecord, error) {
 	return p.upcaster.Record(e.Seq, e.Pos, &e.Env)
 }
 
-// AnyEntry is like entry, but also works for a kind that is not registered; see DB.decodeRecord.
-func (p *LogPages) AnyEntry(e *LogEntry) (savepoint.AnyRecord, error) {
+// anyEntry is like entry, but also works for a kind that is not registered; see DB.decodeRecord.
+func (p *LogPages) anyEntry(e *LogEntry) (savepoint.AnyRecord, error) {
 	if p.asked != nil {
 		p.asked.Record = e.Env
 	}
@@ -109,7 +119,7 @@ func (db *DB) DecodeRecord(name, id string, seq, pos uint64, env *record.Envelop
 
 // DocumentRecord returns the record in an envelope, with the stored document as its event.
 func (db *DB) DocumentRecord(name, id string, seq, pos uint64, env *record.Envelope) (out savepoint.AnyRecord, err error) {
-	k := &Kind{KindNames: KindNames{Name: name}, Packed: env.Version}
+	k := &Kind{kindNames: kindNames{Name: name}, Packed: env.Version}
 	out.Meta = MetaOf(k, id, seq, pos, env)
 	if len(env.Payload) == 0 {
 		return out, nil

@@ -11,45 +11,45 @@ import (
 // This file supports replicas: the private copies of a state that watchers advance by themselves.
 
 // AddViewers changes the number of subscriptions that package view has for the kind.
-func (k *Kind) AddViewers(n int32) { k.Viewed.Add(n) }
+func (k *Kind) AddViewers(n int32) { k.viewed.Add(n) }
 
 // ReplaysExactly reports whether applying records to a copy of a live state can be trusted to
 // produce the next live state. SnapshotOnly does not require a deterministic Apply.
 func (k *Kind) ReplaysExactly() bool {
-	return savepoint.KeepsEvents(k.Strategy) && !k.Determinism.Unsteady.Load() &&
-		!k.Normal.Disproved.Load() && !k.Mutations.Found.Load()
+	return savepoint.KeepsEvents(k.Strategy) && !k.determinism.unsteady.Load() &&
+		!k.normal.disproved.Load() && !k.mutations.found.Load()
 }
 
 // CanClone reports whether the kind has a faster way to copy a state than decoding it.
-func (k *Kind) CanClone() bool { return k.Cloner != nil }
+func (k *Kind) CanClone() bool { return k.cloner != nil }
 
 // RecentRecords returns a copy of the records after seq that a locked machine has in memory. It has
 // all records after the seq oldest.
 func (m *Machine) RecentRecords(seq uint64) (records Tail, oldest uint64) {
-	for i := range m.Encoded.Tail.Len() {
-		if m.Encoded.Seq+uint64(i) >= seq {
-			records.Add(m.Encoded.Tail.Record(i))
+	for i := range m.encoded.tail.Len() {
+		if m.encoded.seq+uint64(i) >= seq {
+			records.add(m.encoded.tail.Record(i))
 		}
 	}
-	return records, m.Encoded.Seq
+	return records, m.encoded.seq
 }
 
 // AdvanceReplica applies the next n records of a machine to a replica. at(i) returns the i-th of
 // them. After an error, the replica is unusable.
 func (k *Kind) AdvanceReplica(id string, r *bridge.Replica, n int, at func(int) []byte) error {
-	p := Replay{Kind: k, ID: id, St: r.State, Seq: r.Seq, Unwalked: r.Unwalked}
+	p := Replay{kind: k, id: id, St: r.State, Seq: r.Seq, unwalked: r.Unwalked}
 	marks, _ := r.Marks.(*WalkMarks) // Without them, each event would cost two walks.
 	if marks == nil {
 		marks = new(WalkMarks)
 	}
-	p.Marks, r.Marks = *marks, nil
-	if err := p.ApplyTail(n, at); err != nil {
+	p.marks, r.Marks = *marks, nil
+	if err := p.applyTail(n, at); err != nil {
 		return err
 	}
-	*marks, r.Marks = p.Marks, marks
+	*marks, r.Marks = p.marks, marks
 	r.State = p.St
 	r.Seq = p.Seq
-	r.Unwalked = p.Unwalked
+	r.Unwalked = p.unwalked
 	return nil
 }
 
@@ -58,8 +58,8 @@ func (k *Kind) AdvanceReplica(id string, r *bridge.Replica, n int, at func(int) 
 // more often, because see gets only copies.
 func (db *DB) ReportSeeModified(k *Kind, id string, see *bridge.Reader, field, detail string) {
 	see.Caught.Store(true)
-	by := Borrower{Function: "the see function of a view", Which: see.Func}
-	if db.Metrics.Mutations.Add(k, id, by, field) {
+	by := borrower{function: "the see function of a view", which: see.Func}
+	if db.Metrics.mutations.add(k, id, by, field) {
 		db.Log.Error(fmt.Sprintf("%s changes %s of a %s: %s; each further call gets a new copy; copy slices and maps before you modify them",
 			by, cmp.Or(field, "the state"), k.Name, detail), "kind", k.Name, "id", id)
 	}

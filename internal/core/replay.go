@@ -15,8 +15,8 @@ import (
 // For each record, the caller calls either next, which applies the record, or pass, which advances
 // past it without applying it.
 type Replay struct {
-	Kind *Kind
-	ID   string
+	kind *Kind
+	id   string
 
 	St   any            // *State[S], after record seq
 	Seq  uint64         // the latest record that was applied or passed
@@ -27,11 +27,11 @@ type Replay struct {
 
 	OlderBranch
 
-	Unwalked bool // the latest event skipped its walk, so st may not be normalized
-	Marks    WalkMarks
+	unwalked bool // the latest event skipped its walk, so st may not be normalized
+	marks    WalkMarks
 
-	Chain   record.Chain // the digest of the records up to seq, if chained
-	Chained bool
+	chain   record.Chain // the digest of the records up to seq, if chained
+	chained bool
 
 	events   eventDecoder
 	Typ      *EventType // of the latest event
@@ -48,17 +48,17 @@ type OlderBranch struct {
 }
 
 // Replay returns a replay of a machine. Start gives it its first state.
-func (k *Kind) Replay(id string) Replay { return Replay{Kind: k, ID: id} }
+func (k *Kind) Replay(id string) Replay { return Replay{kind: k, id: id} }
 
 // Begin starts the replay from enc, the encoded state after record seq.
 func (r *Replay) Begin(seq uint64, enc []byte) error {
-	st, err := r.Kind.Decode(enc)
+	st, err := r.kind.Decode(enc)
 	if err != nil {
 		return fmt.Errorf("decode the state at seq %d: %w", seq, err)
 	}
 	r.St = st
 	r.Seq = seq
-	r.Unwalked = false
+	r.unwalked = false
 	r.Converted = nil
 	r.Applied = 0
 	return nil
@@ -74,7 +74,7 @@ func (r *Replay) Start(s *record.Snapshot) error {
 		err = r.preferNewer(s.Seq, s.Newer)
 	}
 	if err != nil {
-		return Corrupt(r.Kind, r.ID, "snapshot", s.Seq, err)
+		return Corrupt(r.kind, r.id, "snapshot", s.Seq, err)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func (r *Replay) Start(s *record.Snapshot) error {
 // preferNewer replaces the state after record seq by n, the state from which a rollback has made
 // it. n may be nil. If the rollback has lost nothing, the result of a corrected Up stays.
 func (r *Replay) preferNewer(seq uint64, n *record.Newer) error {
-	k := r.Kind
+	k := r.kind
 	if n == nil || n.TakenBack != 0 {
 		return nil
 	}
@@ -117,20 +117,20 @@ func (r *Replay) ContinueAs(version uint64) {
 // ChainFrom makes the replay track the digest of the records, starting from d after record seq.
 func (r *Replay) ChainFrom(seq uint64, d record.Digest) {
 	r.Seq = seq
-	r.Chained = true
-	r.Chain.Begin(d)
+	r.chained = true
+	r.chain.Begin(d)
 }
 
 // Digest returns the digest of the records so far; see ChainFrom.
-func (r *Replay) Digest() record.Digest { return r.Chain.At() }
+func (r *Replay) Digest() record.Digest { return r.chain.At() }
 
 // Contradicts reports whether the digest of the records so far is known, and is not d. After a gap
 // it is unknown.
-func (r *Replay) Contradicts(d record.Digest) bool { return r.Chained && r.Digest() != d }
+func (r *Replay) Contradicts(d record.Digest) bool { return r.chained && r.Digest() != d }
 
 // UpcasterFor returns the upcaster of the replay's machine.
 func (r *Replay) UpcasterFor() *Upcaster {
-	r.upcaster.Kind, r.upcaster.ID = r.Kind, r.ID
+	r.upcaster.Kind, r.upcaster.ID = r.kind, r.id
 	return &r.upcaster
 }
 
@@ -146,7 +146,7 @@ func (r *Replay) Run(ctx context.Context, log StoredLog, want machinelog.Range, 
 	_, err := log.Walk(ctx, want.Complete(), func(e *machinelog.Entry) error {
 		switch {
 		case e.GivenUp:
-			r.Chained = false // their bytes may be lost
+			r.chained = false // their bytes may be lost
 			return nil
 		case e.Err != nil:
 			return log.Lost(e)
@@ -163,7 +163,7 @@ func (r *Replay) Run(ctx context.Context, log StoredLog, want machinelog.Range, 
 // Next applies a record.
 func (r *Replay) Next(e *machinelog.Entry) error {
 	if err := r.Apply(e.Seq, e.Record); err != nil {
-		return Corrupt(r.Kind, r.ID, "event", e.Seq, fmt.Errorf("record %d (%s): %w", e.Seq, e.Record.Name, err))
+		return Corrupt(r.kind, r.id, "event", e.Seq, fmt.Errorf("record %d (%s): %w", e.Seq, e.Record.Name, err))
 	}
 	return r.Pass(e)
 }
@@ -174,15 +174,15 @@ func (r *Replay) Pass(e *machinelog.Entry) error {
 	if e.Record != nil && r.Name != e.Record.Name {
 		r.Name = e.Record.Name
 	}
-	if r.Chained {
-		r.Chain.Next(e.Bytes)
+	if r.chained {
+		r.chain.Next(e.Bytes)
 	}
 	return nil
 }
 
-// ApplyTail applies the n records that follow the replay's state. They are held in memory, so none
+// applyTail applies the n records that follow the replay's state. They are held in memory, so none
 // can be missing. at(i) returns the encoded bytes of the i-th record.
-func (r *Replay) ApplyTail(n int, at func(int) []byte) error {
+func (r *Replay) applyTail(n int, at func(int) []byte) error {
 	var env record.Envelope
 	r.older.deferred = true
 	defer func() { r.older.deferred = false }()
@@ -210,13 +210,13 @@ func (r *Replay) Apply(seq uint64, e *record.Envelope) error {
 		if err != nil {
 			return err
 		}
-		st, err := r.Kind.Decode(payload)
+		st, err := r.kind.Decode(payload)
 		if err != nil {
 			return err
 		}
 		r.St = st
 		r.older.doc = nil
-		r.Unwalked = false
+		r.unwalked = false
 		r.Applied = 0
 		return r.preferNewer(seq, e.Newer)
 	case record.Deleted, record.Marked:
@@ -225,14 +225,14 @@ func (r *Replay) Apply(seq uint64, e *record.Envelope) error {
 	if r.Applied == 0 {
 		r.Applied = seq
 	}
-	if k := r.Kind; k.Patched != nil {
+	if k := r.kind; k.Patched != nil {
 		// Without the types, a minor version that has no migration continues the older patches.
 		continuesOlder := k.Untyped() && r.older.seq > 0
 		if k.Upcasts(e.Version) || continuesOlder {
 			return r.applyOlderPatch(seq, e)
 		}
 	}
-	if e.Version != r.Kind.Packed {
+	if e.Version != r.kind.Packed {
 		var err error
 		name, payload, err = r.UpcasterFor().event(seq, e.Version, name, payload)
 		if err != nil {
@@ -243,22 +243,22 @@ func (r *Replay) Apply(seq uint64, e *record.Envelope) error {
 		}
 	}
 	if r.Typ == nil || r.Typ.Name != name {
-		r.Typ = r.Kind.Types[name]
+		r.Typ = r.kind.Types[name]
 		if r.Typ == nil {
-			if err := r.Kind.NewerEvent(name); err != nil {
+			if err := r.kind.NewerEvent(name); err != nil {
 				return err
 			}
-			return ProgramFault{fmt.Errorf("kind %q has no event %q", r.Kind.Name, name)}
+			return ProgramFault{fmt.Errorf("kind %q has no event %q", r.kind.Name, name)}
 		}
 	}
 	ev, err := r.events.decode(r.Typ, payload)
 	if err != nil {
 		return err
 	}
-	setMeta(&r.meta, r.Kind.Name, r.ID, seq, e)
+	setMeta(&r.meta, r.kind.Name, r.id, seq, e)
 	r.meta.To = r.meta.From
 	r.meta.Name = name
-	r.meta.Upcast = r.Kind.Upcasts(e.Version)
+	r.meta.Upcast = r.kind.Upcasts(e.Version)
 	if savepoint.DrawsOf(&r.meta) == nil {
 		savepoint.SetDraws(&r.meta, new(savepoint.Draws))
 	}
@@ -299,7 +299,7 @@ func (d *eventDecoder) decode(t *EventType, payload []byte) (any, error) {
 	}
 	if d.typ != t {
 		d.typ = t
-		d.Drop = t.Drop
+		d.Drop = t.drop
 	}
 	if err := d.Unmarshal(payload, ev); err != nil {
 		return nil, fmt.Errorf("decode event %q: %w", t.Name, err)

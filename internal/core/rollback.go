@@ -77,12 +77,12 @@ func (d *Draft) IgnoreRollback() { d.Back = nil }
 func (d *Draft) EndWithOlder(env *record.Envelope) error {
 	d.key.final = new(d.newKey(nil).Key)
 	d.key.final.Seq++ // See extendKey.
-	if err := d.AddState(env, d.M.Live, d.Snaps.Encoded, false); err != nil {
+	if err := d.AddState(env, d.M.Live, d.snaps.encoded, false); err != nil {
 		return err
 	}
 	if d.M.Kind.Strategy != savepoint.EventSourced {
-		d.Snaps.saved = false
-		d.StateSnapshot(env.Version, env.Payload, cmp.Or(d.Snaps.because, record.Migrated), nil)
+		d.snaps.saved = false
+		d.StateSnapshot(env.Version, env.Payload, cmp.Or(d.snaps.because, record.Migrated), nil)
 	}
 	return nil
 }

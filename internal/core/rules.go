@@ -59,7 +59,7 @@ func (db *DB) WarnUnconfirmed(k *Kind, id string, s *RebuiltState) {
 // release would have to replay. With Options.Shared, releases run side by side, so no snapshot
 // separates their moves.
 func (db *DB) StoresTails(k *Kind) bool {
-	return k.StoresResults() && k.Policy.OnClose == savepoint.On && !k.Untyped() && !db.Opt.Shared
+	return k.StoresResults() && k.policy.OnClose == savepoint.On && !k.Untyped() && !db.Opt.Shared
 }
 
 // PlayedHere reports whether this process has written the record with the given position and
@@ -75,9 +75,9 @@ func (m *Machine) noteTail() {
 	if tails == nil || !m.Known || !m.written {
 		return
 	}
-	if m.Failed.Load() { // The state in memory does not show what is stored.
+	if m.failed.Load() { // The state in memory does not show what is stored.
 		tails.Add(m.ID)
-	} else if m.Exists() && m.SnapshotAtClose() {
+	} else if m.Exists() && m.snapshotAtClose() {
 		tails.Add(m.ID)
 	}
 }

@@ -20,7 +20,7 @@ func (db *DB) SaveState(ctx context.Context, at Address, state any, opts []savep
 			return h, err
 		}
 		base.lookedUp = true // No lock is needed, because the state at a given seq never changes.
-		st, err := db.Above.StateAt(ctx, db, at, c.Want)
+		st, err := db.above.StateAt(ctx, db, at, c.Want)
 		base.err = err
 		if err == nil {
 			base.value = at.Kind.Value(st)

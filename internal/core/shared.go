@@ -21,8 +21,8 @@ func (db *DB) recheck(ctx context.Context, m *Machine) error {
 	if err := m.AwaitQueued(ctx); err != nil {
 		return err
 	}
-	if m.Failed.Load() && !m.raced.Load() {
-		return ErrEarlierFailed
+	if m.failed.Load() && !m.raced.Load() {
+		return errEarlierFailed
 	}
 	start := time.Now()
 	head, err := db.LogAt(m.Key).Head(ctx)
@@ -30,14 +30,14 @@ func (db *DB) recheck(ctx context.Context, m *Machine) error {
 		db.Timeout.readEnded(ctx, start, err)
 		return err
 	}
-	headUnchanged := err == nil && head.Seq == m.Queued && head.Token == m.token.Token
-	if headUnchanged && !m.Failed.Load() {
+	headUnchanged := err == nil && head.Seq == m.queued && head.Token == m.token.Token
+	if headUnchanged && !m.failed.Load() {
 		return nil
 	}
-	conflict := &savepoint.ConflictError{Kind: m.Kind.Name, ID: m.ID, Want: m.Queued, Have: head.Seq, Other: head.Seq == m.Queued}
+	conflict := &savepoint.ConflictError{Kind: m.Kind.Name, ID: m.ID, Want: m.queued, Have: head.Seq, Other: head.Seq == m.queued}
 	hadUnsaved := db.failUnsaved(m, conflict) // They can never be stored.
 	if hadUnsaved {
-		m.Failed.Store(true)
+		m.failed.Store(true)
 	}
 	return racedError{conflict}
 }
@@ -82,7 +82,7 @@ func (db *DB) sharesEngine() bool { return db.Opt.Shared && db.Opt.Engine != nil
 // unconfirmed reports whether a failover could lose the records from which a locked machine was
 // loaded. A database server may show the write of another process before a standby has received it.
 func (db *DB) unconfirmed(m *Machine) bool {
-	return db.sharesEngine() && m.Loaded > 0 && !m.confirmed && m.Durable.Load() <= m.Loaded
+	return db.sharesEngine() && m.Loaded > 0 && !m.confirmed && m.durable.Load() <= m.Loaded
 }
 
 // confirm returns result once the state of a locked machine is known to be durable, or else a
@@ -94,7 +94,7 @@ func (db *DB) confirm(ctx context.Context, m *Machine, result *Ack) *Ack {
 	ack := NewAck(OpFlush, time.Now())
 	ack.kind = m.Kind
 	db.push(&step{ack: ack, writes: []engine.Write{absenceCheck(m.Kind.KeyOf(""))}}, 0) // No ID is empty.
-	err := m.Kind.Timeout.limit(ctx, ack.await)
+	err := m.Kind.timeout.limit(ctx, ack.await)
 	if err == nil {
 		err = ack.err
 	}

@@ -45,7 +45,7 @@ func (db *DB) MarkOutdated(ctx context.Context, k *Kind, id string, latest bool,
 	case err != nil && !Rebuildable(err):
 		return err
 	case newer:
-		return db.Outdated.Mark(k.Name, kept, why, still)
+		return db.outdated.Mark(k.Name, kept, why, still)
 	}
 	return why
 }

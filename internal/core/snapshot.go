@@ -24,10 +24,10 @@ func (d *Draft) lastSnapshot() int64 {
 type draftSnapshots struct {
 	made     []engine.Snapshot
 	drop     []uint64         // seqs of stored snapshots to remove
-	Encoded  []byte           // the state at the draft's seq, if it was encoded for a snapshot
+	encoded  []byte           // the state at the draft's seq, if it was encoded for a snapshot
 	asStored []byte           // what the snapshot holds instead; see prepareSnapshot
 	before   *snapshots.Index // the machine's index before the draft
-	Current  bool             // a snapshot at the draft's seq is in made
+	current  bool             // a snapshot at the draft's seq is in made
 	optional bool             // the policy's snapshot is skipped if the state violates Kind.Normalized
 	based    bool             // the base of a new log is in made
 	saved    bool             // the snapshot replaces a base that stands for a revision
@@ -61,15 +61,15 @@ func (d *Draft) ReplaceSnapshot(ctx context.Context, reason string, tags []strin
 			old := &d.M.snaps.All[i]
 			tags = slices.Sorted(slices.Values(slices.Concat(tags, old.Tags)))
 			tags = slices.Compact(tags)
-			d.Snaps.saved = old.Saved
-			d.Snaps.removed = old.Removed
+			d.snaps.saved = old.Saved
+			d.snaps.removed = old.Removed
 			if IsOutcome(old.Tags) {
 				outcome, err := d.storedOutcome(ctx, reason)
 				if err != nil {
 					return err
 				}
-				d.Snaps.outcome = outcome
-				defer func() { d.Snaps.outcome = nil }()
+				d.snaps.outcome = outcome
+				defer func() { d.snaps.outcome = nil }()
 			}
 		}
 	}
@@ -83,8 +83,8 @@ func (d *Draft) Snapshot(reason string, tags []string) error {
 	if d.badNow != nil {
 		return d.badNow
 	}
-	if d.Snaps.asStored != nil {
-		d.StateSnapshot(d.H.Version, d.Snaps.asStored, reason, tags)
+	if d.snaps.asStored != nil {
+		d.StateSnapshot(d.H.Version, d.snaps.asStored, reason, tags)
 		return nil
 	}
 	if k := d.M.Kind; savepoint.KeepsEvents(k.Strategy) && k.Undecodable(d.Value()) != nil {
@@ -93,32 +93,32 @@ func (d *Draft) Snapshot(reason string, tags []string) error {
 	if err := d.EncodeState(); err != nil {
 		return err
 	}
-	if d.Snaps.because != "" {
-		reason = d.Snaps.because
+	if d.snaps.because != "" {
+		reason = d.snaps.because
 	}
-	d.StateSnapshot(d.M.Kind.Packed, d.Snaps.Encoded, reason, tags)
+	d.StateSnapshot(d.M.Kind.Packed, d.snaps.encoded, reason, tags)
 	return nil
 }
 
 // OwnSnapshot is like snapshot, but the caller's Because never replaces the reason.
 func (d *Draft) OwnSnapshot(reason string) error {
-	d.Snaps.because = ""
+	d.snaps.because = ""
 	return d.Snapshot(reason, nil)
 }
 
 // EncodeState encodes the state at the draft's seq, if it has not done so yet, and sets the state's
 // digest in the head.
 func (d *Draft) EncodeState() (err error) {
-	if d.Snaps.Encoded != nil {
+	if d.snaps.encoded != nil {
 		return nil
 	}
 	m := d.M
 	var enc []byte
 	switch {
-	case d.state.encodedUpTo > 0 && d.state.encodedUpTo == len(d.Made.Records):
+	case d.state.encodedUpTo > 0 && d.state.encodedUpTo == len(d.made.records):
 		enc = d.state.encoded
-	case d.Seq == m.Seq && m.Encoded.Current(d.Seq):
-		enc = m.Encoded.State
+	case d.Seq == m.Seq && m.encoded.current(d.Seq):
+		enc = m.encoded.state
 	default:
 		if enc, err = EncodeProven(d.DB, m, d, nil); err != nil {
 			return err
@@ -132,21 +132,21 @@ func (d *Draft) EncodeState() (err error) {
 	if err := d.SumHead(enc); err != nil {
 		return err
 	}
-	d.Snaps.Encoded = enc
+	d.snaps.encoded = enc
 	return nil
 }
 
 // Encoded is like EncodeState, and also returns the encoding.
 func (d *Draft) Encoded() ([]byte, error) {
 	err := d.EncodeState()
-	return d.Snaps.Encoded, err
+	return d.snaps.encoded, err
 }
 
 // StateSnapshot adds a snapshot at the draft's seq. enc is the state, encoded in the given version
 // of the kind.
 func (d *Draft) StateSnapshot(version uint64, enc []byte, reason string, tags []string) {
 	k := d.M.Kind
-	d.Snaps.Current = true
+	d.snaps.current = true
 	d.H.Snapshot = d.Seq
 	d.H.SnapshotTime = d.Now
 	if !savepoint.KeepsEvents(k.Strategy) {
@@ -159,10 +159,10 @@ func (d *Draft) StateSnapshot(version uint64, enc []byte, reason string, tags []
 	s.Reason = reason
 	s.Tags = tags
 	s.Keys = d.keysAfter()
-	s.Saved = d.Snaps.saved
+	s.Saved = d.snaps.saved
 	s.Outcome = d.outcome(tags)
 	s.Newer = d.Newer
-	if d.Snaps.asStored != nil {
+	if d.snaps.asStored != nil {
 		s.Shape = 0
 		if d.H.StateSeq == d.Seq {
 			s.Shape = d.H.State.Shape
@@ -170,7 +170,7 @@ func (d *Draft) StateSnapshot(version uint64, enc []byte, reason string, tags []
 	}
 	s.Pinned = savepoint.KeepsEvents(k.Strategy) && d.Seq == d.H.Base // the log was compacted up to here
 	if s.Pinned {
-		s.Removed = d.Snaps.removed
+		s.Removed = d.snaps.removed
 	}
 	d.AddSnapshot(s)
 }
@@ -189,12 +189,12 @@ func NewSnapshot(m *Machine, seq, version uint64, h *record.Head, enc []byte) *r
 // AddSnapshot adds an encoded snapshot to the write and to the machine's index, if
 // that is loaded.
 func (d *Draft) AddSnapshot(s *record.Snapshot) {
-	if d.Snaps.outcome == nil { // A recomputed snapshot, as from Rebuild, may follow a different state.
+	if d.snaps.outcome == nil { // A recomputed snapshot, as from Rebuild, may follow a different state.
 		s.Outcome.Before = record.StateSum{}
 	}
 	b := s.Append(make([]byte, 0, len(s.State)+256), d.M.Key)
-	d.Snaps.made = append(d.Snaps.made, engine.Snapshot{Seq: s.Seq, Bytes: b})
-	d.Made.size += int64(len(b))
+	d.snaps.made = append(d.snaps.made, engine.Snapshot{Seq: s.Seq, Bytes: b})
+	d.made.size += int64(len(b))
 	if d.M.snaps != nil {
 		d.M.snaps = d.M.snaps.With(snapshots.EntryOf(s))
 	}
@@ -204,14 +204,14 @@ func (d *Draft) AddSnapshot(s *record.Snapshot) {
 // leaves the Outcome as it is.
 func (d *Draft) RelabelSnapshot(s *record.Snapshot) {
 	d.M.closedAt = 0 // Shutdown may remove only its own snapshot.
-	d.Snaps.outcome = &s.Outcome
+	d.snaps.outcome = &s.Outcome
 	d.AddSnapshot(s)
-	d.Snaps.outcome = nil
+	d.snaps.outcome = nil
 }
 
 // DropSnapshots makes the write remove stored snapshots. It updates neither the machine's index nor
 // the head.
-func (d *Draft) DropSnapshots(seqs ...uint64) { d.Snaps.drop = append(d.Snaps.drop, seqs...) }
+func (d *Draft) DropSnapshots(seqs ...uint64) { d.snaps.drop = append(d.snaps.drop, seqs...) }
 
 // SetLatestSnapshot makes the head refer to an earlier snapshot, after the later ones were dropped.
 func (d *Draft) SetLatestSnapshot(seq uint64) { d.H.Snapshot = seq }
@@ -221,20 +221,20 @@ func (d *Draft) SetLatestSnapshot(seq uint64) { d.H.Snapshot = seq }
 // machine's history.
 func (d *Draft) ensureBase() {
 	m := d.M
-	if hasBase := m.Seq > 0 || d.Snaps.based; hasBase {
+	if hasBase := m.Seq > 0 || d.snaps.based; hasBase {
 		return
 	}
-	if !savepoint.KeepsEvents(m.Kind.Strategy) || len(d.Made.events) == 0 {
+	if !savepoint.KeepsEvents(m.Kind.Strategy) || len(d.made.events) == 0 {
 		return
 	}
 	d.BeginLog()
-	d.AddInitial(m.Kind.Packed, m.H.Phase, d.Now, m.Encoded.State)
+	d.AddInitial(m.Kind.Packed, m.H.Phase, d.Now, m.encoded.state)
 }
 
 // BeginLog declares that the machine has no snapshots yet, and that the caller adds its base.
 func (d *Draft) BeginLog() {
 	d.M.snaps = &snapshots.Index{}
-	d.Snaps.based = true
+	d.snaps.based = true
 }
 
 // AddInitial adds the snapshot at seq 0, which holds the machine's state before its first record.
@@ -247,7 +247,7 @@ func (d *Draft) AddInitial(version uint64, phase string, created int64, state []
 }
 
 // SkipPolicySnapshot completes the draft as if its latest record had a snapshot.
-func (d *Draft) SkipPolicySnapshot() { d.Snaps.Current = true }
+func (d *Draft) SkipPolicySnapshot() { d.snaps.current = true }
 
 // prune removes the snapshots that the policy does not keep.
 func (d *Draft) prune(ctx context.Context) error {
@@ -260,16 +260,16 @@ func (d *Draft) prune(ctx context.Context) error {
 	if !savepoint.KeepsEvents(k.Strategy) {
 		base = engine.All // no records need the base, so it is a snapshot like the others
 	}
-	drop := m.snaps.Prune(snapshots.Policy{Newest: k.Policy.Keep, Spread: k.Spread, MaxAge: k.Policy.MaxAge}, base, d.Now)
+	drop := m.snaps.Prune(snapshots.Policy{Newest: k.policy.Keep, Spread: k.spread, MaxAge: k.policy.MaxAge}, base, d.Now)
 	if most := d.DB.Eng.Limits().MaxItems; most > 0 { // What does not fit is dropped with later snapshots.
-		room := most - 1 - len(d.Made.events) - len(d.Snaps.made) - len(d.Snaps.drop) - len(m.damaged)
+		room := most - 1 - len(d.made.events) - len(d.snaps.made) - len(d.snaps.drop) - len(m.damaged)
 		if len(drop) > room {
 			drop = drop[:max(0, room)]
 		}
 	}
 	if len(drop) > 0 {
 		// An engine would keep a snapshot that the same write both stores and removes.
-		d.Snaps.made = slices.DeleteFunc(d.Snaps.made, func(s engine.Snapshot) bool { return slices.Contains(drop, s.Seq) })
+		d.snaps.made = slices.DeleteFunc(d.snaps.made, func(s engine.Snapshot) bool { return slices.Contains(drop, s.Seq) })
 		d.DropSnapshots(drop...)
 		m.snaps = m.snaps.Without(drop...)
 	}
@@ -309,7 +309,7 @@ func (d *Draft) loadSnapshotIndex(ctx context.Context) error {
 			return err
 		}
 	}
-	made := d.Snaps.made
+	made := d.snaps.made
 	if d.first != nil {
 		made = slices.Concat(d.first.Snapshots, made)
 	}
@@ -367,7 +367,7 @@ func (r *RebuiltState) Snapshot(m *Machine, enc []byte) *record.Snapshot {
 // stored, so that the rounds do not displace older snapshots under SnapshotPolicy.Keep.
 func (d *Draft) ClosingSnapshot(ctx context.Context) error {
 	m := d.M
-	if err := d.Snapshot(record.SnapshotClose, nil); err != nil || !d.Snaps.Current {
+	if err := d.Snapshot(record.SnapshotClose, nil); err != nil || !d.snaps.current {
 		return err
 	}
 	earlier := m.closedAt

@@ -34,7 +34,7 @@ func (db *DB) SnapshotByHand(ctx context.Context, k *Kind, id string, opts []sav
 				return err
 			}
 			var r record.Snapshot
-			if err := r.Parse(d.Snaps.made[len(d.Snaps.made)-1].Bytes, d.M.Key); err != nil {
+			if err := r.Parse(d.snaps.made[len(d.snaps.made)-1].Bytes, d.M.Key); err != nil {
 				return err
 			}
 			info = snapshotInfo(k, id, &r, d.H.Base)
@@ -53,7 +53,7 @@ func (d *Draft) prepareSnapshot(ctx context.Context) error {
 	dropsFields := k.DropsFieldsOf(&d.H)
 	lastUnderOtherRules := d.H.Snapshot == d.Seq && !k.SameRules(d.H.Version)
 	prefersStored := dropsFields || lastUnderOtherRules
-	storedOrQueued := m.Unsaved == nil && m.dependsOn == ""
+	storedOrQueued := m.unsaved == nil && m.dependsOn == ""
 	if !prefersStored || k.Upcasts(d.H.Version) || !storedOrQueued {
 		return d.Migrate()
 	}
@@ -65,7 +65,7 @@ func (d *Draft) prepareSnapshot(ctx context.Context) error {
 		return err
 	}
 	if dropsFields || t.Version == d.H.Version {
-		d.Snaps.asStored = EncodedStateTail(t)
+		d.snaps.asStored = EncodedStateTail(t)
 	}
 	return nil
 }

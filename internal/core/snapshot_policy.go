@@ -10,11 +10,11 @@ import (
 // snapshotDue reports whether the policy calls for a snapshot with the draft's write, and why.
 func (d *Draft) snapshotDue() (reason string, due bool) {
 	k := d.M.Kind
-	p := &k.Policy
+	p := &k.policy
 	switch {
 	case k.Strategy == savepoint.SnapshotOnly:
 		return record.SnapshotEveryWrite, true
-	case d.Snaps.revised:
+	case d.snaps.revised:
 		return record.SnapshotRevision, true
 	case d.M.dependsOn != "":
 		return d.M.dependsOn, true
@@ -28,13 +28,13 @@ func (d *Draft) snapshotDue() (reason string, due bool) {
 		return record.SnapshotInterval, true
 	case p.OnPhase == savepoint.On && d.changesPhase():
 		return record.SnapshotPhase, true
-	case p.OnError == savepoint.On && d.Made.has(func(t *engine.Terms) bool { return t.Name == record.Marked }):
+	case p.OnError == savepoint.On && d.made.has(func(t *engine.Terms) bool { return t.Name == record.Marked }):
 		return record.SnapshotError, true
 	}
 	if k.Snapshot != nil {
 		var when bool
 		var err error
-		d.lend().To(Borrower{Function: "SnapshotWhen"}, func() { when, err = k.wantsSnapshot(d.Value()) })
+		d.lend().to(borrower{function: "SnapshotWhen"}, func() { when, err = k.wantsSnapshot(d.Value()) })
 		if err != nil {
 			d.DB.Log.Warn("SnapshotWhen panicked: the write continues without that snapshot; fix Kind.SnapshotWhen", "kind", k.Name, "id", d.M.ID, "error", err)
 		}
@@ -45,13 +45,13 @@ func (d *Draft) snapshotDue() (reason string, due bool) {
 
 // changesPhase reports whether any of the draft's records changes the phase.
 func (d *Draft) changesPhase() bool {
-	return d.Made.has(func(t *engine.Terms) bool { return t.From != t.To })
+	return d.made.has(func(t *engine.Terms) bool { return t.From != t.To })
 }
 
 // StoresResults reports whether the kind stores a snapshot of each finished machine, so that its
 // result does not depend on a later Apply.
 func (k *Kind) StoresResults() bool {
-	p := &k.Policy
+	p := &k.policy
 	if !k.ReplaysApply() || !savepoint.ByPolicy(k.Strategy) {
 		return false
 	}
@@ -65,7 +65,7 @@ func (k *Kind) StoresResults() bool {
 func (d *Draft) storeResult() error {
 	m := d.M
 	k := m.Kind
-	lacksSnapshot := !d.H.Deleted && !d.Snaps.Current
+	lacksSnapshot := !d.H.Deleted && !d.snaps.current
 	wantsSnapshot := lacksSnapshot && d.CanSnapshot() && k.StoresResults()
 	if !wantsSnapshot && !HeadNeedsSum(k, d.Seq, &d.H) {
 		return nil
@@ -119,8 +119,8 @@ type stepUsage struct {
 func stepUsageOf(drafts ...*Draft) *stepUsage {
 	used := &stepUsage{machines: len(drafts)}
 	for _, d := range drafts {
-		used.items += 1 + len(d.Made.events) + len(d.Snaps.made)
-		used.bytes += d.Made.size
+		used.items += 1 + len(d.made.events) + len(d.snaps.made)
+		used.bytes += d.made.size
 	}
 	return used
 }
@@ -129,11 +129,11 @@ func stepUsageOf(drafts ...*Draft) *stepUsage {
 // that the engine's limits leave in its step.
 func (d *Draft) hasRoomForResult() bool {
 	limits := d.DB.Eng.Limits()
-	used := d.Snaps.step
+	used := d.snaps.step
 	if used == nil {
 		used = stepUsageOf(d)
 	}
-	size := int64(len(d.Snaps.Encoded)) + SizeOfKeys(d.M.Keys) + WriteOverhead
+	size := int64(len(d.snaps.encoded)) + sizeOfKeys(d.M.Keys) + WriteOverhead
 	bytesFit := limits.MaxStep == 0 || used.bytes+2*size*int64(used.machines) <= int64(limits.MaxStep)
 	itemsFit := limits.MaxItems == 0 || used.items+2*used.machines <= limits.MaxItems
 	return bytesFit && itemsFit
@@ -142,12 +142,12 @@ func (d *Draft) hasRoomForResult() bool {
 // flushDue reports whether a write by Store.Go under SnapshotOnly must store the state now, instead
 // of leaving the change in memory.
 func (d *Draft) flushDue() bool {
-	p := &d.M.Kind.Policy
-	unsavedRecords := d.Seq - d.M.Queued
+	p := &d.M.Kind.policy
+	unsavedRecords := d.Seq - d.M.queued
 	if p.Events > 0 && unsavedRecords >= uint64(p.Events) {
 		return true
 	}
-	return d.M.Queued > 0 && intervalOver(p, d)
+	return d.M.queued > 0 && intervalOver(p, d)
 }
 
 // intervalOver reports whether Every has elapsed since the latest snapshot. It also reports true if

@@ -56,11 +56,11 @@ func (k *Kind) Decode(b []byte) (st any, err error) {
 
 // Clone returns a deep copy of a *State[S] without its head, or nil if that takes a round trip.
 func (k *Kind) Clone(st any) any {
-	if k.Cloner == nil {
+	if k.cloner == nil {
 		return nil
 	}
 	to := k.Fresh()
-	copied := k.Cloner.Copy(k.Value(to), k.Value(st))
+	copied := k.cloner.Copy(k.Value(to), k.Value(st))
 	if !copied {
 		return nil
 	}

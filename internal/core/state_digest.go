@@ -47,7 +47,7 @@ func (d *Draft) SumRecord(env *record.Envelope) (err error) {
 			return err
 		}
 		if d.M.resumable() {
-			d.state.setEncoded(len(d.Made.Records)+1, enc)
+			d.state.setEncoded(len(d.made.records)+1, enc)
 		}
 	}
 	env.State, err = d.digest(enc)
@@ -72,16 +72,16 @@ func (d *Draft) sumLive() {
 	m := d.M
 	k := m.Kind
 	now := m.slot.used.Load()
-	if !k.Digests.Allows(now) || !k.ReplaysApply() || !HeadNeedsSum(k, d.Seq, &d.H) {
+	if !k.digests.Allows(now) || !k.ReplaysApply() || !HeadNeedsSum(k, d.Seq, &d.H) {
 		return
 	}
 	// An import sets snaps.current without a digest if the live state is only a placeholder.
-	if d.Seq == m.Seq || d.Snaps.Current || m.Live == nil || d.stateSize() > sampling.SmallState {
+	if d.Seq == m.Seq || d.snaps.current || m.Live == nil || d.stateSize() > sampling.SmallState {
 		return
 	}
-	if enc, err := appendState(d.Made.payload[:0], d.Value()); err == nil {
-		d.Made.payload = enc
-		k.Digests.Spend(now, int64(len(enc)))
+	if enc, err := appendState(d.made.payload[:0], d.Value()); err == nil {
+		d.made.payload = enc
+		k.digests.Spend(now, int64(len(enc)))
 		_ = d.SumHead(enc) // The digest is optional.
 	}
 }

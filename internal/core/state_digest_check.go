@@ -110,7 +110,7 @@ func (db *DB) checkLatest(ctx context.Context, k *Kind, id string, r *RebuiltSta
 	}
 	h := r.Latest
 	if h.StateSeq != r.Seq {
-		db.Late.AddTo(&h, k.KeyOf(id), r.Seq)
+		db.late.addTo(&h, k.KeyOf(id), r.Seq)
 	}
 	db.checkReplay(ctx, k.At(id), r.St, &h, r.Applied-1, r.Seq)
 }

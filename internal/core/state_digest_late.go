@@ -48,17 +48,17 @@ type lateSum struct {
 // process has written to it, and its head lacks a digest of the latest state.
 func needsLateSum(m *Machine) bool {
 	writtenSinceLoad := m.Known && m.Seq > m.Loaded
-	if !writtenSinceLoad || !m.Exists() || m.Failed.Load() {
+	if !writtenSinceLoad || !m.Exists() || m.failed.Load() {
 		return false
 	}
 	return HeadNeedsSum(m.Kind, m.Seq, &m.H)
 }
 
-// KeepSums computes the state digests of the evicted machines in left, and adds them to db.late. It
+// keepSums computes the state digests of the evicted machines in left, and adds them to db.late. It
 // starts storing the digests in the background if there are enough for a batch, or if swept is set,
 // which means that the cache has just been swept for expired machines.
-func (db *DB) KeepSums(left []*Machine, swept bool) {
-	s := &db.Late
+func (db *DB) keepSums(left []*Machine, swept bool) {
+	s := &db.late
 	for _, m := range left {
 		l, err := db.lateSumOf(m)
 		if err != nil {
@@ -97,7 +97,7 @@ func (s *lateSums) add(key string, l lateSum) {
 	}
 }
 
-func (s *lateSums) Count() int {
+func (s *lateSums) count() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.all)
@@ -111,8 +111,8 @@ func (db *DB) lateSumOf(m *Machine) (l lateSum, err error) {
 	defer m.Release()
 	err = db.Callbacks.Run(func() error {
 		var err error
-		enc := m.Encoded.State
-		if !m.Encoded.Current(m.Seq) {
+		enc := m.encoded.state
+		if !m.encoded.current(m.Seq) {
 			if err = m.decodeLive(); err == nil {
 				enc, err = EncodeProven(db, m, nil, nil)
 			}
@@ -130,7 +130,7 @@ func (db *DB) lateSumOf(m *Machine) (l lateSum, err error) {
 // StoreSums stores the digests that db.late holds for evicted machines. It continues after an
 // error, unless writing has stopped or ctx is done, and returns all errors.
 func (db *DB) StoreSums(ctx context.Context) error {
-	s := &db.Late
+	s := &db.late
 	s.mu.Lock()
 	all := slices.Collect(maps.Values(s.all))
 	s.mu.Unlock()
@@ -195,9 +195,9 @@ func (l *lateSum) belongsIn(h *record.Head, seq uint64) bool {
 	return l.seq == seq && l.digest == h.Digest && HeadNeedsSum(l.kind, seq, h)
 }
 
-// AddTo copies the state digest that s holds for a machine, if there is one and it still fits, into
+// addTo copies the state digest that s holds for a machine, if there is one and it still fits, into
 // h, the machine's head at seq.
-func (s *lateSums) AddTo(h *record.Head, key string, seq uint64) {
+func (s *lateSums) addTo(h *record.Head, key string, seq uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l, ok := s.all[key]; ok && l.belongsIn(h, seq) {
@@ -206,7 +206,7 @@ func (s *lateSums) AddTo(h *record.Head, key string, seq uint64) {
 }
 
 // AddLateSum adds to a stored head the digest of an evicted state, if that still waits to be stored.
-func (db *DB) AddLateSum(h *record.Head, key string, seq uint64) { db.Late.AddTo(h, key, seq) }
+func (db *DB) AddLateSum(h *record.Head, key string, seq uint64) { db.late.addTo(h, key, seq) }
 
 // LateSums returns how many digests wait for StoreSums.
-func (db *DB) LateSums() int { return db.Late.Count() }
+func (db *DB) LateSums() int { return db.late.count() }

@@ -45,7 +45,7 @@ const (
 // once per kind.
 func (d *Draft) noteWalk(t *EventType, apply, walk time.Duration) {
 	k := d.M.Kind
-	if k.settler == nil || t.settled || k.Normal.declared {
+	if k.settler == nil || t.settled || k.normal.declared {
 		return
 	}
 	slow := walk > max(apply, slowWalk)
@@ -76,7 +76,7 @@ func (d *Draft) noteSave(enc []byte) {
 	if alreadyWarned || k.State.PkgPath() == codec.KeepPackage {
 		return
 	}
-	wasteful := mostlySameBytes(m.Encoded.State, enc)
+	wasteful := mostlySameBytes(m.encoded.state, enc)
 	warn := tallyHint(count, wasteful, wastefulSaves)
 	if warn {
 		d.DB.Log.Warn(fmt.Sprintf("Save keeps storing all %d bytes of a %s although little has changed: to store only the changes, use package %s, or append events instead", len(enc), k.Name, codec.KeepPackage),

@@ -31,7 +31,7 @@ func (d *Draft) stateSize() int {
 	if d.state.encodedUpTo > 0 {
 		return len(d.state.encoded)
 	}
-	return len(d.M.Encoded.State)
+	return len(d.M.encoded.state)
 }
 
 // spacing holds the measurements that determine how often a machine with a large state is encoded,
@@ -135,7 +135,7 @@ func (c *replayCost) snapshotReason(n uint64, budget time.Duration) string {
 // It is for machines with a large state.
 func (d *Draft) addReplayCost(apply, library time.Duration) {
 	s := d.M.spacing()
-	for _, c := range [...]*replayCost{s.sinceSnapshot.since(d.H.Snapshot), s.sinceEncoded.since(d.M.Encoded.Seq)} {
+	for _, c := range [...]*replayCost{s.sinceSnapshot.since(d.H.Snapshot), s.sinceEncoded.since(d.M.encoded.seq)} {
 		c.apply += apply
 		c.library += library
 	}
@@ -165,19 +165,19 @@ func (d *Draft) eventsSnapshotReason() string {
 	m := d.M
 	size := d.stateSize()
 	n := d.Seq - d.H.Snapshot
-	if events := m.Kind.Policy.Events; events > 0 && n >= uint64(events) {
+	if events := m.Kind.policy.Events; events > 0 && n >= uint64(events) {
 		// With the default policy, the snapshot of a large state waits until the next state digest
 		// is due, so that one encoding serves both. The first write after a load does not wait: the
 		// load has cost as much as a snapshot, and the machine may soon be loaded again.
 		interval := sampling.DigestInterval(size)
 		firstSinceLoad := m.Seq == m.Loaded
-		waitsForDigest := m.Kind.Adaptive && size > sampling.SmallState && !firstSinceLoad
+		waitsForDigest := m.Kind.adaptive && size > sampling.SmallState && !firstSinceLoad
 		digestDue := d.Seq/interval > d.H.Snapshot/interval
 		if !waitsForDigest || digestDue {
 			return record.SnapshotEvents
 		}
 	}
-	if !m.Kind.Adaptive || m.spaced == nil {
+	if !m.Kind.adaptive || m.spaced == nil {
 		return ""
 	}
 	return m.spaced.sinceSnapshot.since(d.H.Snapshot).snapshotReason(n, m.spaced.budget(size))
@@ -189,18 +189,18 @@ func (d *Draft) eventsSnapshotReason() string {
 // worthwhile if that replay would be slow, or if a replay of at least sampling.DigestEvery records
 // has just happened and so may happen again. Each such replay counts for only one call.
 func (m *Machine) slowTail() bool {
-	e := &m.Encoded
-	if m.spaced == nil || len(e.State) <= sampling.SmallState {
+	e := &m.encoded
+	if m.spaced == nil || len(e.state) <= sampling.SmallState {
 		return false
 	}
-	n := uint64(len(e.Tail.Ends))
+	n := uint64(len(e.tail.ends))
 	justReplayed := m.replayedTail && n >= sampling.DigestEvery
 	m.replayedTail = false
 	if justReplayed {
 		return true
 	}
-	cost := m.spaced.sinceEncoded.since(e.Seq)
-	return cost.snapshotReason(n, m.spaced.budget(len(e.State))) != ""
+	cost := m.spaced.sinceEncoded.since(e.seq)
+	return cost.snapshotReason(n, m.spaced.budget(len(e.state))) != ""
 }
 
 // sizeCheckDue reports whether the size of a large state must be checked against Options.MaxState
@@ -259,13 +259,13 @@ func (d *Draft) planSizeCheck(enc []byte) {
 		elements = codec.Elements(enc)
 	}
 	s := d.M.spacing()
-	before := &d.M.Encoded
+	before := &d.M.encoded
 	s.measureAt = d.Seq
 	s.room = int64(codec.MaxElements - elements)
 	s.slack = size - elements
 	if limit := d.DB.Opt.MaxState; size > sampling.SmallState && size <= limit/2 {
 		room := min(size, (limit-size)/2, int(s.room)/2)
-		grown := max(1, size-len(before.State))
-		s.measureAt += (d.Seq - before.Seq) * uint64(room) / uint64(grown)
+		grown := max(1, size-len(before.state))
+		s.measureAt += (d.Seq - before.seq) * uint64(room) / uint64(grown)
 	}
 }

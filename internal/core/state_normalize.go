@@ -32,25 +32,25 @@ import (
 // after an Apply. Normalizing visits the entire state, which is called a walk.
 type normalization struct {
 	declared  bool        // Kind.Normalized
-	Disproved atomic.Bool // an Apply has broken that promise
-	Testing   atomic.Bool // savepointtest checks it after every event, also in replays
+	disproved atomic.Bool // an Apply has broken that promise
+	testing   atomic.Bool // savepointtest checks it after every event, also in replays
 
 	report func(id, by string, problem error) // set by Register
 	shared kindSharing
 }
 
 // trusted reports whether Kind.Normalized is set and no check has found it to be false.
-func (n *normalization) trusted() bool { return n.declared && !n.Disproved.Load() }
+func (n *normalization) trusted() bool { return n.declared && !n.disproved.Load() }
 
 // skipsWalk reports whether normalizing the state (the walk) can be skipped after the draft's next
 // event.
 func (d *Draft) skipsWalk() bool {
-	n := &d.M.Kind.Normal
-	if !n.trusted() || n.Testing.Load() {
+	n := &d.M.Kind.normal
+	if !n.trusted() || n.testing.Load() {
 		return false
 	}
 	// The first event after a rebuild is always walked; see rule 3 above.
-	return d.M.Walked && !d.state.compared && d.stateSize() > sampling.SmallState
+	return d.M.walked && !d.state.compared && d.stateSize() > sampling.SmallState
 }
 
 // normalize normalizes value, a *S, in place after an event of type t was applied to it. It fails
@@ -59,11 +59,11 @@ func (k *Kind) normalize(id string, t *EventType, value any, marks *codec.Marks)
 	if k.settler == nil || t.settled {
 		return 0, nil
 	}
-	if k.Normal.trusted() {
+	if k.normal.trusted() {
 		if elements, err = k.checkNormalized(value, marks); err == nil {
 			return elements, nil
 		}
-		k.CheckDeclaration(id, t, value)
+		k.checkDeclaration(id, t, value)
 	}
 	defer savepoint.Guard("a method of the state", &err)
 	if elements, err = k.settler.Count(value, false, marks); err != nil {
@@ -86,24 +86,24 @@ func (k *Kind) isNormalized(value any) bool {
 	return err == nil
 }
 
-// CheckDeclaration reports whether value, a *S, is already normalized, as Kind.Normalized promises.
+// checkDeclaration reports whether value, a *S, is already normalized, as Kind.Normalized promises.
 // If it is not, the kind stops trusting that promise. t is the type of the event to blame, or nil
 // if that is unknown.
-func (k *Kind) CheckDeclaration(id string, t *EventType, value any) bool {
+func (k *Kind) checkDeclaration(id string, t *EventType, value any) bool {
 	_, problem := k.checkNormalized(value, nil)
 	if problem == nil {
 		return true
 	}
-	if !k.Normal.declared {
+	if !k.normal.declared {
 		return false
 	}
-	alreadyReported := k.Normal.Disproved.Swap(true)
+	alreadyReported := k.normal.disproved.Swap(true)
 	if !alreadyReported {
 		by := "an Apply"
 		if t != nil {
 			by = "Apply of event " + t.Name
 		}
-		k.Normal.report(id, by, problem)
+		k.normal.report(id, by, problem)
 	}
 	return false
 }
@@ -113,7 +113,7 @@ func (k *Kind) CheckDeclaration(id string, t *EventType, value any) bool {
 // each reference gets its own copy, as it would in a snapshot. A state that cannot be encoded is
 // left unchanged for the next event to repair.
 func (k *Kind) makeUpWalks(id string, value any) {
-	if k.CheckDeclaration(id, nil, value) {
+	if k.checkDeclaration(id, nil, value) {
 		return
 	}
 	enc, err := k.Encode(value)
@@ -129,8 +129,8 @@ func (k *Kind) makeUpWalks(id string, value any) {
 // examines the state only if normalization was skipped for some events.
 func (m *Machine) CheckSkipped() bool {
 	if m.unwalked {
-		m.unwalked = !m.Kind.CheckDeclaration(m.ID, nil, m.Kind.Value(m.Live))
-		m.Walked = m.Walked && !m.unwalked
+		m.unwalked = !m.Kind.checkDeclaration(m.ID, nil, m.Kind.Value(m.Live))
+		m.walked = m.walked && !m.unwalked
 	}
 	return !m.unwalked
 }
@@ -147,7 +147,7 @@ func (d *Draft) applyLive(t *EventType, ev any, size int, scope codec.Scope) (er
 		k.makeUpWalks(m.ID, value)
 	}
 	m.unwalked = d.state.skipsWalk
-	m.Walked = true
+	m.walked = true
 	if m.marks == nil && k.settler != nil && t.sharing.surface != nil {
 		m.marks = new(WalkMarks)
 	}
@@ -187,13 +187,13 @@ func (d *Draft) applyLive(t *EventType, ev any, size int, scope codec.Scope) (er
 // applyEvent is the counterpart of draft.applyLive for a replay. ev has the type r.typ. unwalked
 // reports whether normalization was skipped when the event was first appended.
 func (r *Replay) applyEvent(ev any, unwalked bool) error {
-	k := r.Kind
+	k := r.kind
 	value := k.Value(r.St)
-	if r.Unwalked && !unwalked {
-		k.makeUpWalks(r.ID, value)
+	if r.unwalked && !unwalked {
+		k.makeUpWalks(r.id, value)
 	}
-	r.Unwalked = unwalked
-	return k.ApplyToCopy(r.ID, r.Typ, ev, value, &r.meta, &r.Marks, unwalked)
+	r.unwalked = unwalked
+	return k.ApplyToCopy(r.id, r.Typ, ev, value, &r.meta, &r.marks, unwalked)
 }
 
 // ApplyToCopy applies an event of type t to value, a *S that is not a live state, and normalizes
@@ -208,8 +208,8 @@ func (k *Kind) ApplyToCopy(id string, t *EventType, ev, value any, meta *savepoi
 		if _, err := k.normalize(id, t, value, &p.nested); err != nil {
 			return err
 		}
-	} else if k.Normal.Testing.Load() && k.Normal.trusted() {
-		k.CheckDeclaration(id, t, value)
+	} else if k.normal.testing.Load() && k.normal.trusted() {
+		k.checkDeclaration(id, t, value)
 	}
 	p.end(k, id, t, value, last, unwalked)
 	return nil

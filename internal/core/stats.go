@@ -17,7 +17,7 @@ import (
 // Stats implements DB.Stats of the root package.
 func (db *DB) Stats() report.Stats {
 	m := db.Metrics
-	s := report.Stats{Operations: map[string]report.Latency{}, Errors: map[string]struct{ Refused, Failed int64 }{}, Uptime: time.Since(m.Start)}
+	s := report.Stats{Operations: map[string]report.Latency{}, Errors: map[string]struct{ Refused, Failed int64 }{}, Uptime: time.Since(m.start)}
 	var joined [ops]histogram.Histogram
 	byName := map[string]*histogram.Histogram{}
 	for o := range ops {
@@ -27,18 +27,18 @@ func (db *DB) Stats() report.Stats {
 			h = &joined[o]
 			byName[name] = h
 		}
-		h.Merge(&m.Latency[o])
+		h.Merge(&m.latency[o])
 		errs := s.Errors[name]
 		errs.Refused += m.refused[o].Load()
-		errs.Failed += m.Failed[o].Load()
+		errs.Failed += m.failed[o].Load()
 		if errs.Refused+errs.Failed > 0 {
 			s.Errors[name] = errs
 		}
 		s.Refused += m.refused[o].Load()
 		if o >= opLoad {
-			s.FailedReads += m.Failed[o].Load()
+			s.FailedReads += m.failed[o].Load()
 		} else {
-			s.FailedWrites += m.Failed[o].Load()
+			s.FailedWrites += m.failed[o].Load()
 		}
 	}
 	for name, h := range byName {
@@ -46,12 +46,12 @@ func (db *DB) Stats() report.Stats {
 			s.Operations[name] = l
 		}
 	}
-	for _, o := range []Op{OpAppend, OpUpdate, OpGo, OpGoUpdate, opSave, opAcross} {
-		s.Saves += m.Latency[o].Count()
+	for _, o := range []Op{OpAppend, OpUpdate, OpGo, opGoUpdate, opSave, opAcross} {
+		s.Saves += m.latency[o].Count()
 	}
-	s.Loads = m.Latency[opLoad].Count() + m.views.Load()
-	s.Snapshots, s.Recoveries = m.snapshots.Load(), m.Latency[OpRecover].Count()
-	s.Checked, s.Lost = m.Checked.Load(), m.Lost.Load()
+	s.Loads = m.latency[opLoad].Count() + m.views.Load()
+	s.Snapshots, s.Recoveries = m.snapshots.Load(), m.latency[OpRecover].Count()
+	s.Checked, s.Lost = m.checked.Load(), m.lost.Load()
 	s.Conflicts, s.Illegal = m.conflicts.Load(), m.illegal.Load()
 	s.Commit = report.Latency(m.commitTime.Summary())
 	s.Groups = m.groups.Load()
@@ -63,7 +63,7 @@ func (db *DB) Stats() report.Stats {
 	db.Backup.Count(&s)
 	s.Positions = m.position.Load()
 	s.Feeds = db.Projections.Stats(m.recorded.Load())
-	s.Mutations, s.Nondeterminism = m.Mutations.snapshot()
+	s.Mutations, s.Nondeterminism = m.mutations.snapshot()
 	s.NotNormalized = m.losses.notNormalized.Load()
 	s.Verification, s.Scrub = db.Maintainer.Stats(), db.Scrub.Stats()
 
@@ -76,26 +76,26 @@ func (db *DB) Stats() report.Stats {
 	if uses := s.Cache.Hits + s.Cache.SecondHits + s.Cache.Misses; uses > 0 {
 		s.Cache.Rate = float64(s.Cache.Hits+s.Cache.SecondHits) / float64(uses)
 	}
-	s.Queue.Steps, s.Queue.Bytes = db.Queue.Len()
+	s.Queue.Steps, s.Queue.Bytes = db.queue.Len()
 	s.Queue.Limit = db.Opt.Queue
-	if since := db.Committer.Since.Load(); since > 0 {
-		s.Queue.Committing = time.Since(m.Start) - time.Duration(since)
+	if since := db.committer.since.Load(); since > 0 {
+		s.Queue.Committing = time.Since(m.start) - time.Duration(since)
 	}
-	s.Log.Dropped, s.Log.Failed = db.Logs.Lost()
+	s.Log.Dropped, s.Log.Failed = db.logs.Lost()
 	s.Hooks.Dropped, s.Hooks.Failed = db.Hooks.Lost()
 	s.Timers = db.timerStats()
 	s.Retention = db.Retainer.Stats()
 	s.Mirrors = db.Mirrors.Stats()
 	s.StaleListed, _ = db.Catalog.StaleMachines()
-	s.Quarantined, s.Unusable = db.Quarantine.Count()
+	s.Quarantined, s.Unusable = db.quarantine.Count()
 	if names := db.Kinds.unregistered.Load(); names != nil {
 		s.Unregistered = slices.DeleteFunc(slices.Clone(*names), db.Kinds.Has)
 	}
-	size, silent := m.Size.Read(func(ctx context.Context) (engine.Size, error) {
+	size, silent := m.size.Read(func(ctx context.Context) (engine.Size, error) {
 		db.stopWithFile() // Like Size, it can block on the disk, so it needs the gauge's timeout.
 		return db.Eng.Size(ctx)
 	}, db.slowness())
-	if why := db.Committer.Stopped.Load(); why != nil {
+	if why := db.committer.stopped.Load(); why != nil {
 		s.Stopped = *why
 	}
 	s.Copies, s.Unavailable = report.CopyStats(size.Copies), silent
@@ -118,7 +118,7 @@ func (db *DB) CheckHealth() report.Health {
 	}
 	c.RunsTimers = !db.Opt.Shared && !db.Opt.ReadOnly
 	c.StrictLease = db.Opt.Backup.Strict
-	c.CommitFailed = db.Committer.failedAt.Load()
+	c.CommitFailed = db.committer.failedAt.Load()
 	c.Commits.Merge(&db.Metrics.commitTime)
 	c.Losses = db.Metrics.losses.healthReasons()
 	c.Unsaved = db.unsavedGames()
@@ -126,7 +126,7 @@ func (db *DB) CheckHealth() report.Health {
 	c.Unconfigured = db.Backup.Unconfigured()
 	c.Unmounted = db.Unmounted
 	c.RetentionFailing = db.Retainer.Failing()
-	c.Reasons = append(c.Reasons, db.Outdated.Reasons()...)
+	c.Reasons = append(c.Reasons, db.outdated.Reasons()...)
 	for _, h := range db.Opt.Hooks {
 		if h.Health != nil {
 			c.Reasons = append(c.Reasons, hooks.Ask(db.Log, "Health", h.Health)...)
@@ -140,7 +140,7 @@ func (db *DB) timerStats() map[string]report.TimerStats {
 	all := map[string]report.TimerStats{}
 	for _, k := range db.Kinds.All() {
 		if k.Timer != nil && !k.Untyped() {
-			all[k.Name] = k.Timers.Stats(db.Opt.Now(), db.Metrics.Start)
+			all[k.Name] = k.Timers.Stats(db.Opt.Now(), db.Metrics.start)
 		}
 	}
 	return all

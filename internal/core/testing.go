@@ -3,13 +3,13 @@ package core
 // These are the switches that package savepointtest and the library's tests reach through the bridge.
 
 // FixSeed derives all random numbers from *seed. A nil seed ends that.
-func (db *DB) FixSeed(seed *uint64) { db.Seed.Value.Store(seed) }
+func (db *DB) FixSeed(seed *uint64) { db.seed.value.Store(seed) }
 
 // CheckNormalized makes each write check the declaration Kind.Normalized.
-func (k *Kind) CheckNormalized() { k.Normal.Testing.Store(true) }
+func (k *Kind) CheckNormalized() { k.normal.testing.Store(true) }
 
 // UnderTest reports whether CheckNormalized was called.
-func (k *Kind) UnderTest() bool { return k.Normal.Testing.Load() }
+func (k *Kind) UnderTest() bool { return k.normal.testing.Load() }
 
 // SpendDigestBudget uses up the time that the kind may spend on state digests.
-func (k *Kind) SpendDigestBudget() { k.Digests.Spend(0, 1<<50) }
+func (k *Kind) SpendDigestBudget() { k.digests.Spend(0, 1<<50) }

@@ -38,7 +38,7 @@ const (
 	stageWithdrawn
 )
 
-func NewEngineTimeout(e engine.Engine) *engineTimeout {
+func newEngineTimeout(e engine.Engine) *engineTimeout {
 	t, ok := contract.As[engine.Timeouter](e)
 	if !ok || t.Timeout() <= 0 {
 		return nil

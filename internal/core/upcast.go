@@ -341,13 +341,13 @@ func (u *Upcaster) stateOfTail(b []byte) ([]byte, error) {
 	if err := t.Parse(b); err != nil {
 		return nil, err
 	}
-	r := Replay{Kind: u.Kind, ID: u.ID}
+	r := Replay{kind: u.Kind, id: u.ID}
 	enc, err := r.UpcasterFor().State(t.Seq, t.Version, t.State)
 	if err == nil {
 		err = r.Begin(t.Seq, enc)
 	}
 	if err == nil {
-		err = r.ApplyTail(len(t.Records), func(i int) []byte { return t.Records[i] })
+		err = r.applyTail(len(t.Records), func(i int) []byte { return t.Records[i] })
 	}
 	if err != nil {
 		return nil, err

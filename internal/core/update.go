@@ -50,14 +50,14 @@ func (tx *Tx) run(start time.Time, fn func(*Tx) error) (result *Ack, failure err
 	if err := db.reserveAcross(tx.ctx, tx.opt.NoWait); err != nil {
 		return nil, err
 	}
-	db.Queue.Lend() // fn may wait for a machine, and holding a queue slot during that wait would block writes to others.
-	defer db.Queue.Reclaim()
+	db.queue.Lend() // fn may wait for a machine, and holding a queue slot during that wait would block writes to others.
+	defer db.queue.Reclaim()
 	var ack *Ack
 	queued := false
 	defer func() { // deferred because the callback may call runtime.Goexit
 		tx.ended = true
 		if ack == nil { // nothing was queued
-			db.Queue.Release()
+			db.queue.Release()
 		}
 		for _, d := range tx.drafts {
 			if !queued {
@@ -151,7 +151,7 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 	usage := stepUsageOf(tx.drafts...)
 	for _, d := range tx.drafts {
 		d.reclaimFromCallback()
-		d.Snaps.step = usage
+		d.snaps.step = usage
 		if tx.omitsFromStep(d) {
 			if d.Seq == 0 && tx.db.sharesEngine() {
 				absent = append(absent, absenceCheck(d.M.Key))
@@ -162,7 +162,7 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 		if err != nil {
 			return nil, d.errorf("write to", err)
 		}
-		size += d.Made.size
+		size += d.made.size
 		if err := tx.db.Fits(&w, size, s.writes...); err != nil {
 			return nil, err
 		}
@@ -178,7 +178,7 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 		migrated := d.first
 		d.publish(s.ack)
 		if !onlyRead {
-			tx.db.addWriteReport(s.ack, d.M, withFirst(migrated, d.Made.events))
+			tx.db.addWriteReport(s.ack, d.M, withFirst(migrated, d.made.events))
 		}
 		d.M.setQueued(&s.writes[i], s.ack)
 		d.addMigrationTo(s)
@@ -206,7 +206,7 @@ func (tx *Tx) omitsFromStep(d *Draft) bool {
 	// With Shared, another process may change a machine that a transaction over several has only
 	// read.
 	needsEngineCheck := tx.db.Opt.Shared && len(tx.drafts) > 1
-	return d.M.Idle() && !needsEngineCheck
+	return d.M.idle() && !needsEngineCheck
 }
 
 // call calls the transaction's callback, and converts its error or its panic to the Update's error.
@@ -355,5 +355,5 @@ func (tx *Tx) In(db *DB, k *Kind, id string, opts []savepoint.WriteOption) (Borr
 		}
 		return Borrowed{}, err
 	}
-	return Borrowed{ID: id, Ctx: tx.ctx, Draft: d, tx: tx}, nil
+	return Borrowed{id: id, Ctx: tx.ctx, Draft: d, tx: tx}, nil
 }

@@ -12,31 +12,31 @@ import (
 // Borrowed is the part of Machine that does not depend on the state type. The rest is compiled
 // separately for each state type.
 type Borrowed struct {
-	ID     string
+	id     string
 	Ctx    context.Context
 	Draft  *Draft // nil after the callback of a Store's Update
 	tx     *Tx    // set in DB.Update; nil in Store.Update
-	Failed error  // the first error of a Store's Update
+	failed error  // the first error of a Store's Update
 }
 
-// Borrow gives the callback of a Store's Update access to the draft.
-func (d *Draft) Borrow(ctx context.Context, id string, callback any) Borrowed {
+// borrow gives the callback of a Store's Update access to the draft.
+func (d *Draft) borrow(ctx context.Context, id string, callback any) Borrowed {
 	d.state.callback = callback
-	return Borrowed{ID: id, Ctx: ctx, Draft: d}
+	return Borrowed{id: id, Ctx: ctx, Draft: d}
 }
 
 func (b *Borrowed) Head() savepoint.Head {
-	if b.CallbackReturned() {
+	if b.callbackReturned() {
 		return savepoint.Head{}
 	}
 	return b.Draft.Head()
 }
 
-// LendAgain resumes the check for direct modifications of the state after an event has changed it.
+// lendAgain resumes the check for direct modifications of the state after an event has changed it.
 // The callback may still hold the pointer that Machine.State returned.
-func (b *Borrowed) LendAgain() {
+func (b *Borrowed) lendAgain() {
 	if b.Draft.state.watched {
-		b.Draft.LendToCallback()
+		b.Draft.lendToCallback()
 	}
 }
 
@@ -83,18 +83,18 @@ func (b *Borrowed) Delete() error {
 // Usable returns the reason why nothing more can be appended, or nil.
 func (b *Borrowed) Usable() error {
 	switch {
-	case b.CallbackReturned():
+	case b.callbackReturned():
 		return errMachineEnded
 	case b.tx != nil:
 		return b.tx.failed
 	}
-	return b.Failed
+	return b.failed
 }
 
 var errMachineEnded = errors.New("the Machine was used after its callback returned")
 
-// CallbackReturned reports whether the callback that was given the Machine has returned.
-func (b *Borrowed) CallbackReturned() bool {
+// callbackReturned reports whether the callback that was given the Machine has returned.
+func (b *Borrowed) callbackReturned() bool {
 	if b.Draft == nil {
 		return true
 	}
@@ -107,8 +107,65 @@ func (b *Borrowed) Fail(err error) error {
 		b.tx.failed = b.Draft.errorf("write to", err)
 		return b.tx.failed
 	}
-	b.Failed = err
+	b.failed = err
 	return err
 }
 
-func (b *Borrowed) End() { b.Draft = nil }
+func (b *Borrowed) end() { b.Draft = nil }
+
+// UpdateAndWait implements Store.Update. fn is a func(*Machine[S]) error.
+func (db *DB) UpdateAndWait(ctx context.Context, at Address, fn any, opts []savepoint.WriteOption) (savepoint.Head, error) {
+	return WaitForWrite(ctx, func() *Ack { return db.updateOne(ctx, at, fn, OpUpdate, opts) })
+}
+
+// GoUpdate implements Store.GoUpdate. fn is a func(*Machine[S]) error.
+func (db *DB) GoUpdate(ctx context.Context, at Address, fn any, opts []savepoint.WriteOption) *Ack {
+	return db.updateOne(ctx, at, fn, opGoUpdate, opts)
+}
+
+// updateOne queues an Update of one machine.
+func (db *DB) updateOne(ctx context.Context, at Address, fn any, op Op, opts []savepoint.WriteOption) *Ack {
+	return db.Write(ctx, at, op, savepoint.NewWriteOptions(opts), func(d *Draft) error {
+		return at.Kind.Update(fn, d.borrow(ctx, at.ID, fn))
+	})
+}
+
+// Run runs the callback of a Store's Update, and then ends its access to the draft. isNil reports
+// whether the application's function, which callback wraps, is nil.
+func (b *Borrowed) Run(isNil bool, callback func() error) (err error) {
+	defer b.end()
+	if isNil {
+		return errors.New("the callback is nil")
+	}
+	defer savepoint.Guard("the callback", &err)
+	if err := callback(); err != nil {
+		return savepoint.RefusalOfCallback(b.Ctx, b.Draft.M.Kind.Name, b.id, err, b.failed)
+	}
+	return b.failed
+}
+
+// MachineID implements Machine.ID.
+func (b *Borrowed) MachineID() string { return b.id }
+
+// State implements Machine.State. It returns an *S, or nil once the callback has returned.
+func (b *Borrowed) State() any {
+	if b.callbackReturned() {
+		return nil
+	}
+	b.Draft.lendToCallback()
+	return b.Draft.valueForCallback()
+}
+
+// Append implements Machine.Append, for the events event(0) to event(n-1).
+func (b *Borrowed) Append(n int, event func(i int) any) error {
+	if err := b.Usable(); err != nil {
+		return err
+	}
+	for i := range n {
+		if err := b.Draft.Append(event(i)); err != nil {
+			return b.Fail(err)
+		}
+	}
+	b.lendAgain()
+	return nil
+}

@@ -43,10 +43,10 @@ func (db *DB) correctJoint(drafts []*Draft) error {
 func (d *Draft) setJoint(joint bool) error {
 	digest := d.M.H.Digest
 	var grown uint64                                      // It wraps around if the records shrink.
-	migration := len(d.Made.Records) - len(d.Made.events) // It is stored in a step of its own.
-	snaps := d.Snaps.made
+	migration := len(d.made.records) - len(d.made.events) // It is stored in a step of its own.
+	snaps := d.snaps.made
 	var env record.Envelope
-	for i, b := range d.Made.Records {
+	for i, b := range d.made.records {
 		if i < migration {
 			digest = digest.Next(b)
 			continue
@@ -59,8 +59,8 @@ func (d *Draft) setJoint(joint bool) error {
 			env.Salt = NewSalt()
 		}
 		marked := d.appendScratch(env.Append)
-		d.Made.Records[i] = marked
-		d.Made.events[i-migration].Bytes = marked
+		d.made.records[i] = marked
+		d.made.events[i-migration].Bytes = marked
 		digest = digest.Next(marked)
 		grown += uint64(len(marked) - len(b))
 		seq := d.M.Seq + uint64(i) + 1
@@ -81,6 +81,6 @@ func (d *Draft) setJoint(joint bool) error {
 	}
 	d.H.Digest = digest
 	d.H.Bytes += grown
-	d.Made.size += int64(grown)
+	d.made.size += int64(grown)
 	return nil
 }

@@ -23,11 +23,11 @@ import (
 // the locks after a second. A stuck callback therefore ties up its machines and at most one slot,
 // and the callers that wait for those machines tie up nothing.
 
-// Request describes the target, operation and options of a write.
-type Request struct {
+// request describes the target, operation and options of a write.
+type request struct {
 	Address
-	Op  Op
-	Opt *savepoint.WriteOptions
+	op  Op
+	opt *savepoint.WriteOptions
 }
 
 // Write is the common path of all writes to one machine. fn fills the draft, and rejects the write
@@ -43,7 +43,7 @@ func (db *DB) Write(ctx context.Context, at Address, op Op, opt *savepoint.Write
 
 // DraftAndQueue is like Write, but returns a rejection as an error, and does not count it.
 func (db *DB) DraftAndQueue(ctx context.Context, at Address, op Op, opt *savepoint.WriteOptions, fn func(*Draft) error) (result *Ack, failure error) {
-	r := Request{at, op, opt}
+	r := request{at, op, opt}
 	start := time.Now()
 	m, read, err := db.acquireForWrite(ctx, r, start)
 	if err != nil {
@@ -59,24 +59,24 @@ func (db *DB) DraftAndQueue(ctx context.Context, at Address, op Op, opt *savepoi
 				d.rollback()
 			}
 			m.counts.refused.Add(1)
-			db.Queue.Release()
+			db.queue.Release()
 		}
 		db.Release(m)
 		// A callback may have kept the draft of another op, in its Machine.
-		reusable := r.Op == OpAppend || r.Op == OpGo
+		reusable := r.op == OpAppend || r.op == OpGo
 		if d != nil && reusable {
 			d.free()
 		}
 		if err := db.awaitPremises(ctx, premises); err != nil {
-			result, failure = Refused(fmt.Errorf("%s %s %q: %w", r.Op.phrase(), r.Kind.Name, r.ID, err)), nil
+			result, failure = Refused(fmt.Errorf("%s %s %q: %w", r.op.phrase(), r.Kind.Name, r.ID, err)), nil
 		}
 	}()
 	err = db.Callbacks.Run(func() (err error) {
-		d = NewDraft(db, m, r.Opt, read)
-		if err := d.fill(r.Op, fn); err != nil {
+		d = NewDraft(db, m, r.opt, read)
+		if err := d.fill(r.op, fn); err != nil {
 			return err
 		}
-		ack, err = d.queue(ctx, r.Op, start)
+		ack, err = d.queue(ctx, r.op, start)
 		return err
 	})
 	if err == nil {
@@ -86,24 +86,24 @@ func (db *DB) DraftAndQueue(ctx context.Context, at Address, op Op, opt *savepoi
 	decided := !errors.Is(err, savepoint.ErrUnavailable) // Otherwise the call may have used up its timeout.
 	if decided && !m.compared {
 		if err := db.recheck(ctx, m); err != nil {
-			return undecidedAck(d.errorf(r.Op.phrase(), err)), nil
+			return undecidedAck(d.errorf(r.op.phrase(), err)), nil
 		}
 	}
-	mayWait := r.Op != OpGo && r.Op != OpGoUpdate && r.Op != OpFlush
+	mayWait := r.op != OpGo && r.op != opGoUpdate && r.op != OpFlush
 	if decided && mayWait {
 		premises = db.premisesOf(m)
 	}
-	db.reportRefused(m, r.Op, start, err)
-	return nil, d.errorf(r.Op.phrase(), err)
+	db.reportRefused(m, r.op, start, err)
+	return nil, d.errorf(r.op.phrase(), err)
 }
 
 // acquireForWrite returns the request's machine, loaded and locked, and reserves a queue slot. The
 // caller passes the current time as now, and usually gets it back, so that one clock reading serves
 // the entire write. If acquireForWrite had to wait or to load the machine, it returns a later time
 // or the zero time instead.
-func (db *DB) acquireForWrite(ctx context.Context, r Request, now time.Time) (*Machine, time.Time, error) {
+func (db *DB) acquireForWrite(ctx context.Context, r request, now time.Time) (*Machine, time.Time, error) {
 	who := callback.Call
-	if r.Op == OpFlush { // An internal write, which Close makes after the database is closed to other callers.
+	if r.op == OpFlush { // An internal write, which Close makes after the database is closed to other callers.
 		who = callback.Library
 	} else if db.Closed.Load() {
 		return nil, now, savepoint.ErrClosed
@@ -112,7 +112,7 @@ func (db *DB) acquireForWrite(ctx context.Context, r Request, now time.Time) (*M
 		return nil, now, err
 	}
 	for {
-		if db.Owner != nil && r.Opt.NoWait {
+		if db.Owner != nil && r.opt.NoWait {
 			if err := db.Owner.Held(); err != nil {
 				return nil, now, stoppedIfLost(err)
 			}
@@ -132,7 +132,7 @@ func (db *DB) acquireForWrite(ctx context.Context, r Request, now time.Time) (*M
 			return m, now, nil
 		}
 		db.Release(m)
-		if r.Opt.NoWait || !errors.Is(err, savepoint.ErrBusy) {
+		if r.opt.NoWait || !errors.Is(err, savepoint.ErrBusy) {
 			return nil, now, err
 		}
 		if err := db.awaitSlot(ctx); err != nil {
@@ -150,7 +150,7 @@ func (db *DB) Writable() error {
 	if db.Opt.ReadOnly {
 		return fmt.Errorf("%w: %s was opened with Options.ReadOnly", savepoint.ErrReadOnly, db.Path)
 	}
-	if why := db.Committer.Stopped.Load(); why != nil {
+	if why := db.committer.stopped.Load(); why != nil {
 		if errors.Is(*why, savepoint.ErrInDoubt) { // that was another write
 			return fmt.Errorf("%w: %v", savepoint.ErrStopped, *why)
 		}
@@ -161,9 +161,9 @@ func (db *DB) Writable() error {
 
 // reserve reserves a queue slot without waiting. It returns ErrBusy if the queue is full.
 func (db *DB) reserve(ctx context.Context) error {
-	err := db.Queue.Reserve(ctx)
+	err := db.queue.Reserve(ctx)
 	if errors.Is(err, queue.ErrFull) {
-		n, bytes := db.Queue.Len()
+		n, bytes := db.queue.Len()
 		return fmt.Errorf("%w: the write queue is full: %s with %d bytes %s queued", savepoint.ErrBusy, plural.Count(n, "write"), bytes, plural.Pick(n, "is", "are"))
 	}
 	return queueError(err)
@@ -172,7 +172,7 @@ func (db *DB) reserve(ctx context.Context) error {
 // awaitSlot waits until the queue has a free slot. Another goroutine may take it first.
 func (db *DB) awaitSlot(ctx context.Context) error {
 	start := db.Timeout.Now()
-	err := db.Timeout.limit(ctx, func(ctx context.Context) error { return db.Callbacks.Await(ctx, db.Queue.Await) })
+	err := db.Timeout.limit(ctx, func(ctx context.Context) error { return db.Callbacks.Await(ctx, db.queue.Await) })
 	if err == nil {
 		err = db.Timeout.since(start)
 	}
@@ -196,7 +196,7 @@ func queueError(err error) error {
 // Append, Go and Save are exceptions, because begin needs a hash of their content. For them, fill
 // calls only fn, which must call begin itself.
 func (d *Draft) fill(op Op, fn func(*Draft) error) error {
-	d.state.unsaved = op == OpGo || op == OpGoUpdate
+	d.state.unsaved = op == OpGo || op == opGoUpdate
 	hashesContent := op == OpAppend || op == OpGo || op == opSave
 	if !hashesContent {
 		var sum uint64
@@ -258,12 +258,12 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 	}
 	db := d.DB
 	m := d.M
-	async := op == OpGo || op == OpGoUpdate
+	async := op == OpGo || op == opGoUpdate
 	repeatsLoadedKey := d.key.earlier != nil && d.key.earlier.of == nil
 	if repeatsLoadedKey && db.unconfirmed(m) {
 		return db.confirm(ctx, m, d.key.earlier), nil
 	}
-	if d.Empty() && m.Unsaved != nil && !async {
+	if d.Empty() && m.unsaved != nil && !async {
 		if err := d.Snapshot(record.SnapshotInterval, nil); err != nil { // what the caller has seen must be durable on return
 			return nil, err
 		}
@@ -274,31 +274,31 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 		if ack == nil {
 			ack = m.awaited().follow(m.head())
 			mayBeRetryWithoutKey := d.byKeep || op == opSave || op == opDelete
-			if mayBeRetryWithoutKey && m.Idle() && db.unconfirmed(m) {
+			if mayBeRetryWithoutKey && m.idle() && db.unconfirmed(m) {
 				return db.confirm(ctx, m, ack), nil
 			}
 		}
-		db.Queue.Release()
+		db.queue.Release()
 		return ack, nil
 	}
 	ack := NewAck(op, start)
 	mayStayInMemory := async && !empty && m.Kind.Strategy == savepoint.SnapshotOnly
 	if mayStayInMemory && !d.mustStoreNow() {
 		d.publishUnsaved(ack)
-		db.Queue.Release()
+		db.queue.Release()
 		return ack, nil
 	}
-	w := &d.Made.step.oneWrite[0]
+	w := &d.made.step.oneWrite[0]
 	if err := d.complete(ctx, w); err != nil {
 		return nil, err
 	}
-	if err := db.Fits(w, d.Made.size); err != nil {
+	if err := db.Fits(w, d.made.size); err != nil {
 		return nil, err
 	}
 	migrated := d.first
 	d.publish(ack)
 	if d.key.earlier == nil && !empty {
-		db.addWriteReport(ack, m, withFirst(migrated, d.Made.events))
+		db.addWriteReport(ack, m, withFirst(migrated, d.made.events))
 	}
 	m.setQueued(w, ack)
 	ack.head = PublicHead(m.Kind, m.ID, m.Seq, &m.H)
@@ -308,7 +308,7 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 	s.setWrite(ack, m)
 	s.acks = m.takeUnsaved()
 	d.addMigrationTo(s)
-	db.push(s, d.Made.size)
+	db.push(s, d.made.size)
 	if d.key.earlier != nil { // the step only makes the earlier write durable
 		return d.key.earlier, nil
 	}
@@ -318,7 +318,7 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 // mustStoreNow reports whether a write by Go or GoUpdate under SnapshotOnly has to be queued,
 // instead of staying in memory.
 func (d *Draft) mustStoreNow() bool {
-	hasBecause := d.Snaps.because != "" // Only a snapshot can store it.
+	hasBecause := d.snaps.because != "" // Only a snapshot can store it.
 	migratesOrRollsBack := d.first != nil || d.Back != nil
 	return hasBecause || migratesOrRollsBack || d.flushDue() || d.DB.Closed.Load()
 }
@@ -330,7 +330,7 @@ func (d *Draft) publishUnsaved(ack *Ack) {
 	m := d.M
 	d.askTimer()
 	d.publish(ack)
-	db.addWriteReport(ack, m, d.Made.events)
+	db.addWriteReport(ack, m, d.made.events)
 	ack.head = m.head()
 	ack.kind = m.Kind
 	ack.digest = m.H.Digest
@@ -345,7 +345,7 @@ func (d *Draft) publishUnsaved(ack *Ack) {
 func (d *Draft) needsEngineCheck(op Op) bool {
 	m := d.M
 	mayBeStale := !m.compared && m.Seq > 0
-	if !mayBeStale || m.Unsaved != nil {
+	if !mayBeStale || m.unsaved != nil {
 		return false
 	}
 	repeat := d.key.earlier != nil
@@ -379,7 +379,7 @@ func (d *Draft) complete(ctx context.Context, w *engine.Write) error {
 		}
 	}
 	if back {
-		if err := d.DB.Above.GoBack(ctx, d); err != nil {
+		if err := d.DB.above.GoBack(ctx, d); err != nil {
 			return err
 		}
 	} else if d.ends() {
@@ -387,7 +387,7 @@ func (d *Draft) complete(ctx context.Context, w *engine.Write) error {
 			return err
 		}
 	}
-	if d.Snaps.Current && k.Policy.Prunes() {
+	if d.snaps.current && k.policy.Prunes() {
 		if err := d.prune(ctx); err != nil {
 			return err
 		}
@@ -416,11 +416,11 @@ func (d *Draft) complete(ctx context.Context, w *engine.Write) error {
 // draft has none at its seq yet, the state has changed, and it may be stored.
 func (d *Draft) acceptsDueSnapshot() bool {
 	m := d.M
-	stateChanged := d.Seq > m.Seq || m.Unsaved != nil
-	if d.Snaps.Current || !stateChanged || !d.CanSnapshot() {
+	stateChanged := d.Seq > m.Seq || m.unsaved != nil
+	if d.snaps.current || !stateChanged || !d.CanSnapshot() {
 		return false
 	}
-	if d.Snaps.optional {
+	if d.snaps.optional {
 		return m.CheckSkipped()
 	}
 	return true
@@ -430,7 +430,7 @@ func (d *Draft) acceptsDueSnapshot() bool {
 func (d *Draft) ends() bool {
 	m := d.M
 	moved := d.H.Phase != m.H.Phase || d.H.Deleted || m.Seq == 0
-	if !moved && len(d.Made.events) > 1 { // The records may leave the phase and return to it.
+	if !moved && len(d.made.events) > 1 { // The records may leave the phase and return to it.
 		moved = d.changesPhase()
 	}
 	return moved && d.Seq > m.Seq && m.Kind.Ended(&d.H)
@@ -443,7 +443,7 @@ func (d *Draft) completeInTx(ctx context.Context) (w engine.Write, err error) {
 	if err := d.auditResult(); err != nil {
 		return w, err
 	}
-	if d.Empty() && d.M.Unsaved != nil {
+	if d.Empty() && d.M.unsaved != nil {
 		if err := d.Snapshot(record.SnapshotInterval, nil); err != nil {
 			return w, err
 		}
@@ -461,11 +461,11 @@ func (d *Draft) engineWrite(w *engine.Write) {
 	w.Memo = &m.memo
 	w.Kind = k.Number
 	w.Schema = d.H.Version
-	w.Expect = m.Queued
+	w.Expect = m.queued
 	w.Was = m.token.Token
 	w.Seq = d.Seq
-	w.Snapshots = d.Snaps.made
-	w.Drop = d.Snaps.drop
+	w.Snapshots = d.snaps.made
+	w.Drop = d.snaps.drop
 	w.Head = head
 	w.Phase = d.H.Phase
 	w.Deleted = d.H.Deleted
@@ -477,7 +477,7 @@ func (d *Draft) engineWrite(w *engine.Write) {
 		w.Token = m.token.InPlace(d.H.Digest)
 	}
 	if savepoint.KeepsEvents(k.Strategy) {
-		w.Events = d.Made.events
+		w.Events = d.made.events
 	}
 }
 
@@ -506,14 +506,14 @@ func (db *DB) Fits(w *engine.Write, size int64, before ...engine.Write) error {
 // kept for a later write with the same key.
 func (d *Draft) publish(ack *Ack) {
 	m := d.M
-	rest := d.Made.Records // the records between the encoded state and the latest one
+	rest := d.made.records // the records between the encoded state and the latest one
 	switch {
-	case d.Snaps.Encoded != nil:
+	case d.snaps.encoded != nil:
 		rest = nil
-		m.Encoded.reset(d.Snaps.Encoded, d.Seq)
+		m.encoded.reset(d.snaps.encoded, d.Seq)
 	case d.state.encodedUpTo > 0:
 		rest = rest[d.state.encodedUpTo:]
-		m.Encoded.reset(d.state.encoded, d.Seq-uint64(len(rest)))
+		m.encoded.reset(d.state.encoded, d.Seq-uint64(len(rest)))
 	}
 	addsRecords := d.Seq > m.Seq
 	if d.Opt.Key != "" && addsRecords {
@@ -533,16 +533,16 @@ func (d *Draft) publish(ack *Ack) {
 	m.H = d.H
 	m.Newer = d.Newer
 	d.noteTimer()
-	if d.Snaps.Current {
+	if d.snaps.current {
 		m.dependsOn = ""
 	}
-	mayChangeSnapshots := d.first != nil || len(d.Snaps.made)+len(d.Snaps.drop) > 0
+	mayChangeSnapshots := d.first != nil || len(d.snaps.made)+len(d.snaps.drop) > 0
 	if m.snaps == nil && mayChangeSnapshots {
 		m.unindexed = true
 	}
-	m.grown += d.Made.size
+	m.grown += d.made.size
 	for _, b := range rest {
-		m.Encoded.Tail.Add(b)
+		m.encoded.tail.add(b)
 	}
 }
 
@@ -560,7 +560,7 @@ func (db *DB) push(s *step, size int64) {
 		p.machine.pending.Add(1)
 	}
 	ack := s.ack // The committer owns s once it is queued.
-	ack.group = db.Queue.Push(s, size+256)
+	ack.group = db.queue.Push(s, size+256)
 }
 
 // pushWrite queues a step that is one write to a locked machine.
@@ -579,7 +579,7 @@ func (d *Draft) rollback() {
 	} else if d.state.lent {
 		d.revertMutations()
 	}
-	d.M.snaps = d.Snaps.before
+	d.M.snaps = d.snaps.before
 }
 
 func (db *DB) Append(ctx context.Context, at Address, ev any, op Op, opts []savepoint.WriteOption) *Ack {
@@ -601,6 +601,11 @@ func (db *DB) Append(ctx context.Context, at Address, ev any, op Op, opts []save
 		}
 		return d.Append(ev)
 	})
+}
+
+// AppendAndWait implements Store.Append.
+func (db *DB) AppendAndWait(ctx context.Context, at Address, ev any, opts []savepoint.WriteOption) (savepoint.Head, error) {
+	return WaitForWrite(ctx, func() *Ack { return db.Append(ctx, at, ev, OpAppend, opts) })
 }
 
 // WaitForWrite calls write and waits for the Ack that it returns. If the engine reports that
@@ -646,7 +651,7 @@ func (db *DB) Delete(ctx context.Context, k *Kind, id string, opts []savepoint.W
 // memory under SnapshotOnly, because the committer does not see such a write. When a view then
 // reads the machine, the write is stored, as it is by Load.
 func (db *DB) wakeViews(m *Machine) {
-	if m.Kind.Viewed.Load() > 0 {
+	if m.Kind.viewed.Load() > 0 {
 		db.Notifier.Wake(m.Key)
 	}
 }

@@ -19,8 +19,8 @@ func (db *DB) premisesOf(machines ...*Machine) (premises []premise) {
 		return nil
 	}
 	for _, m := range machines {
-		if !m.Idle() || m.Failed.Load() {
-			premises = append(premises, premise{m, m.awaited(), m.Unsaved != nil})
+		if !m.idle() || m.failed.Load() {
+			premises = append(premises, premise{m, m.awaited(), m.unsaved != nil})
 		}
 	}
 	return premises
@@ -45,7 +45,7 @@ func (db *DB) awaitPremises(ctx context.Context, premises []premise) error {
 				return err
 			}
 			if p.ack.err != nil {
-				return cmp.Or(db.Timeout.since(start), ErrEarlierFailed)
+				return cmp.Or(db.Timeout.since(start), errEarlierFailed)
 			}
 		}
 		return nil

@@ -77,6 +77,13 @@ func StoredPos(ctx context.Context, db *core.DB, name string) (uint64, error) {
 	return pos, nil
 }
 
+// Follow implements DB.Feed.
+func Follow(ctx context.Context, db *core.DB, from uint64, yield func(savepoint.AnyRecord, error) bool) {
+	if err := Feed(ctx, db, from, yield); !errors.Is(err, engine.Stop) {
+		yield(savepoint.AnyRecord{}, savepoint.Outwardf("feed from position %d: %w", from, err))
+	}
+}
+
 // Feed yields records until an error occurs. It returns engine.Stop if the caller leaves its loop.
 func Feed(ctx context.Context, db *core.DB, at uint64, yield func(savepoint.AnyRecord, error) bool) error {
 	r, err := NewFeedReader(db)
@@ -355,6 +362,14 @@ func commonPosition(have engine.History, pos uint64, eras []engine.Era) uint64 {
 		return min(upTo, end)
 	}
 	return 0
+}
+
+// FollowMachine implements Store.Watch.
+func FollowMachine(ctx context.Context, db *core.DB, k *core.Kind, id string, after uint64, yield func(savepoint.AnyRecord, error) bool) {
+	if err := Watch(ctx, db, k, id, after, yield); !errors.Is(err, engine.Stop) {
+		err = core.WrapEngineError(k, id, err)
+		yield(savepoint.AnyRecord{}, savepoint.Outwardf("watch %s %.60q from %d: %w", k.Name, id, after, err))
+	}
 }
 
 func Watch(ctx context.Context, db *core.DB, k *core.Kind, id string, after uint64, yield func(savepoint.AnyRecord, error) bool) error {

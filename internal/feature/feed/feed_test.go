@@ -114,9 +114,8 @@ func withHistory(t *testing.T, last uint64, eras ...engine.Era) *core.DB {
 	e := faulty.NewMemory(faulty.Fault{History: func(faulty.History) (engine.History, error) {
 		return engine.History{Eras: eras, Last: last}, nil
 	}})
-	db := new(core.DB)
-	db.Metrics, db.Eng = core.NewMetrics(), e
-	require.NoError(t, db.ReadEras())
+	db := &core.DB{Eng: e}
+	require.NoError(t, db.UseEngine())
 	return db
 }
 

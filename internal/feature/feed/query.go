@@ -28,6 +28,18 @@ const defaultQueryLimit = 100
 // recordDecoder converts an envelope into the record that the caller gets.
 type recordDecoder func(kind, id string, seq, pos uint64, env *record.Envelope) (savepoint.AnyRecord, error)
 
+// FindInKind implements Store.Query.
+func FindInKind(ctx context.Context, db *core.DB, k *core.Kind, q *Query) (page savepoint.Page[savepoint.AnyRecord], err error) {
+	if q.Kind != "" && q.Kind != k.Name {
+		return page, savepoint.Outwardf("query of %s: Query.Kind is %.60q: leave Kind empty, or use DB.Query", k.Name, q.Kind)
+	}
+	q.Kind = k.Name
+	return Find(ctx, db, q, func(_, id string, seq, pos uint64, env *record.Envelope) (savepoint.AnyRecord, error) {
+		rec, err := (&core.Upcaster{Kind: k, ID: id}).Record(seq, pos, env)
+		return rec, db.RecordError(ctx, k, id, err)
+	})
+}
+
 func Find(ctx context.Context, db *core.DB, q *Query, decode recordDecoder) (savepoint.Page[savepoint.AnyRecord], error) {
 	c := pageCollector{db: db, q: q, decode: decode}
 	if err := c.collect(ctx); err != nil {

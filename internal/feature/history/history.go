@@ -490,6 +490,14 @@ func savedRevision(ctx context.Context, db *core.DB, k *core.Kind, id string, se
 	return saved, nil
 }
 
+// ReadStates implements DB.States.
+func ReadStates(ctx context.Context, db *core.DB, kind, id string, p Point, yield func(savepoint.State[savepoint.Doc], error) bool) {
+	head, err := States(ctx, db, db.Kinds.FindOrStub(kind), id, p, bridge.StoredOf(ctx), yield)
+	if err != nil && !errors.Is(err, engine.Stop) {
+		yield(savepoint.State[savepoint.Doc]{Head: head}, savepoint.Outwardf("%.60s %.60q at %s: %w", kind, id, p, err))
+	}
+}
+
 // States implements States. If the machine was deleted at the point, it returns the machine's head.
 // If asked is not nil, it is filled in before each call of yield.
 func States(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, asked *bridge.Stored, yield func(savepoint.State[savepoint.Doc], error) bool) (deleted savepoint.Head, err error) {

@@ -273,6 +273,31 @@ func (r *pointReader) record(ctx context.Context, seq uint64) (env record.Envelo
 	return env, rep, nil
 }
 
+// A Reversal describes what RevertTo would do.
+type Reversal struct {
+	Undone, Redone []savepoint.AnyRecord // latest first
+	Head           savepoint.Head
+	State          any // a *State[S]
+}
+
+// PreviewRevert implements Machine.Preview.
+func PreviewRevert(b *core.Borrowed, p Point) (r Reversal, err error) {
+	if err := b.Usable(); err != nil {
+		return r, err
+	}
+	r.Head, r.State, err = Preview(b.Ctx, b.Draft, p, func(rec savepoint.AnyRecord, undone bool) {
+		if undone {
+			r.Undone = append(r.Undone, rec)
+		} else {
+			r.Redone = append(r.Redone, rec)
+		}
+	})
+	if err != nil {
+		return Reversal{}, savepoint.Outward(RevertError(b.Draft, p, err))
+	}
+	return r, nil
+}
+
 // Preview implements [Machine.Preview], and returns the state at point p. It calls move for each
 // move that reverting to p would undo (undone is true) or redo. Undos make the history a tree, so
 // preview follows the branch of the current state and the branch of p back to where they meet.

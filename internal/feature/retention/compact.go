@@ -23,6 +23,15 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
+// CompactMachine implements Store.Compact.
+func CompactMachine(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (*report.Compact, error) {
+	rep, err := Compact(ctx, db, k, id, p)
+	if err != nil {
+		return rep, savepoint.Outwardf("compact %s %.60q to %s: %w", k.Name, id, p, err)
+	}
+	return rep, nil
+}
+
 func Compact(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (*report.Compact, error) {
 	start := time.Now()
 	rep := &report.Compact{Kind: k.Name, ID: id}

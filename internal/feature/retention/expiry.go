@@ -20,6 +20,15 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
+// ReportExpiry implements DB.PreviewExpiry.
+func ReportExpiry(ctx context.Context, db *core.DB, purgeAfter time.Duration) (*report.Expiry, error) {
+	rep := &report.Expiry{}
+	if err := PreviewExpiry(ctx, db, purgeAfter, rep); err != nil {
+		return rep, savepoint.Outwardf("preview the expiry: %w", err)
+	}
+	return rep, nil
+}
+
 func PreviewExpiry(ctx context.Context, db *core.DB, purgeAfter time.Duration, rep *report.Expiry) error {
 	if err := db.Callbacks.Check(); err != nil { // The workers could not detect a nested call.
 		return err
