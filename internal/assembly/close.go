@@ -109,7 +109,7 @@ func Shutdown(ctx context.Context, db *core.DB) error {
 	db.Tasks.Stop(task.BeforeWrites)
 	db.Closed.Store(true)
 	defer db.FlushLog(ctx)
-	defer db.CloseKeep()
+	defer closeKeep(db)
 	defer db.Hooks.Flush(ctx)
 	db.Projections.SaveDeferred(ctx)
 	db.Tasks.Wait(ctx, task.BeforeWrites)
@@ -146,4 +146,13 @@ func Shutdown(ctx context.Context, db *core.DB) error {
 		errs = append(errs, fmt.Errorf("close %s: writes are still running, and the database will close when they finish: %w", db.Path, context.Cause(ctx)))
 	}
 	return savepoint.Outward(errors.Join(errs...))
+}
+
+// closeKeep tells package keep that the database has closed.
+func closeKeep(db *core.DB) {
+	for _, k := range db.Kinds.All() {
+		if k.Patched != nil && k.Patched.Closed != nil {
+			k.Patched.Closed()
+		}
+	}
 }

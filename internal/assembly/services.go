@@ -51,10 +51,10 @@ func startServices(db *core.DB) {
 	db.Backup.Start(file)
 	serveAdmin(db)
 	if db.Owner != nil {
-		db.Tasks.Go("watch the database's lease", func(ctx context.Context) { db.StopWhenLost(ctx, db.Owner) })
+		db.Tasks.Go("watch the database's lease", func(ctx context.Context) { stopWhenLost(ctx, db, db.Owner) })
 	}
 	if site := db.Backup.Site(); site != nil {
-		db.Tasks.Go("watch the backup's lease", func(ctx context.Context) { db.StopWhenLost(ctx, site) })
+		db.Tasks.Go("watch the backup's lease", func(ctx context.Context) { stopWhenLost(ctx, db, site) })
 	}
 	if l, ok := contract.As[engine.Listener](db.Eng); ok {
 		db.Tasks.Go("listen", func(ctx context.Context) {
@@ -156,7 +156,7 @@ func openProjections(db *core.DB) {
 			history, err := reader.Engine.History(ctx)
 			return history.Last, err
 		},
-		RollingBack: func() bool { return len(migration.Rollbacks(db)) > 0 },
+		RollingBack: func() bool { return migration.RollingBack(db) },
 	})
 }
 
@@ -198,5 +198,14 @@ func resumeRekey(db *core.DB) {
 		if _, err := db.Backup.ReleaseKeys(db.Background, db.Notes, file); err != nil {
 			db.Log.Warn("cannot find out whether the continuous backup needs replaced encryption keys: keep them, and call Rekey again", "error", err)
 		}
+	}
+}
+
+// stopWhenLost ends all writing when another process has taken over the database.
+func stopWhenLost(ctx context.Context, db *core.DB, o engine.Owner) {
+	select {
+	case <-o.Lost():
+		db.StopAndWakeReaders(o.Held()) // Held returns the reason.
+	case <-ctx.Done():
 	}
 }

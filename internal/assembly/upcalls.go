@@ -6,7 +6,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/feature/history"
-	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/feature/timers"
 	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
 )
@@ -26,5 +25,3 @@ func (upcalls) StateAt(ctx context.Context, db *core.DB, at core.Address, seq ui
 func (upcalls) CheckRebuilt(db *core.DB, k *core.Kind, id string, r *core.RebuiltState) {
 	feed.CheckRebuilt(db, k, id, r)
 }
-
-func (upcalls) GoBack(ctx context.Context, d *core.Draft) error { return migration.GoBack(ctx, d) }

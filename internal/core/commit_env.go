@@ -1,7 +1,6 @@
 package core
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -96,14 +95,5 @@ func (db *DB) stopWithFile() {
 	committing := db.committer.since.Load() > 0 // If that commit has failed, its error is more exact.
 	if err != nil && !committing && db.committer.stopped.Load() == nil {
 		db.StopAndWakeReaders(err)
-	}
-}
-
-// StopWhenLost ends all writing when another process has taken over the database.
-func (db *DB) StopWhenLost(ctx context.Context, o engine.Owner) {
-	select {
-	case <-o.Lost():
-		db.StopAndWakeReaders(o.Held()) // Held returns the reason.
-	case <-ctx.Done():
 	}
 }

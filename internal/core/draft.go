@@ -29,9 +29,9 @@ type Draft struct {
 
 	badNow error // set if Options.Now returned a time that is out of range
 
-	Back       *Rollback // the kind's rollback when the draft began, or nil
-	wentBack   bool      // migrateBack has added its record
-	olderPhase string    // for a rollback's records, the phase in the older version; "" if unknown
+	back       Rollback // the kind's rollback when the draft began, or nil
+	wentBack   bool     // migrateBack has added its record
+	olderPhase string   // for a rollback's records, the phase in the older version; "" if unknown
 
 	Seq   uint64           // seq of the latest record, including the draft's
 	H     record.Head      // the head after that record
@@ -111,7 +111,7 @@ func NewDraft(db *DB, m *Machine, opt *savepoint.WriteOptions, read time.Time) *
 	d.Newer = m.Newer
 	d.Now, d.badNow = db.timeOfRecords(m, read)
 	d.snaps.before = m.snaps
-	d.Back = m.Kind.Rollback.Load()
+	d.back = m.Kind.Rollback()
 	d.made.step = stepPool.Get().(*step)
 	d.made.events = d.made.step.events
 	d.H.Gaps = slices.Clip(m.H.Gaps) // An append must not write to the machine's array.
@@ -413,7 +413,7 @@ func (d *Draft) Migrate() error {
 	if err := d.MigrateHere(); err != nil {
 		return err
 	}
-	if d.Back != nil {
+	if d.back != nil {
 		return nil
 	}
 	var first engine.Write
@@ -435,7 +435,7 @@ func (d *Draft) Migrate() error {
 // specify who requested the migration and why.
 func (d *Draft) MigrateHere(opts ...savepoint.WriteOption) error {
 	k := d.M.Kind
-	if d.Back == nil || d.H.Version < savepoint.PackVersion(d.Back.To) { // Otherwise the write ends with a later state of that version.
+	if d.back == nil || d.H.Version < d.back.Target() { // Otherwise the write ends with a later state of that version.
 		d.KeepOlder()
 	}
 	enc, err := EncodeProven(d.DB, d.M, d, nil)
@@ -452,7 +452,7 @@ func (d *Draft) MigrateHere(opts ...savepoint.WriteOption) error {
 	if k.Strategy == savepoint.EventSourced { // Only Snapshot stores snapshots here, and the record holds the state.
 		return nil
 	}
-	if d.Back != nil { // Snapshots of alternating versions would never be pruned.
+	if d.back != nil { // Snapshots of alternating versions would never be pruned.
 		return nil
 	}
 	return d.Snapshot(record.Migrated, nil)

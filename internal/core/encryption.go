@@ -7,31 +7,9 @@ import (
 	"io/fs"
 
 	"github.com/liap-tui/savepoint/archive"
-	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/savepoint"
-	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/keystore"
 )
-
-// Keys calls call, and adds the keys that only the backup needs to its result.
-func (db *DB) Keys(ctx context.Context, doing string, call func(engine.Rekeyer) ([]engine.KeyUse, error)) ([]engine.KeyUse, error) {
-	if db.Closed.Load() {
-		return nil, savepoint.ErrClosed
-	}
-	r, ok := contract.As[engine.Rekeyer](db.Eng)
-	if !ok {
-		return nil, savepoint.Outwardf("%s %s: %w: the engine does not support encryption", doing, db.Path, savepoint.ErrUnsupported)
-	}
-	use, err := call(r)
-	if err == nil {
-		use, err = db.Backup.AddRetiredKeys(ctx, db.Notes, use)
-	}
-	if err != nil {
-		return nil, savepoint.Outwardf("%s %s: %w", doing, db.Path, err)
-	}
-	return use, nil
-}
 
 // NewSalt returns random bytes to include in a record of an erasable machine. The digest of a
 // machine's records is part of its record.HeadToken. Without the salt, anyone who sees a token

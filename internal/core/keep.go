@@ -164,39 +164,6 @@ func FoldPatches(t *record.StateTail) error {
 // without its Go types.
 const UnknownGraph = "?"
 
-// ImportedUntyped reports whether a kind of package keep was created by an import that did not have
-// its Go types. The imported games may have been rolled back from a newer version, and then have
-// that version's phase names. Such an import can neither detect nor correct this.
-func ImportedUntyped(n *kindnote.Note) bool {
-	return slices.ContainsFunc(n.Shapes, func(s kindnote.Shape) bool {
-		return s.Event == record.GraphShape && s.Text == UnknownGraph
-	})
-}
-
-// GraphLosses returns what a kind of package keep would lose of the games that a version has stored
-// in the given shapes. Of a newer major version, only the messages count; see readsMessages.
-func (k *Kind) GraphLosses(version uint64, shapes []string) ([]graph.Loss, error) {
-	if savepoint.UnpackVersion(version).Major > k.Version.Major {
-		rolledBack := make([]string, len(shapes))
-		for i, newer := range shapes {
-			var err error
-			if rolledBack[i], err = graph.WithMessagesOf(k.Patched.Shape, newer); err != nil {
-				return nil, err
-			}
-		}
-		return k.Patched.Losses(rolledBack, 0, 0)
-	}
-	path, err := k.Path(savepoint.UnpackVersion(version))
-	if err != nil {
-		return nil, nil // checkVersions reports the machines that have this version.
-	}
-	var from, to uint64
-	if len(path) > 0 {
-		from, to = savepoint.PackVersion(path[0].From), savepoint.PackVersion(path[0].To)
-	}
-	return k.Patched.Losses(shapes, from, to)
-}
-
 // Tolerant reports whether the doubts about a kind of package keep are only warnings.
 func (k *Kind) Tolerant() bool { return k.Patched.Repairs || !k.IsNew }
 
@@ -225,22 +192,6 @@ func (db *DB) RegisteredPatched(u, first *Kind) {
 func (k *Kind) TellKeepRemoving(id string) {
 	if k.Patched != nil && k.Patched.Removing != nil {
 		k.Patched.Removing(id)
-	}
-}
-
-// TellKeepPurged tells package keep that a locked machine has been purged.
-func (k *Kind) TellKeepPurged(id string) {
-	if k.Patched != nil && k.Patched.Purged != nil {
-		k.Patched.Purged(id)
-	}
-}
-
-// CloseKeep tells package keep that the database has closed.
-func (db *DB) CloseKeep() {
-	for _, k := range db.Kinds.All() {
-		if k.Patched != nil && k.Patched.Closed != nil {
-			k.Patched.Closed()
-		}
 	}
 }
 

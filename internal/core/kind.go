@@ -42,7 +42,7 @@ type Kind struct {
 
 	RollbackTime int64 // records up to this time may follow the rules of a release that was rolled back
 
-	Rollback atomic.Pointer[Rollback] // set by a Migrate to an older version
+	rollback atomic.Pointer[Rollback] // set by a Migrate to an older version
 
 	// The application's types and functions.
 	KindFuncs

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
@@ -16,48 +15,30 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// A Rollback lets play continue between a Migrate to an older version and the start of the older
-// release. Each write migrates its machine up, adds its own records, and migrates the result back
-// down, all in one step. So the file never holds a head of the newer version, not even after a
-// crash, and the older release can rehearse and take over at any time.
-//
-// The converted record also holds the state that it was made from, and the newer release continues
-// from that state; see [record.Newer]. So nothing is lost until the older release writes to the
-// machine, and a rollback can simply end, as it does with the process.
-type Rollback struct {
-	To         savepoint.Version
-	StoredNote *kindnote.Rollback // nil if all writes are rejected
-	NoDown     bool               // Down is missing or is not used, so no write can be converted
-	AcceptLoss bool
-	Restore    bool
-	Previous   bool // the command rollback has begun it, so to may be the kind's version
-	Canceling  bool // to is the kind's version, and machines are being reinstated
-
-	Closing atomic.Bool  // only the handlers of projections may still write
-	Writes  atomic.Int64 // counts the writes that were admitted
+// A Rollback makes each write of a kind end in the form of an older version. Package migration
+// implements it. A write calls its methods with the machine's lock held.
+type Rollback interface {
+	// Target returns the older version, in its stored form.
+	Target() uint64
+	// Admit rejects a draft, or reports whether it needs GoBack. wentBack is set if the draft has
+	// called BeginOlder.
+	Admit(d *Draft, wentBack bool) (goesBack bool, err error)
+	// GoBack converts a draft's result to the older version, or rejects the write.
+	GoBack(ctx context.Context, d *Draft) error
 }
 
-// goesBack reports whether the draft's rollback applies to its records.
-func (d *Draft) goesBack() bool {
-	addsRecords := d.Seq > d.M.Seq
-	if !addsRecords || d.M.Live == nil {
-		return false
+// Rollback returns the kind's rollback, or nil.
+func (k *Kind) Rollback() Rollback {
+	if r := k.rollback.Load(); r != nil {
+		return *r
 	}
-	newerThanTarget := d.H.Version > savepoint.PackVersion(d.Back.To)
-	notYetHandedBack := d.Back.Previous && !d.wentBack
-	return newerThanTarget || notYetHandedBack
+	return nil
 }
 
-// checkReinstated rejects a write to a machine that a canceled rollback has yet to reinstate.
-func (d *Draft) checkReinstated() error {
-	addsRecords := d.Seq > d.M.Seq
-	if !d.Back.Canceling || !addsRecords {
-		return nil
-	}
-	n := d.M.Newer
-	awaitsReinstatement := n != nil && n.TakenBack == d.Back.StoredNote.ID()
-	if awaitsReinstatement {
-		return fmt.Errorf("%w: a rollback is being canceled: retry the write, and if this lasts, call Migrate without To", savepoint.ErrUnavailable)
+// SwapRollback replaces the kind's rollback, and returns the previous one. Either may be nil.
+func (k *Kind) SwapRollback(r Rollback) Rollback {
+	if before := k.rollback.Swap(&r); before != nil {
+		return *before
 	}
 	return nil
 }
@@ -70,7 +51,7 @@ func (d *Draft) BeginOlder(phase string) {
 }
 
 // IgnoreRollback exempts the draft from its kind's rollback, which it is canceling.
-func (d *Draft) IgnoreRollback() { d.Back = nil }
+func (d *Draft) IgnoreRollback() { d.back = nil }
 
 // EndWithOlder adds env, which holds the draft's state in an older version, as the last record of
 // the caller's write. The live state stays as it is, and encodeState must have encoded it.

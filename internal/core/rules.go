@@ -62,12 +62,6 @@ func (db *DB) StoresTails(k *Kind) bool {
 	return k.StoresResults() && k.policy.OnClose == savepoint.On && !k.Untyped() && !db.Opt.Shared
 }
 
-// PlayedHere reports whether this process has written the record with the given position and
-// version, so that the record follows its rules.
-func (db *DB) PlayedHere(k *Kind, pos, version uint64) bool {
-	return pos > db.LastPos && version == k.Packed
-}
-
 // noteTail makes sure that a machine whose state leaves the memory still gets its snapshot at
 // Close.
 func (m *Machine) noteTail() {

@@ -29,14 +29,6 @@ func (k *Kind) CompareCommon(a, b any, shapes ...uint32) (same bool, how []strin
 	return same, how
 }
 
-// AddedSince returns the fields that have a value in st, a *State[S], and that the stored shape
-// with the given number lacks. readsShape must accept that number.
-func (k *Kind) AddedSince(shape uint32, st any) []string {
-	old := k.Fields.OtherState(shape, k.Shape).Text
-	_, fields, _ := codec.NarrowToAny(k.EncodeOrNil(st), []string{kindnote.ShapeOf(k.State)}, []string{old})
-	return fields
-}
-
 // WidensFloats reports whether the state has fewer fields of type float32 than a stored shape. The
 // same rules then give other results.
 func (k *Kind) WidensFloats(shape uint32) bool {

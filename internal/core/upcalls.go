@@ -6,7 +6,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
 )
 
-// Upcalls holds the only calls from the core to the features.
+// Upcalls holds the calls from the core to the features. The only others are those of a [Rollback].
 type Upcalls interface {
 	// NextTimer returns the timer of a draft's new state. Each write calls it while RunTimers runs,
 	// with the machine's lock held.
@@ -17,7 +17,4 @@ type Upcalls interface {
 	// CheckRebuilt compares what lists know about a machine with r. Each rebuild of a latest state
 	// calls it.
 	CheckRebuilt(db *DB, k *Kind, id string, r *RebuiltState)
-	// GoBack converts a draft's result to the older version, or rejects the write. Each write calls it
-	// while its kind is rolled back, with the machine's lock held.
-	GoBack(ctx context.Context, d *Draft) error
 }

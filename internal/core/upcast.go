@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
@@ -295,46 +294,6 @@ func (u *Upcaster) Failed(seq, version uint64, event string, err error) error {
 	return &savepoint.MigrationError{Kind: u.Kind.Name, ID: u.ID, Seq: seq, Event: event, From: savepoint.UnpackVersion(version), To: u.Kind.Version, Err: err}
 }
 
-// FieldDifferences compares the state's shape in an older version with its shape in the kind's
-// version, and returns a line for each field that differs. The argument now is the encoded current
-// state. The line for an added field shows the field's value in that state. The line for a removed
-// or changed field, or for a field inside a slice or a map, shows types instead.
-func (u *Upcaster) FieldDifferences(version uint64, now []byte) (lines []string, err error) {
-	shapes := u.Kind.Fields.Shapes("", version)
-	shape := kindnote.ShapeOf(u.Kind.State)
-	if len(shapes) == 0 {
-		return nil, nil
-	}
-	changes, err := codec.CompareShapes(shapes[len(shapes)-1], shape)
-	if err != nil {
-		return nil, err
-	}
-	doc, err := Document(now, shape)
-	for _, c := range changes[:min(len(changes), compare.MaxDifferences)] {
-		path := strings.Split(c.Path, ".")
-		name := path[len(path)-1]
-		in := map[string]any(doc)
-		for _, parent := range path[:len(path)-1] {
-			in, _ = in[parent].(map[string]any)
-		}
-		v, there := in[name]
-		line := fmt.Sprintf("%s: %.60s != %.60s", cmp.Or(c.Path, "(value)"), cmp.Or(c.From, "(absent)"), cmp.Or(c.To, "(absent)"))
-		if c.What == codec.Added && there {
-			line = strings.TrimSuffix(c.Path, name) + codec.Diff(map[string]any{}, map[string]any{name: v}, 1)[0]
-		}
-		lines = append(lines, line)
-	}
-	return lines, err
-}
-
-// CheckSame returns an error if a and b, two results of migrating the same state, differ.
-func (u *Upcaster) CheckSame(seq, version uint64, a, b []byte) error {
-	if how := compare.Encoded(u.Kind, a, b); len(how) > 0 {
-		return u.Failed(seq, version, "", fmt.Errorf("the migration is not deterministic: %s", strings.Join(how, "; ")))
-	}
-	return nil
-}
-
 // stateOfTail replays a StateTail and returns the resulting state, encoded in the kind's version.
 func (u *Upcaster) stateOfTail(b []byte) ([]byte, error) {
 	var t record.StateTail
@@ -411,16 +370,4 @@ func (k *Kind) Takes(version uint64, event string) bool {
 	}
 	last := upcast.Renamed(path, event)
 	return last == "" || k.Types[last] != nil
-}
-
-// Outgrown reports whether the kind can still handle all stored records of an event that it no
-// longer lists. last is the last version that had the event. Migrations must rename or drop the
-// event, for last and for every earlier version.
-func (k *Kind) Outgrown(event string, last uint64) bool {
-	for _, v := range k.Migrations.Starts {
-		if savepoint.PackVersion(v) < last && !k.Takes(savepoint.PackVersion(v), event) {
-			return false
-		}
-	}
-	return k.Takes(last, event)
 }

@@ -319,7 +319,7 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 // instead of staying in memory.
 func (d *Draft) mustStoreNow() bool {
 	hasBecause := d.snaps.because != "" // Only a snapshot can store it.
-	migratesOrRollsBack := d.first != nil || d.Back != nil
+	migratesOrRollsBack := d.first != nil || d.back != nil
 	return hasBecause || migratesOrRollsBack || d.flushDue() || d.DB.Closed.Load()
 }
 
@@ -365,11 +365,11 @@ func (d *Draft) complete(ctx context.Context, w *engine.Write) error {
 	}
 	d.ensureBase()
 	back := false
-	if d.Back != nil {
-		if err := d.checkReinstated(); err != nil {
+	if d.back != nil {
+		var err error
+		if back, err = d.back.Admit(d, d.wentBack); err != nil {
 			return err
 		}
-		back = d.goesBack()
 	}
 	superseded := back && !d.H.Deleted && k.Strategy == savepoint.SnapshotOnly // goBack stores the state.
 	reason, due := d.snapshotDue()
@@ -379,7 +379,7 @@ func (d *Draft) complete(ctx context.Context, w *engine.Write) error {
 		}
 	}
 	if back {
-		if err := d.DB.above.GoBack(ctx, d); err != nil {
+		if err := d.back.GoBack(ctx, d); err != nil {
 			return err
 		}
 	} else if d.ends() {

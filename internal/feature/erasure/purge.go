@@ -71,7 +71,7 @@ func purge(ctx context.Context, db *core.DB, k *core.Kind, id string, game repai
 func ForgetPurged(db *core.DB, m *core.Machine) {
 	db.Unquarantine(m.Kind, m.ID)
 	m.Kind.Timers.Purged(m.ID)
-	m.Kind.TellKeepPurged(m.ID)
+	tellKeepPurged(m.Kind, m.ID)
 }
 
 // purgeHeld queues the removal of a locked machine.
@@ -390,4 +390,11 @@ func ForgetDamagesOf(ctx context.Context, db *core.DB, k *core.Kind, id string) 
 		return fmt.Errorf("the list that DB.Damages returns may still contain copies of the machine's corrupt data: call DB.ForgetDamages: %w", err)
 	}
 	return nil
+}
+
+// tellKeepPurged tells package keep that a locked machine has been purged.
+func tellKeepPurged(k *core.Kind, id string) {
+	if k.Patched != nil && k.Patched.Purged != nil {
+		k.Patched.Purged(id)
+	}
 }

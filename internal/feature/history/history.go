@@ -622,7 +622,7 @@ func statesAfter(ctx context.Context, db *core.DB, k *core.Kind, head *savepoint
 		if err := before(e); err != nil {
 			return err
 		}
-		if e.Seq > checked.Until && isEvent(&e.Env) && k.Patched == nil && !db.PlayedHere(k, e.Pos, e.Env.Version) {
+		if e.Seq > checked.Until && isEvent(&e.Env) && k.Patched == nil && !playedHere(db, k, e.Pos, e.Env.Version) {
 			if checked, err = CheckPlayed(ctx, db, k, head.ID, e.Seq, from.Version()); err != nil {
 				return err
 			}

@@ -70,7 +70,7 @@ func firstOfEarlierRun(ctx context.Context, db *core.DB, k *core.Kind, id string
 		return nil, nil
 	}
 	env, pos, err := db.LogOf(k, id).Record(ctx, s.Applied)
-	if err != nil || (db.PlayedHere(k, pos, env.Version) && s.Head.Version == k.Packed) {
+	if err != nil || (playedHere(db, k, pos, env.Version) && s.Head.Version == k.Packed) {
 		return nil, core.WrapEngineError(k, id, err)
 	}
 	return &env, nil
@@ -377,4 +377,10 @@ func CopiedFrom(seq uint64, env *record.Envelope) (source uint64, paused time.Du
 		source, ok = previous(seq, env), true
 	}
 	return source, paused, ok && source < seq
+}
+
+// playedHere reports whether this process has written the record with the given position and
+// version, so that the record follows its rules.
+func playedHere(db *core.DB, k *core.Kind, pos, version uint64) bool {
+	return pos > db.LastPos && version == k.Packed
 }

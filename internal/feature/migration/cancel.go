@@ -90,7 +90,7 @@ func (m *Migrator) restoreNewer(d *core.Draft, n *record.Newer) error {
 func (m *Migrator) cancelRollback(ctx context.Context, r *kindnote.Rollback) error {
 	db, k := m.DB, m.Kind
 	if r != nil && r.From <= k.Packed { // The older release has nothing to cancel.
-		setRollback(db, k, &core.Rollback{To: k.Version, StoredNote: r, Canceling: true})
+		setRollback(db, k, &rollback{To: k.Version, StoredNote: r, Canceling: true})
 		_ = db.FlushUnchecked(ctx) // See rollBack.
 		err := m.reinstateAll(ctx, r)
 		if err == nil {
@@ -238,8 +238,8 @@ func CloseRollbacks(ctx context.Context, db *core.DB, handsOver bool) {
 
 // repeatRollback rolls the kind back again, unless it has been written to.
 func repeatRollback(ctx context.Context, db *core.DB, k *core.Kind, s *suspendedRollback) error {
-	setRollback(db, k, &core.Rollback{To: s.opt.To, NoDown: true}) // TakeBack must not discard a late move.
-	_ = db.FlushUnchecked(ctx)                                     // See rollBack.
+	setRollback(db, k, &rollback{To: s.opt.To, NoDown: true}) // TakeBack must not discard a late move.
+	_ = db.FlushUnchecked(ctx)                                // See rollBack.
 	for h, err := range heads.Scan(ctx, db.Eng, k.KeyOf(""), "", 0) {
 		if err != nil || h.Raw.Pos > s.pos {
 			setRollback(db, k, nil)

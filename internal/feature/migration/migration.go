@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,8 +83,8 @@ type Migrator struct {
 	releases kindnote.Releases    // as they were when the call began
 	previous *repair.PreviousKind // set by the command rollback
 	starting bool                 // Register has made the call
-	back     *core.Rollback       // the rollback that the call has begun
-	before   *core.Rollback       // the one that it has replaced, or nil
+	back     *rollback            // the rollback that the call has begun
+	before   *rollback            // the one that it has replaced, or nil
 	skipped  []string             // see repair.Prepared
 	warned   atomic.Bool          // see warnOfExtraField
 
@@ -373,13 +374,13 @@ func (m *Migrator) tryUp(ctx context.Context, u *core.Upcaster, r *core.RebuiltS
 	}
 	again, err := u.State(seq, version, old)
 	if err == nil {
-		err = u.CheckSame(seq, version, up, again)
+		err = checkSame(u, seq, version, up, again)
 	}
 	if err != nil {
 		return c, err
 	}
 	if c.FieldsOnly {
-		c.Differences, err = u.FieldDifferences(r.Head.Version, now)
+		c.Differences, err = fieldDifferences(u, r.Head.Version, now)
 		return c, err
 	}
 	c.Differences = compare.Documents(old, k.WithoutOrigin(now))
@@ -466,4 +467,44 @@ func twice(m *upcast.Migration, b []byte, way func(*upcast.Migration, savepoint.
 func MigrateKind(ctx context.Context, db *core.DB, k *core.Kind, o MigrateOptions) (*savepoint.MigrateReport, error) {
 	config.OrDefault(&o.To, k.Version)
 	return (&Migrator{DB: db, Kind: k, Opt: o}).call(ctx)
+}
+
+// checkSame returns an error if a and b, two results of migrating the same state, differ.
+func checkSame(u *core.Upcaster, seq, version uint64, a, b []byte) error {
+	if how := compare.Encoded(u.Kind, a, b); len(how) > 0 {
+		return u.Failed(seq, version, "", fmt.Errorf("the migration is not deterministic: %s", strings.Join(how, "; ")))
+	}
+	return nil
+}
+
+// fieldDifferences compares the state's shape in an older version with its shape in the kind's
+// version, and returns a line for each field that differs. The argument now is the encoded current
+// state. The line for an added field shows the field's value in that state. The line for a removed
+// or changed field, or for a field inside a slice or a map, shows types instead.
+func fieldDifferences(u *core.Upcaster, version uint64, now []byte) (lines []string, err error) {
+	shapes := u.Kind.Fields.Shapes("", version)
+	shape := kindnote.ShapeOf(u.Kind.State)
+	if len(shapes) == 0 {
+		return nil, nil
+	}
+	changes, err := codec.CompareShapes(shapes[len(shapes)-1], shape)
+	if err != nil {
+		return nil, err
+	}
+	doc, err := core.Document(now, shape)
+	for _, c := range changes[:min(len(changes), compare.MaxDifferences)] {
+		path := strings.Split(c.Path, ".")
+		name := path[len(path)-1]
+		in := map[string]any(doc)
+		for _, parent := range path[:len(path)-1] {
+			in, _ = in[parent].(map[string]any)
+		}
+		v, there := in[name]
+		line := fmt.Sprintf("%s: %.60s != %.60s", cmp.Or(c.Path, "(value)"), cmp.Or(c.From, "(absent)"), cmp.Or(c.To, "(absent)"))
+		if c.What == codec.Added && there {
+			line = strings.TrimSuffix(c.Path, name) + codec.Diff(map[string]any{}, map[string]any{name: v}, 1)[0]
+		}
+		lines = append(lines, line)
+	}
+	return lines, err
 }

@@ -350,7 +350,7 @@ func withdrawConsent(ctx context.Context, db *core.DB, k *core.Kind) error {
 func PendingRollbacks(ctx context.Context, db *core.DB) map[string]string {
 	names := map[string]string{}
 	for _, k := range db.Kinds.All() {
-		pending := k.Rollback.Load() != nil
+		pending := rollbackOf(k) != nil
 		if r, err := kindnote.ReadReleases(ctx, db.Notes, k.Stored); err == nil && r.Rollback != nil {
 			pending = pending || r.Rollback.From <= k.Packed
 		}

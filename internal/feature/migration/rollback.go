@@ -18,32 +18,11 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/timers"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
-	"github.com/liap-tui/savepoint/internal/service/projection"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 	"github.com/liap-tui/savepoint/internal/upcast"
 )
-
-// setRollback replaces the kind's rollback with r, which may be nil. The time in which a rollback
-// keeps players from moving counts as downtime.
-func setRollback(db *core.DB, k *core.Kind, r *core.Rollback) (before *core.Rollback) {
-	if blocks(r) {
-		db.Uptime.Hold()
-	}
-	before = k.Rollback.Swap(r)
-	if blocks(before) {
-		db.Uptime.Release()
-	}
-	return before
-}
-
-func blocks(r *core.Rollback) bool {
-	if r == nil {
-		return false
-	}
-	return r.NoDown || (r.Canceling && r.StoredNote.Restore)
-}
 
 // tryAll is the dry run that precedes a rollback. It returns an error if any machine fails.
 func (m *Migrator) tryAll(ctx context.Context) error {
@@ -75,7 +54,7 @@ func (m *Migrator) rollBack(ctx context.Context) (err error) {
 		}
 	}
 	path, _ := k.Path(m.Opt.To) // checkTarget has reported an error.
-	r := &core.Rollback{To: m.Opt.To, StoredNote: begun, AcceptLoss: m.Opt.AcceptLoss, Restore: m.Opt.Restore, Previous: m.previous != nil,
+	r := &rollback{To: m.Opt.To, StoredNote: begun, AcceptLoss: m.Opt.AcceptLoss, Restore: m.Opt.Restore, Previous: m.previous != nil,
 		NoDown: m.Opt.Restore || !hasDown(path)}
 	m.back, m.before = r, setRollback(db, k, r)
 	defer func() {
@@ -104,7 +83,7 @@ func (m *Migrator) rollBack(ctx context.Context) (err error) {
 // abandon ends the rollback that the call has begun. If it has replaced another, that one continues.
 func (m *Migrator) abandon(ctx context.Context) error {
 	switch k := m.Kind; {
-	case k.Rollback.Load() != m.back:
+	case rollbackOf(k) != m.back:
 	case m.before != nil && !m.before.Canceling, m.Opt.To == k.Version:
 		setRollback(m.DB, k, m.before)
 	default:
@@ -114,7 +93,7 @@ func (m *Migrator) abandon(ctx context.Context) error {
 }
 
 // cause returns the start of Meta.Cause for the rollback's records.
-func cause(r *core.Rollback, k *core.Kind) string {
+func cause(r *rollback, k *core.Kind) string {
 	cause := fmt.Sprintf(record.CauseMigrated, k.Version, r.To)
 	if r.Previous {
 		cause += record.CauseForPrevious
@@ -125,77 +104,6 @@ func cause(r *core.Rollback, k *core.Kind) string {
 // hasDown reports whether every state migration on a path has a Down function.
 func hasDown(path []*upcast.Hop) bool {
 	return !slices.ContainsFunc(path, func(h *upcast.Hop) bool { return h.State != nil && h.State.Down == nil })
-}
-
-// GoBack ends a write during a rollback with a record of the state in the older version. A deleted
-// machine needs none, because it does not keep the older release from starting.
-func GoBack(ctx context.Context, d *core.Draft) error {
-	k, r := d.M.Kind, d.Back
-	if r.Closing.Load() && !projection.InHandler(ctx) {
-		return savepoint.ErrClosed
-	}
-	r.Writes.Add(1)
-	if d.H.Deleted {
-		if d.M.H.Version == savepoint.PackVersion(r.To) && d.H.Snapshot < d.M.Seq {
-			d.KeepStored(record.SnapshotBeforeMigration) // No later state of that version follows.
-		}
-		return nil
-	}
-	if r.NoDown || (d.M.Newer != nil && d.M.Newer.TakenBack == r.StoredNote.ID()) {
-		return fmt.Errorf("%w: the kind was rolled back to version %s without Down: retry the write in the older release", savepoint.ErrUnavailable, r.To)
-	}
-	enc, err := d.Encoded()
-	if err != nil {
-		return err
-	}
-	u := &core.Upcaster{Kind: k, ID: d.M.ID}
-	c, err := RollBack(u, d.Seq, r.To, enc)
-	if err != nil {
-		return err
-	}
-	if len(c.lost) > 0 && !r.AcceptLoss {
-		return fmt.Errorf("%w: the kind was rolled back to version %s without Down, and the write would lose %s: retry it in the older release", savepoint.ErrUnavailable, r.To, strings.Join(c.lost, ", "))
-	}
-	env := record.Envelope{Time: d.Now, Version: savepoint.PackVersion(r.To), Name: record.Replaced, Reason: record.Migrated, From: d.H.Phase,
-		Origin: uint8(savepoint.OriginSystem), Cause: cause(r, k) + record.CauseAfterWrite, Payload: c.old,
-		Newer: newerState(d, r, enc, c.St, false)}
-	return d.EndWithOlder(&env)
-}
-
-// Rollbacks returns the rollbacks of all kinds that have one.
-func Rollbacks(db *core.DB) (all []*core.Rollback) {
-	for _, k := range db.Kinds.All() {
-		if r := k.Rollback.Load(); r != nil && !r.Canceling {
-			all = append(all, r)
-		}
-	}
-	return all
-}
-
-// finishRollbacks ends play on the kinds that were rolled back, and lets the running projections
-// read the last moves, which the older release cannot decode. Their handlers may write to those
-// kinds too, so it repeats until there are no new writes.
-func finishRollbacks(ctx context.Context, db *core.DB) {
-	all := Rollbacks(db)
-	if len(all) == 0 {
-		return
-	}
-	ctx, cancel := db.Projections.Closing(ctx)
-	defer cancel()
-	for _, r := range all {
-		r.Closing.Store(true)
-	}
-	for written := true; written; {
-		_ = db.FlushUnchecked(ctx) // Shutdown flushes again, and reports an error then.
-		if behind := db.Projections.CatchUp(ctx); len(behind) > 0 {
-			db.Log.Warn("closing after a rollback although projections have not read all records: the older release cannot pass them the records of this version", "projections", behind)
-			return
-		}
-		written = false
-		for _, r := range all {
-			written = (r.Writes.Swap(0) > 0 && ctx.Err() == nil) || written
-		}
-	}
 }
 
 // migrateBack rolls a draft's machine back to the older version m.opt.To. It adds a record with the
@@ -279,7 +187,7 @@ func (m *Migrator) removeCreated(ctx context.Context, d *core.Draft, now []byte)
 // newerState returns what a record of rollback r keeps of the encoded state now, or nil if Up
 // reproduces that state. up is the result of Up, and takesBack means that r discards moves. In a
 // game of package keep, Up cannot reproduce the IDs of the objects.
-func newerState(d *core.Draft, r *core.Rollback, now []byte, up any, takesBack bool) *record.Newer {
+func newerState(d *core.Draft, r *rollback, now []byte, up any, takesBack bool) *record.Newer {
 	k := d.M.Kind
 	if takenBackBy(d, r.StoredNote) { // This is a further rollback.
 		return d.Newer

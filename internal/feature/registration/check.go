@@ -14,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 	"github.com/liap-tui/savepoint/keystore"
 )
@@ -58,7 +59,7 @@ func (r *checker) compareAndNote(ctx context.Context, k *core.Kind) error {
 	}
 	k.Number = n.Number
 	k.IsNew = !there
-	k.RolledBack = n.Version > k.Packed || core.ImportedUntyped(&n)
+	k.RolledBack = n.Version > k.Packed || importedUntyped(&n)
 	k.Fields.Old = n.Old
 	k.Fields.Log = r.db.Log
 	k.Fields.Waiver = r.waiverFor(k, &n)
@@ -192,7 +193,7 @@ func (r *checker) checkEvents(ctx context.Context, k *core.Kind, n *kindnote.Not
 		if k.Types[name] != nil {
 			continue
 		}
-		outgrown := k.Outgrown(name, n.Last[name])
+		outgrown := hasOutgrown(k, name, n.Last[name])
 		if waived := (!outgrown || n.Last[name] > k.Packed) && k.Fields.Waiver.Event(name); !outgrown && !waived {
 			counts[name] = 0
 		}
@@ -278,4 +279,13 @@ func (r *checker) checkPhases(ctx context.Context, k *core.Kind, n *kindnote.Not
 		}
 	}
 	return problems, nil
+}
+
+// importedUntyped reports whether a kind of package keep was created by an import that did not have
+// its Go types. The imported games may have been rolled back from a newer version, and then have
+// that version's phase names. Such an import can neither detect nor correct this.
+func importedUntyped(n *kindnote.Note) bool {
+	return slices.ContainsFunc(n.Shapes, func(s kindnote.Shape) bool {
+		return s.Event == record.GraphShape && s.Text == core.UnknownGraph
+	})
 }

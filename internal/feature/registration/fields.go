@@ -140,7 +140,7 @@ func reusedIn(k *core.Kind, s *kindnote.Succession) (fields []string) {
 // cannot be read is left for the other checks to report.
 func goneSince(k *core.Kind, s kindnote.Shape) (fields []string) {
 	if s.Event == record.GraphShape {
-		losses, _ := k.GraphLosses(s.Versions[0], []string{s.Text})
+		losses, _ := graphLosses(k, s.Versions[0], []string{s.Text})
 		for _, loss := range losses {
 			if loss.Severity == graph.Fatal {
 				fields = append(fields, loss.Name)
@@ -183,7 +183,7 @@ func (r *checker) checkGraphs(_ context.Context, k *core.Kind, n *kindnote.Note)
 		}
 	}
 	for _, version := range slices.Sorted(maps.Keys(shapes)) {
-		losses, err := k.GraphLosses(version, shapes[version])
+		losses, err := graphLosses(k, version, shapes[version])
 		if err != nil {
 			return nil, fmt.Errorf("%w: cannot read the stored schema of the games: %w", savepoint.ErrCorrupt, err)
 		}
@@ -205,4 +205,28 @@ func (r *checker) checkGraphs(_ context.Context, k *core.Kind, n *kindnote.Note)
 		}
 	}
 	return problems, nil
+}
+
+// graphLosses returns what a kind of package keep would lose of the games that a version has stored
+// in the given shapes. Of a newer major version, only the messages count; see readsMessages.
+func graphLosses(k *core.Kind, version uint64, shapes []string) ([]graph.Loss, error) {
+	if savepoint.UnpackVersion(version).Major > k.Version.Major {
+		rolledBack := make([]string, len(shapes))
+		for i, newer := range shapes {
+			var err error
+			if rolledBack[i], err = graph.WithMessagesOf(k.Patched.Shape, newer); err != nil {
+				return nil, err
+			}
+		}
+		return k.Patched.Losses(rolledBack, 0, 0)
+	}
+	path, err := k.Path(savepoint.UnpackVersion(version))
+	if err != nil {
+		return nil, nil // checkVersions reports the machines that have this version.
+	}
+	var from, to uint64
+	if len(path) > 0 {
+		from, to = savepoint.PackVersion(path[0].From), savepoint.PackVersion(path[0].To)
+	}
+	return k.Patched.Losses(shapes, from, to)
 }

@@ -47,7 +47,7 @@ func conflictsWith(k *core.Kind, n *kindnote.Note) bool {
 		if k.Patched == nil { // The kind no longer belongs to package keep.
 			return true
 		}
-		losses, _ := k.GraphLosses(s.Versions[0], []string{s.Text})
+		losses, _ := graphLosses(k, s.Versions[0], []string{s.Text})
 		return len(losses) > 0
 	}
 	fields, _ := n.LostFields(readerOf(k).readsUnchanged, k.Fields.Without)

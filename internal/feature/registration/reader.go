@@ -55,3 +55,15 @@ func (r reader) readsMessages(event string, version uint64) (string, reflect.Typ
 	}
 	return r.readsUnchanged(event, version)
 }
+
+// hasOutgrown reports whether the kind can still handle all stored records of an event that it no
+// longer lists. last is the last version that had the event. Migrations must rename or drop the
+// event, for last and for every earlier version.
+func hasOutgrown(k *core.Kind, event string, last uint64) bool {
+	for _, v := range k.Migrations.Starts {
+		if savepoint.PackVersion(v) < last && !k.Takes(savepoint.PackVersion(v), event) {
+			return false
+		}
+	}
+	return k.Takes(last, event)
+}

@@ -64,7 +64,7 @@ func LackedUnused(ctx context.Context, db *core.DB, notes map[string][]byte) map
 		}
 		var lacked []string
 		for _, name := range slices.Sorted(maps.Keys(n.Events)) {
-			if k.Types[name] == nil && !k.Outgrown(name, n.Last[name]) && !k.Fields.Waiver.LacksEvent(name) {
+			if k.Types[name] == nil && !hasOutgrown(k, name, n.Last[name]) && !k.Fields.Waiver.LacksEvent(name) {
 				lacked = append(lacked, fmt.Sprintf("the event %q", name))
 			}
 		}

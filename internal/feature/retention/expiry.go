@@ -63,7 +63,7 @@ func PreviewExpiry(ctx context.Context, db *core.DB, purgeAfter time.Duration, r
 	return nil
 }
 
-func (r retained) MayExpire() bool { return !r.kind.Untyped() && r.kind.Rollback.Load() == nil }
+func (r retained) MayExpire() bool { return !r.kind.Untyped() && r.kind.Rollback() == nil }
 
 // BeginPurge empties the archive before the file, unlike Purge, whose caller can retry. After a
 // crash or an outage, the machine thus still exists, and leads the next pass to what is left.

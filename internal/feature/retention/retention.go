@@ -51,7 +51,7 @@ func (r retained) MayMigrate() bool {
 	k := r.kind
 	hasMigrations := len(k.Migrations.Starts) > 0
 	knowsAllFields := !k.Untyped() && !k.Fields.Lossy
-	return hasMigrations && knowsAllFields && k.Rollback.Load() == nil
+	return hasMigrations && knowsAllFields && k.Rollback() == nil
 }
 
 func (r retained) Migrate(ctx context.Context, id string) error {

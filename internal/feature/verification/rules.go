@@ -8,8 +8,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -116,3 +118,11 @@ type kindChecks struct {
 func CheckAllRules(k *core.Kind) { core.Attached[kindChecks](k).allRules.Store(true) }
 
 func (v *Verifier) checksAllRules() bool { return core.Attached[kindChecks](v.Kind).allRules.Load() }
+
+// addedSince returns the fields that have a value in st, a *State[S], and that the stored shape
+// with the given number lacks. readsShape must accept that number.
+func addedSince(k *core.Kind, shape uint32, st any) []string {
+	old := k.Fields.OtherState(shape, k.Shape).Text
+	_, fields, _ := codec.NarrowToAny(k.EncodeOrNil(st), []string{kindnote.ShapeOf(k.State)}, []string{old})
+	return fields
+}

@@ -319,7 +319,7 @@ func (v *Verifier) replayTo(ctx context.Context, s *record.Snapshot) error {
 		if common, where := v.Kind.CompareCommon(replayed, stored, s.Shape); !common || v.Trial == nil {
 			same, how = common, where
 		} else {
-			added = v.Kind.AddedSince(s.Shape, replayed)
+			added = addedSince(v.Kind, s.Shape, replayed)
 		}
 	}
 	if !same && v.differs { // A digest has shown it first, but could not tell what differs.
