@@ -35,7 +35,7 @@ status=0
 
 if command -v node >/dev/null && { [ -d "$eslint_dir" ] || install_eslint; }; then
 	echo "eslint"
-	NODE_PATH=$eslint_dir/node_modules "$eslint_dir/node_modules/.bin/eslint" --max-warnings 0 . || status=1
+	NODE_PATH=$eslint_dir/node_modules "$eslint_dir/node_modules/.bin/eslint" --config tools/eslint.config.cjs --max-warnings 0 . || status=1
 	while read -r project; do
 		echo "tsc $project"
 		"$eslint_dir/node_modules/.bin/tsc" --project "$project" </dev/null || status=1

@@ -45,7 +45,7 @@ changed() (
 	cd "$checkout/$(prefix "$1")" || exit
 	paths=(. ':!*_test.go' ':!*testdata/*' ':!*.md' ':!go.sum' ':!go.work')
 	if [ "$1" = "$root" ]; then
-		paths+=(':!'{'.*',Makefile,eslint.config.cjs,api/,bench/,docs/,tests/})
+		paths+=(':!'{'.*',Makefile,bench/,docs/,tests/})
 	fi
 	for nested in $(git ls-files '*/go.mod'); do
 		paths+=(":!${nested%go.mod}")

@@ -36,7 +36,7 @@ func TestDocs_Names(t *testing.T) {
 	tests, files, api := testNames(t), []string(nil), ""
 	source.Walk(t, func(name string) {
 		files = append(files, "/"+name)
-		if path.Dir(name) == "api" && path.Ext(name) == ".txt" {
+		if path.Dir(name) == "tests/api" && path.Ext(name) == ".txt" {
 			api += read(t, name)
 		}
 	})
@@ -51,7 +51,7 @@ func TestDocs_Names(t *testing.T) {
 			known = append(known, "/"+m[1])
 		}
 		assert.Empty(t, unknownNames(lines, tests, known), "%s names tests or files that are not in the tree", doc)
-		assert.Empty(t, unknownExported(lines, exported), "%s has names that are not in the lists of api/", doc)
+		assert.Empty(t, unknownExported(lines, exported), "%s has names that are not in the lists of tests/api", doc)
 		for _, m := range targetInText.FindAllStringSubmatch(read(t, doc), -1) {
 			assert.True(t, strings.Contains(makefile, "\n"+m[1]+":"), "%s: the Makefile has no target %s", doc, m[1])
 		}

@@ -1,5 +1,5 @@
 // The ESLint configuration for `make lint`. tools/lint.sh installs the required packages in bin/,
-// and adds them to NODE_PATH.
+// and adds them to NODE_PATH. It runs in the root of the repository, where the patterns start.
 const js = require('@eslint/js');
 const html = require('eslint-plugin-html');
 const globals = require('globals');

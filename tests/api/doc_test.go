@@ -6,15 +6,15 @@
 //	next.txt     unreleased additions, which may still change
 //	except.txt   released lines that no longer apply, each below a comment with the reason
 //
-// go test ./api generates the same lists from the compiler's export data and by running the library
-// and its commands, and compares them. Modules other than the root are also compared if
+// go test ./tests/api generates the same lists from the compiler's export data and by running the
+// library and its commands, and compares them. Modules other than the root are also compared if
 // SAVEPOINT_LONG is set, as it is in make check.
 //
 //   - If something was removed or changed, restore it next to its replacement and mark it as
 //     deprecated. Add an exception only for a result that was wrong, or for a default that needs a
 //     different value to keep its effect.
-//   - If something is new, SAVEPOINT_UPDATE=1 go test ./api adds it to next.txt. Review the new
-//     lines, because they are permanent once released.
+//   - If something is new, SAVEPOINT_UPDATE=1 go test ./tests/api adds it to next.txt. Review the
+//     new lines, because they are permanent once released.
 //   - make release moves the lines of next.txt to the list of the new version.
 //
 // # Promised

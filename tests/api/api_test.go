@@ -18,12 +18,12 @@ import (
 const (
 	next    = "next.txt"   // additions that are not released yet
 	except  = "except.txt" // released lines that no longer apply, each with its reason
-	command = "SAVEPOINT_UPDATE=1 go test ./api"
+	command = "SAVEPOINT_UPDATE=1 go test ./tests/api"
 )
 
 // TestPromises compares the public API of the root module with the lists.
 func TestPromises(t *testing.T) {
-	goNames := names(t, "..")
+	goNames := names(t, "../..")
 	hold(t, "", slices.Concat(goNames, errorRelations(t, goNames), product(t)))
 }
 
@@ -34,14 +34,14 @@ func TestPromises_Modules(t *testing.T) {
 		long.Sweep(t)
 	}
 	for _, dir := range published(t) {
-		t.Run(dir, func(t *testing.T) { hold(t, dir, names(t, filepath.Join("..", dir))) })
+		t.Run(dir, func(t *testing.T) { hold(t, dir, names(t, filepath.Join("../..", dir))) })
 	}
 }
 
 // published returns the directories of the modules, other than the root, that the Makefile
 // publishes.
 func published(t *testing.T) []string {
-	m := regexp.MustCompile(`(?m)^PUBLISHED \?= \. (.+)$`).FindStringSubmatch(read(t, "../Makefile"))
+	m := regexp.MustCompile(`(?m)^PUBLISHED \?= \. (.+)$`).FindStringSubmatch(read(t, "../../Makefile"))
 	require.NotNil(t, m, "the Makefile has no list PUBLISHED that begins with the root")
 	return strings.Fields(m[1])
 }
@@ -72,7 +72,7 @@ func hold(t *testing.T, dir string, have []string) {
 		if promised[line] == next {
 			t.Errorf("gone or changed, and not released yet: %s\n\t%s lists what there is", line, command)
 		} else if !slices.Contains(excepted, line) {
-			t.Errorf("programs use this since %s, and it is gone or changed:\n\t%s\n%s\tAdd it back alongside the new one, and mark it Deprecated: see api/doc_test.go",
+			t.Errorf("programs use this since %s, and it is gone or changed:\n\t%s\n%s\tAdd it back alongside the new one, and mark it Deprecated: see tests/api/doc_test.go",
 				strings.TrimSuffix(promised[line], ".txt"), line, similar(line, unlisted))
 		}
 	}
