@@ -1,9 +1,10 @@
-package savepoint
+package write_test
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -12,15 +13,33 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/tests/internal/counter"
 )
 
-type bell struct{ Rang time.Time }
+// A bell's N is the time at which it last rang, in Unix nanoseconds, or 0.
+type bell = counter.State
 
 type rung struct{}
 
-func (rung) Apply(b *bell, m Meta) error { b.Rang = m.Time; return nil }
+func (rung) Apply(b *bell, m savepoint.Meta) error {
+	b.N = m.Time.UnixNano()
+	return nil
+}
+
+func registerBell(t *testing.T, db *savepoint.DB, timer func(*savepoint.State[bell]) (time.Time, savepoint.Event[bell])) *savepoint.Store[bell] {
+	s, err := savepoint.Register(db, savepoint.Kind[bell]{Name: "bell", Events: savepoint.Events[bell]{"rung": rung{}}, Timer: timer})
+	require.NoError(t, err)
+	return s
+}
+
+// coreOf returns the implementation of db, for what the API can neither set nor show.
+func coreOf(db *savepoint.DB) *core.DB {
+	return (*core.DB)(reflect.ValueOf(db).Elem().FieldByName("core").UnsafePointer())
+}
 
 // ringing runs the timers of a bell that rings half an hour after its last write. The test can set
 // the clock ahead of the elapsed time. If wall is true, the database treats that clock as the
@@ -28,15 +47,14 @@ func (rung) Apply(b *bell, m Meta) error { b.Rang = m.Time; return nil }
 func ringing(t *testing.T, wall bool, fn func(seq func() uint64, ahead, asked *atomic.Int64)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		db, err := Open(Memory, &Options{NoVerify: true})
+		db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{NoVerify: true})
 		require.NoError(t, err)
 		var ahead, asked atomic.Int64
-		db.core.Opt.WallClock = wall
-		db.core.Opt.Now = func() time.Time { asked.Add(1); return time.Now().Add(time.Duration(ahead.Load())) }
-		s, err := Register(db, Kind[bell]{Name: "bell", Events: Events[bell]{"rung": rung{}}, Timer: func(s *State[bell]) (time.Time, Event[bell]) {
+		coreOf(db).Opt.WallClock = wall
+		coreOf(db).Opt.Now = func() time.Time { asked.Add(1); return time.Now().Add(time.Duration(ahead.Load())) }
+		s := registerBell(t, db, func(s *savepoint.State[bell]) (time.Time, savepoint.Event[bell]) {
 			return s.Updated.Add(time.Hour / 2), rung{}
-		}})
-		require.NoError(t, err)
+		})
 		_, err = s.Append(ctx, "a", rung{})
 		require.NoError(t, err)
 		ran := make(chan error, 1)
@@ -92,7 +110,7 @@ func TestStore_RunTimers_ForgetsFinishedGames(t *testing.T) {
 	const week = 7 * 24 * time.Hour
 	synctest.Test(t, func(t *testing.T) {
 		var failing atomic.Bool
-		db, err := Open("bells", &Options{NoVerify: true, Engine: faulty.New(faulty.Fault{Commit: func(c faulty.Commit) error {
+		db, err := savepoint.Open("bells", &savepoint.Options{NoVerify: true, Engine: faulty.New(faulty.Fault{Commit: func(c faulty.Commit) error {
 			if failing.Load() {
 				return engine.ErrNothingStored
 			}
@@ -100,13 +118,12 @@ func TestStore_RunTimers_ForgetsFinishedGames(t *testing.T) {
 		}})})
 		require.NoError(t, err)
 		defer db.Close()
-		s, err := Register(db, Kind[bell]{Name: "bell", Events: Events[bell]{"rung": rung{}}, Timer: func(s *State[bell]) (time.Time, Event[bell]) {
-			if !s.Value.Rang.IsZero() {
+		s := registerBell(t, db, func(s *savepoint.State[bell]) (time.Time, savepoint.Event[bell]) {
+			if s.Value.N != 0 {
 				return time.Time{}, nil
 			}
 			return s.Updated.Add(week), rung{}
-		}})
-		require.NoError(t, err)
+		})
 		ctx, start := t.Context(), time.Now()
 		go func() { _ = s.RunTimers(ctx) }()
 		synctest.Wait()
@@ -115,7 +132,8 @@ func TestStore_RunTimers_ForgetsFinishedGames(t *testing.T) {
 			require.NoError(t, err)
 		}
 		time.Sleep(time.Hour)
-		require.Equal(t, 31, s.kind.Timers.Len())
+		queued := coreOf(db).Kinds.Find("bell").Timers.Len
+		require.Equal(t, 31, queued())
 
 		for i := range 30 {
 			switch id := fmt.Sprint(i); i % 3 {
@@ -133,13 +151,13 @@ func TestStore_RunTimers_ForgetsFinishedGames(t *testing.T) {
 		require.Error(t, err)
 		failing.Store(false)
 		time.Sleep(2 * time.Second)
-		require.Equal(t, 1, s.kind.Timers.Len())
+		require.Equal(t, 1, queued())
 
 		time.Sleep(week)
 		st, err := s.Load(ctx, "30")
 		require.NoError(t, err)
-		require.WithinDuration(t, start.Add(week), st.Value.Rang, time.Millisecond)
-		require.Zero(t, s.kind.Timers.Len())
+		require.WithinDuration(t, start.Add(week), time.Unix(0, st.Value.N), time.Millisecond)
+		require.Zero(t, queued())
 		require.Zero(t, db.Stats().Timers["bell"].Rejected)
 	})
 }
@@ -155,7 +173,7 @@ func failSlowly(t *testing.T, failure faulty.Fault) {
 	const turn = 20 * time.Second
 	synctest.Test(t, func(t *testing.T) {
 		var failing atomic.Bool
-		db, err := Open("bells", &Options{NoVerify: true, Engine: faulty.New(faulty.Fault{Commit: func(c faulty.Commit) error {
+		db, err := savepoint.Open("bells", &savepoint.Options{NoVerify: true, Engine: faulty.New(faulty.Fault{Commit: func(c faulty.Commit) error {
 			if failing.Swap(false) {
 				time.Sleep(5 * time.Second)
 				return failure.Commit(c)
@@ -164,13 +182,12 @@ func failSlowly(t *testing.T, failure faulty.Fault) {
 		}})})
 		require.NoError(t, err)
 		defer db.Close()
-		s, err := Register(db, Kind[bell]{Name: "bell", Events: Events[bell]{"rung": rung{}}, Timer: func(s *State[bell]) (time.Time, Event[bell]) {
-			if !s.Value.Rang.IsZero() {
+		s := registerBell(t, db, func(s *savepoint.State[bell]) (time.Time, savepoint.Event[bell]) {
+			if s.Value.N != 0 {
 				return time.Time{}, nil
 			}
 			return s.Updated.Add(turn), rung{}
-		}})
-		require.NoError(t, err)
+		})
 		ctx, start := t.Context(), time.Now()
 		go func() { _ = s.RunTimers(ctx) }()
 		_, err = s.Save(ctx, "b", bell{})
@@ -184,7 +201,7 @@ func failSlowly(t *testing.T, failure faulty.Fault) {
 		time.Sleep(time.Hour)
 		st, err := s.Load(ctx, "b")
 		require.NoError(t, err)
-		require.WithinDuration(t, start.Add(turn), st.Value.Rang, time.Millisecond)
+		require.WithinDuration(t, start.Add(turn), time.Unix(0, st.Value.N), time.Millisecond)
 		require.Zero(t, db.Stats().Timers["bell"].Rejected)
 	})
 }
