@@ -10,6 +10,7 @@ cd "$(dirname "$0")/.."
 
 concurrent=(
 	. ./admin ./backup ./cli ./engine/memory ./handover ./tests/continuous ./view
+	./internal/assembly ./internal/config ./internal/core/... ./internal/savepoint ./internal/feature/*/
 	./internal/run/async ./internal/run/callback ./internal/service/catalog ./internal/service/maintain ./internal/remote/mirrors
 	./internal/pace ./internal/run/parallel ./internal/service/projection ./internal/feature/retention/retainer ./internal/feature/timers/scheduler
 	./internal/run/queue ./internal/text/sse ./internal/test/swarm ./internal/run/task
@@ -20,9 +21,10 @@ for dir in ./tests/*; do
 done
 
 # In the slow packages, a test is concurrent if it starts a goroutine or uses synctest, or if it is
-# listed here because a helper function starts its goroutines.
+# listed here because a helper function or the library starts its goroutines.
 starts='\tgo |\.Go\(func|synctest\.|[bB]ubble\('
 starts+='|^func Test(Stress_|Commit_Failure|Journal_(Conformance|Grows)|Vacuum_SlowReaders|Rest_)'
+starts+='|^func Test(Store_RunTimers_|Hooks_OwnTheirReports|Replica_|Cache_CountsSuddenGrowth|Compact_OlderRecords)'
 
 race() {
 	"${GO:-go}" test -timeout "${TIMEOUT:-20m}" -race -vet=off -json "$@" | bin/testlog
