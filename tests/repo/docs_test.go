@@ -29,8 +29,9 @@ var (
 	fileInText = regexp.MustCompile(`([\w./*-]*\w\.go)(?:\.?[^.\w]|\.?$)`) // does not match host names such as pkg.go.dev
 )
 
-// TestDocs_Names checks that every test, Go file, exported name and make target that a page
-// mentions outside its code blocks exists.
+// TestDocs_Names checks that every test, Go file, internal folder, exported name and make target
+// that a page mentions outside its code blocks exists. In the pages that explain the source, it
+// checks private names too.
 func TestDocs_Names(t *testing.T) {
 	inRoot(t)
 	tests, files, api := testNames(t), []string(nil), ""
@@ -44,6 +45,7 @@ func TestDocs_Names(t *testing.T) {
 	for name := range strings.FieldsFuncSeq(api, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }) {
 		exported[name] = true
 	}
+	declared := declaredNames(t)
 	for _, doc := range markdown(t) {
 		lines := prose(t, doc)
 		known := slices.Clone(files)
@@ -51,7 +53,12 @@ func TestDocs_Names(t *testing.T) {
 			known = append(known, "/"+m[1])
 		}
 		assert.Empty(t, unknownNames(lines, tests, known), "%s names tests or files that are not in the tree", doc)
-		assert.Empty(t, unknownExported(lines, exported), "%s has names that are not in the lists of tests/api", doc)
+		assert.Empty(t, unknownFolders(lines), "%s names folders that are not in the tree", doc)
+		if doc == design || doc == "CONTRIBUTING.md" {
+			assert.Empty(t, undeclared(lines, declared), "%s has names that the source does not declare", doc)
+		} else {
+			assert.Empty(t, unknownExported(lines, exported), "%s has names that are not in the lists of tests/api", doc)
+		}
 		for _, m := range targetInText.FindAllStringSubmatch(read(t, doc), -1) {
 			assert.True(t, strings.Contains(makefile, "\n"+m[1]+":"), "%s: the Makefile has no target %s", doc, m[1])
 		}
@@ -63,6 +70,75 @@ var (
 	targetInText   = regexp.MustCompile("`make ([a-z0-9-]+)")
 	exportedInText = regexp.MustCompile("`\\*?((?:[A-Z]\\w*|savepoint)(?:\\.[A-Z]\\w*)+|Err[A-Z]\\w*|[A-Z]\\w*Error)\\b")
 )
+
+var (
+	folderInText = regexp.MustCompile("`((?:internal|engine|cli|tests|tools)/[\\w./*-]+)`")
+	nameInText   = regexp.MustCompile("`\\*?([A-Za-z]\\w*(?:\\.\\w+)*)`")
+	// notGoName matches what may be a command, an environment variable or a file.
+	notGoName = regexp.MustCompile(`^[a-z0-9]+$|^[A-Z_]+$|\.(go|mod)$`)
+)
+
+// unknownFolders returns the paths and patterns in lines that match nothing in the repository.
+func unknownFolders(lines []string) (unknown []string) {
+	for _, m := range folderInText.FindAllStringSubmatch(strings.Join(lines, "\n"), -1) {
+		if found, _ := filepath.Glob(filepath.FromSlash(m[1])); len(found) == 0 {
+			unknown = append(unknown, m[1])
+		}
+	}
+	return unknown
+}
+
+// undeclared returns the Go names in lines that are not declared.
+func undeclared(lines []string, declared map[string]bool) (unknown []string) {
+	for _, m := range nameInText.FindAllStringSubmatch(strings.Join(lines, "\n"), -1) {
+		if name := m[1]; !declared[name] && !notGoName.MatchString(name) && !testInText.MatchString(name) {
+			unknown = append(unknown, name)
+		}
+	}
+	return unknown
+}
+
+// declaredNames returns the names that the root module declares outside its tests, in the forms
+// Name, pkg.Name, Member, Type.Member and pkg.Type.Member.
+func declaredNames(t *testing.T) map[string]bool {
+	names := map[string]bool{}
+	for _, f := range source.Parse(t) {
+		if matchesAny(testSupport, f.Dir()) {
+			continue
+		}
+		for _, d := range f.Tree.Decls {
+			for _, name := range append(declares(d), members(d)...) {
+				for name = f.Pkg + "." + name; name != ""; _, name, _ = strings.Cut(name, ".") {
+					names[name] = true
+				}
+			}
+		}
+	}
+	return names
+}
+
+// members lists the fields and interface methods of the types in a declaration, as T.Member.
+func members(d ast.Decl) (names []string) {
+	for n := range ast.Preorder(d) {
+		spec, ok := n.(*ast.TypeSpec)
+		if !ok {
+			continue
+		}
+		var fields []*ast.Field
+		switch typ := spec.Type.(type) {
+		case *ast.StructType:
+			fields = typ.Fields.List
+		case *ast.InterfaceType:
+			fields = typ.Methods.List
+		}
+		for _, f := range fields {
+			for _, name := range f.Names {
+				names = append(names, spec.Name.Name+"."+name.Name)
+			}
+		}
+	}
+	return names
+}
 
 // unknownExported returns the error names and qualified names, such as Store.Load, in lines that
 // have a part that is not exported.
@@ -124,6 +200,10 @@ func TestDocs_Sees(t *testing.T) {
 	assert.Equal(t, []string{"TestGone", "TestThereToo", "gone.go", "b/there.go", "gone2.go"}, unknownNames(lines, []string{"TestThere"}, []string{"/a/there.go"}))
 	assert.Equal(t, []string{"DB.Gone", "ErrGone", "GoneError"},
 		unknownExported([]string{"`DB.Close()`, `DB.Gone`, `ErrGone`, `*GoneError`, `ExampleSomeError`, `time.Time`"}, map[string]bool{"DB": true, "Close": true}))
+	assert.Equal(t, []string{"internal/gone", "internal/core/gone*"},
+		unknownFolders([]string{"`internal/core`, `internal/gone`, `internal/feature/*`, `internal/core/gone*`"}))
+	assert.Equal(t, []string{"DB.Register", "store.Append", "core.Store.Append", "longGone"},
+		undeclared([]string{"`Store.Append`, `Options.Now`, `DB.Register`, `store.Append`, `core.Store.Append`, `longGone`, `go.mod`"}, declaredNames(t)))
 	file := "a\n\tb\n\tc\nd\n"
 	assert.True(t, isExcerpt("a\nb\n// ...\nd", file))
 	assert.False(t, isExcerpt("a\nc", file))

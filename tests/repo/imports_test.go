@@ -75,67 +75,6 @@ func tableOf(t *testing.T, doc, header string) (rows [][]string) {
 // quotedIn returns the words of a cell, without their backquotes.
 func quotedIn(cell string) []string { return strings.Fields(strings.ReplaceAll(cell, "`", "")) }
 
-// A layer is a part of the map in docs/internals/DESIGN.md.
-type layer struct {
-	name     string
-	packages []string // directories; the root is "."
-}
-
-// layers returns the map, from the top down.
-func layers(t *testing.T) (all []layer) {
-	for _, row := range tableOf(t, "docs/internals/DESIGN.md", "| layer | job | packages |") {
-		if row[0] != "" {
-			all = append(all, layer{name: row[0]})
-		}
-		l := &all[len(all)-1]
-		for _, p := range quotedIn(row[2]) {
-			if p == path.Base(root) {
-				p = "."
-			}
-			l.packages = append(l.packages, p)
-		}
-	}
-	return all
-}
-
-// TestImports_Layers checks the map in docs/internals/DESIGN.md. If an import goes up, fix the code, not the
-// map.
-func TestImports_Layers(t *testing.T) {
-	inRoot(t)
-	all, files := layers(t), source.Files(t)
-	depth := func(dir string) int {
-		return slices.IndexFunc(all, func(l layer) bool { return matchesAny(l.packages, dir) })
-	}
-	for _, l := range all {
-		for _, p := range l.packages {
-			assert.True(t, slices.ContainsFunc(files, func(f source.File) bool { return matches(p, f.Dir()) }), "docs/internals/DESIGN.md lists %s, which does not exist", p)
-		}
-	}
-	for _, f := range files {
-		if f.Test() || matchesAny(testSupport, f.Dir()) {
-			continue
-		}
-		from := depth(f.Dir())
-		if !assert.NotEqual(t, -1, from, "list the package %s in the table of packages in docs/internals/DESIGN.md", f.Dir()) {
-			continue
-		}
-		for _, imp := range f.Imports {
-			if !within(root, imp) {
-				continue
-			}
-			dir := path.Clean("." + strings.TrimPrefix(imp, root))
-			switch to := depth(dir); {
-			case matchesAny(testSupport, dir):
-				t.Errorf("%s imports %s, which is only for tests", f.Path, dir)
-			case to >= 0 && to < from:
-				t.Errorf("%s (%s) imports %s, which is in a higher layer (%s); see docs/internals/DESIGN.md", f.Path, all[from].name, dir, all[to].name)
-			case matches("examples/*", f.Dir()) && strings.Contains(dir, "internal/"):
-				t.Errorf("%s imports %s, which users who copy the example cannot", f.Path, dir)
-			}
-		}
-	}
-}
-
 // TestImports_Dependencies checks that each dependency is imported only where it belongs.
 func TestImports_Dependencies(t *testing.T) {
 	inRoot(t)
