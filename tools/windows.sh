@@ -57,7 +57,7 @@ export GOOS=windows CGO_ENABLED=0
 tests() { "$go" test -overlay "$out/overlay.json" -exec "$wine" -short -vet=off -json "$@" | bin/testlog; }
 tests -run '^Test' .
 tests -run "$1|^Test(Windows_|Journal_Default|Reserve_FreeSpace|Fault_FullAtRemap)" ./engine/bolt
-tests -run '^TestWindows_' ./internal/sys/atomicfile
+tests -run '^TestWindows_' ./engine/bolt/internal/system ./internal/sys/atomicfile
 
 "$go" build -C tools/crashimg -overlay "$out/overlay.json" -o "$temp/" .
 "$go" build -overlay "$out/overlay.json" -o "$temp/" ./tests/crashload

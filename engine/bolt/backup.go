@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/internal/sys/btrfs"
@@ -131,7 +132,7 @@ func (b *backup) fill(ctx context.Context, temp string) error {
 		return errors.Join(err, b.file.Close())
 	}
 	defer durable.Close()
-	if err = lockFile(b.file, true); err == nil {
+	if err = system.TryLock(b.file, true); err == nil {
 		err = b.copy(ctx)
 	}
 	if err != nil {
@@ -239,7 +240,7 @@ func (b *backup) copyChunk(at uint64, pages pagecheck.Pages, wanted func(id uint
 	}
 	_, err = b.e.opt.seams.writeCopy(b.file, chunk, from)
 	if !b.opt.Temporary {
-		startWriting(b.file, from, int64(len(chunk)))
+		system.StartWriting(b.file, from, int64(len(chunk)))
 	}
 	return end, err
 }

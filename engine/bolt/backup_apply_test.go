@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -148,7 +149,7 @@ func applyHistory(t *testing.T, rng *rand.Rand, rounds int) {
 				linked++
 			}
 		case 3:
-			if !replaceable {
+			if !system.Replaceable {
 				break
 			}
 			_, err := e.Vacuum(ctx, 0) // the change stream continues across a vacuum

@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
@@ -31,13 +32,13 @@ type copyHold struct {
 	committed atomic.Int64 // when the last transaction was committed, in nanoseconds since 1970
 	held      atomic.Int32 // len(trees)
 
-	mu     sync.Mutex // never held while a transaction begins
-	watch  *openWatch // nil if nothing is watched
-	open   int        // number of descriptors that other programs have open
-	opened time.Time  // when the last one was opened
-	upTo   uint64     // the journal's last LSN at that time
-	trees  []heldTree // oldest first
-	latest heldTree   // has no transaction: the latest replacement journal, and the LSN from which its tree needs it
+	mu     sync.Mutex        // never held while a transaction begins
+	watch  *system.OpenWatch // nil if nothing is watched
+	open   int               // number of descriptors that other programs have open
+	opened time.Time         // when the last one was opened
+	upTo   uint64            // the journal's last LSN at that time
+	trees  []heldTree        // oldest first
+	latest heldTree          // has no transaction: the latest replacement journal, and the LSN from which its tree needs it
 	expiry *time.Timer
 	counts engine.CopyHolds
 }
@@ -88,7 +89,7 @@ func (h *copyHold) start(f *os.File) {
 	}
 	h.mu.Lock() // changed waits until watch is set
 	defer h.mu.Unlock()
-	watch, err := watchOpens(f, h.changed, h.recount)
+	watch, err := system.WatchOpens(f, h.changed, h.recount)
 	if err != nil {
 		h.e().opt.logger.Debug("cannot detect whether another program is copying the file; use Backup or Pause to copy it", "file", h.e().path, "error", err)
 		return
@@ -129,7 +130,7 @@ func (h *copyHold) recount() {
 	if watch == nil {
 		return
 	}
-	if watch.openElsewhere(h.e().path) {
+	if watch.OpenElsewhere(h.e().path) {
 		time.AfterFunc(recountAfter, h.recount)
 		return
 	}
@@ -245,7 +246,7 @@ func (h *copyHold) endIfClosed() {
 	h.mu.Lock()
 	watch := h.watch
 	h.mu.Unlock()
-	elsewhere := watch != nil && watch.openElsewhere(h.e().path)
+	elsewhere := watch != nil && watch.OpenElsewhere(h.e().path)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
@@ -396,7 +397,7 @@ func (h *copyHold) end() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.watch != nil {
-		h.watch.stop()
+		h.watch.Stop()
 		h.watch = nil
 	}
 	h.open = 0

@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 )
 
 // existingBackup is the metadata of an existing backup file.
@@ -31,10 +32,10 @@ func readBackup(f *os.File) (old existingBackup, err error) {
 	if !info.Mode().IsRegular() {
 		return old, errNoBackup
 	}
-	if err := lockFile(f, false); err != nil {
+	if err := system.TryLock(f, false); err != nil {
 		return old, fmt.Errorf("the destination file is open: %w", err)
 	}
-	defer unlockFile(f)
+	defer system.Unlock(f)
 	metas := pagecheck.ReadMetas(f)
 	_, top, err := readTop(f, info.Size(), &metas)
 	if err != nil {
@@ -113,7 +114,7 @@ func (b *backup) checkDestination() error {
 	if err != nil {
 		return err
 	}
-	if same, err := sameFile(info, b.e.file); err != nil || same {
+	if same, err := system.SameFile(info, b.e.file); err != nil || same {
 		return errors.Join(err, errors.New("the destination is the database file itself: choose another path"))
 	}
 	old, err := readBackup(f)
@@ -179,15 +180,15 @@ func (b *backup) checkKeptName(old *existingBackup) error {
 // the copy was being written, and then moves the new backup there. In between, locks keep other
 // processes from creating a database at that path, or opening it for writing.
 func (b *backup) install(temp string) error {
-	unlock, err := lockDirectory(filepath.Dir(b.path), filepath.Base(b.path), time.Now().Add(installWait))
+	unlock, err := system.LockDirectory(filepath.Dir(b.path), filepath.Base(b.path), time.Now().Add(installWait))
 	if err == nil { // A backup must also work where the directory cannot be locked.
 		defer unlock()
 	}
 	if runtime.GOOS != "windows" { // an open file cannot be replaced on Windows
 		if old, err := os.Open(b.path); err == nil {
 			defer old.Close()
-			if lockFile(old, false) == nil { // otherwise checkDestination reports that it is in use
-				defer unlockFile(old)
+			if system.TryLock(old, false) == nil { // otherwise checkDestination reports that it is in use
+				defer system.Unlock(old)
 			}
 		}
 	}
@@ -258,7 +259,7 @@ func removeOldBackups(dir, base string) {
 		}
 		info, err := f.Stat()
 		if err == nil && time.Since(info.ModTime()) > time.Hour {
-			if err := lockFile(f, true); err == nil {
+			if err := system.TryLock(f, true); err == nil {
 				os.Remove(name)
 			}
 		}

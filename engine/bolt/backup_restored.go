@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
@@ -61,11 +62,11 @@ func markRestored(path string, opening, change uint64, taken time.Time) error {
 	err = guarded(func() error {
 		// Retry, because a child process that is being started holds the previous Open's lock until
 		// it calls exec.
-		err := lockFile(f, true)
+		err := system.TryLock(f, true)
 		deadline := time.Now().Add(restoredLockWait)
 		for errors.Is(err, engine.ErrLocked) && time.Now().Before(deadline) {
-			time.Sleep(lockPause)
-			err = lockFile(f, true)
+			time.Sleep(system.LockPause)
+			err = system.TryLock(f, true)
 		}
 		if err == nil {
 			err = healUnwritten(f, &o)

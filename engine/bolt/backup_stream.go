@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
@@ -44,7 +45,7 @@ func (b *backup) stream(ctx context.Context) error {
 	m := &image{b: b, overlay: overlay}
 	w := &writtenPages{e: b.e}
 	defer w.end()
-	if err = lockFile(b.file, true); err == nil {
+	if err = system.TryLock(b.file, true); err == nil {
 		err = m.begin(ctx, w)
 	}
 	if err != nil {

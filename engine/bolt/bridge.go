@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
 	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 )
@@ -97,7 +98,7 @@ func (b bridged) Prepare(ctx context.Context, leaving bool) error {
 	}
 	// Close unmaps the file before it unlocks it, which takes time for each page that was used.
 	return e.view(func(tx *txn) error {
-		dropMapping(tx.mapped())
+		system.DropMapping(tx.mapped())
 		return nil
 	})
 }

@@ -36,8 +36,8 @@ import (
 var maxHeadsAtOpen = threshold.New("bolt.maxHeadsAtOpen", 100_000, 1)
 
 // A headComparison compares all heads with their checksum in the background. It reads them in one
-// read transaction, which delays a write only if bbolt has to remap the file; see initialMmap. A nil
-// headComparison has already succeeded.
+// read transaction, which delays a write only if bbolt has to remap the file; see
+// system.InitialMapSize. A nil headComparison has already succeeded.
 type headComparison struct {
 	e       *Engine
 	cancel  context.CancelCauseFunc // nil before start

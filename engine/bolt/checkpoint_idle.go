@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 )
 
 // idleAfter is how long the checkpointer must be idle before it releases the memory and disk space
@@ -99,7 +100,7 @@ func (s *idleVacuum) vacuumIfDue(e *Engine, next uint64) error {
 	if !due || e.journal.journal.Load().Next() != next { // begin may have waited for a long backup
 		return err
 	}
-	if hasAttributes(e.file) {
+	if system.HasAttributes(e.file) {
 		return errors.New("the file has extended attributes or an access control list, which a vacuum would not copy to the new file")
 	}
 	v := vacuum{e: e, rate: s.rate, automatic: true}
@@ -124,7 +125,7 @@ func (s *idleVacuum) due(ctx context.Context, e *Engine) (bool, error) {
 		allowed := max(2*s.fill, 1.25)*pages + restSlack
 		return float64(info.Size()) > allowed
 	}
-	free, _ := diskSpace(e.file)
+	free, _ := system.DiskSpace(e.file)
 	lowOnSpace := free < 2*info.Size()
 	if !tooLarge() || lowOnSpace || e.copies.held.Load() > 0 {
 		return false, nil

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
 
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
@@ -36,7 +37,7 @@ func roomy(t *testing.T) *Engine {
 	e, _ := small(t, 300)
 	t.Cleanup(func() { require.NoError(t, e.Close()) })
 	e.journal.checkpointer.stop()
-	if free, _ := diskSpace(e.file); free < 256<<20 {
+	if free, _ := system.DiskSpace(e.file); free < 256<<20 {
 		t.Skip("the disk has too little space for an automatic vacuum")
 	}
 	return e

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 )
 
 // Close waits for the bbolt transactions that are in progress, and closes the file.
@@ -94,7 +96,7 @@ func (e *Engine) releaseResources() error {
 	if e.file == nil {
 		return nil
 	}
-	unlockFile(e.file)
+	system.Unlock(e.file)
 	if err := e.file.Close(); err != nil && !errors.Is(err, os.ErrClosed) {
 		return err
 	}

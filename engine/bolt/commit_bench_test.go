@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 )
 
 const benchMachines = 10_000
@@ -131,7 +132,7 @@ type benchByHand struct {
 func newBenchByHand(b *testing.B) *benchByHand {
 	b.Helper()
 	db, err := bbolt.Open(filepath.Join(b.TempDir(), "theirs.db"), 0o600, &bbolt.Options{
-		Timeout: time.Second, FreelistType: bbolt.FreelistMapType, InitialMmapSize: initialMmap()})
+		Timeout: time.Second, FreelistType: bbolt.FreelistMapType, InitialMmapSize: system.InitialMapSize()})
 	require.NoError(b, err)
 	b.Cleanup(func() { db.Close() })
 	h := &benchByHand{b: b, db: db, r: rand.New(rand.NewPCG(1, 2)), seqs: make([]uint64, benchMachines)}

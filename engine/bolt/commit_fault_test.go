@@ -247,3 +247,25 @@ func TestEngine_OpenSystemError(t *testing.T) {
 	require.ErrorContains(t, err, "open game.db: mmap allocate: cannot allocate memory")
 	require.ErrorIs(t, e.translateBboltError("open", errors.New("invalid database")), engine.ErrCorrupt)
 }
+
+// TestFault_FullAtRemap fails a commit as bbolt does on Windows if the file cannot grow. Nothing is
+// stored, and writing stops, because bbolt has lost its map.
+func TestFault_FullAtRemap(t *testing.T) {
+	full := false
+	var o config
+	o.seams.commit = func(tx *txn) error {
+		if !full {
+			return tx.commit()
+		}
+		assert.NoError(t, tx.rollback())
+		return fmt.Errorf("mmap allocate error: truncate: truncate game.db: %v", syscall.ENOSPC)
+	}
+	e, err := openWith(filepath.Join(t.TempDir(), "game.db"), o)
+	require.NoError(t, err)
+	defer e.Close()
+	full = true
+	err = commitSteps(e, stepOf(writeOf("a", 0, 1)))
+	require.ErrorIs(t, err, engine.ErrDiskFull)
+	require.ErrorIs(t, err, engine.ErrNothingStored)
+	require.ErrorIs(t, commitSteps(e, stepOf(writeOf("a", 0, 1))), engine.ErrStopped)
+}

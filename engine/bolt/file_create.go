@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/internal/sys/btrfs"
 )
@@ -31,7 +32,8 @@ func create(path string, o *config) (made bool, err error) {
 	if len(base) > longestName {
 		return false, fmt.Errorf("create %s: the name has %d bytes; use at most %d, to leave room for the longer names of temporary files", path, len(base), longestName)
 	}
-	unlock, err := lockDirectory(dirName, base, time.Now().Add(o.lockTimeout))
+	lockName := siblingName(base, ".savepoint-lock")
+	unlock, err := system.LockDirectory(dirName, lockName, time.Now().Add(o.lockTimeout))
 	if err != nil {
 		return false, fmt.Errorf("create %s: cannot lock the file's directory: %w", path, err)
 	}

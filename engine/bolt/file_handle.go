@@ -10,6 +10,7 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 )
 
 // A handle is an open bbolt file. Methods that read or write pages must be called inside guarded,
@@ -26,7 +27,7 @@ type handle struct {
 // nearlyFull reports whether the next transaction may make bbolt remap the file, which waits for
 // all readers. end is the offset at which the file's pages end.
 func (h *handle) nearlyFull(end int64) bool {
-	mapSize := max(h.mapped, mmapFor(end))
+	mapSize := max(h.mapped, system.MapSizeFor(end))
 	return mapSize-end < h.margin
 }
 
@@ -38,21 +39,21 @@ func openHandle(path string, readOnly bool, o *config, mmap int, open func(strin
 		placing = bbolt.FreelistArrayType
 	}
 	db, err := openBbolt(path, o.mode, &bbolt.Options{
-		Timeout:         time.Second, // the lock is already held, see handOver
+		Timeout:         time.Second, // the lock is already held, see system.HandOverLock
 		ReadOnly:        readOnly,
 		InitialMmapSize: mmap,
 		FreelistType:    placing,
 		OpenFile: func(path string, flag int, mode os.FileMode) (*os.File, error) {
 			f, err := open(path, flag, mode)
 			if err == nil {
-				keepAccessTime(f)
-				handOver(f)
+				system.KeepAccessTime(f)
+				system.HandOverLock(f)
 			}
 			return f, err
 		},
 	})
 	if errors.Is(err, berrors.ErrTimeout) {
-		return nil, fmt.Errorf("%w: %s is open in %s", engine.ErrLocked, path, lockHolder(path))
+		return nil, fmt.Errorf("%w: %s is open in %s", engine.ErrLocked, path, system.LockHolder(path))
 	}
 	if err != nil {
 		return nil, err

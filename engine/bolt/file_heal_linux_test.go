@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 )
 
 // dirOnExt4 returns a temporary directory on ext4. The usual one is in memory during quick runs.
@@ -41,7 +42,7 @@ func TestOpen_DropsUnwrittenPages(t *testing.T) {
 			f, err := os.OpenFile(path, os.O_RDWR, 0)
 			require.NoError(t, err)
 			defer f.Close()
-			if allocate(f, far, far+length) != nil {
+			if system.Allocate(f, far, far+length) != nil {
 				t.Skip("it needs a file system that preallocates")
 			}
 			mapped, err := unix.Mmap(int(f.Fd()), far, length, unix.PROT_READ, unix.MAP_SHARED|unix.MAP_POPULATE)
@@ -82,7 +83,7 @@ func TestOpen_RefusedKeyKeepsTimes(t *testing.T) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	require.NoError(t, err)
 	defer f.Close()
-	if allocate(f, far, far+length) != nil {
+	if system.Allocate(f, far, far+length) != nil {
 		t.Skip("it needs a file system that preallocates")
 	}
 	for name, o := range map[string]config{

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"syscall"
+
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 )
 
 // A restore or a copy leaves holes in place of a file's free pages and its journal. Writing to a
@@ -12,7 +14,7 @@ import (
 // fillHoles allocates the holes in some ranges of f. If that would take most of the disk's free
 // space, which new data needs more, it allocates nothing and returns an error.
 func fillHoles(f *os.File, s *seams, ranges ...[2]int64) error {
-	most := unallocated(f)
+	most := system.Unallocated(f)
 	if most == 0 {
 		return nil
 	}
@@ -22,7 +24,7 @@ func fillHoles(f *os.File, s *seams, ranges ...[2]int64) error {
 	}
 	missing = min(missing, most)
 	needs := missing + min(missing, leastDiskFree)
-	if free, size := diskSpace(f); size > 0 && free < needs {
+	if free, size := system.DiskSpace(f); size > 0 && free < needs {
 		return fmt.Errorf("%w: the holes need %d MB", syscall.ENOSPC, needs>>20+1)
 	}
 	for _, r := range ranges {
@@ -35,8 +37,8 @@ func fillHoles(f *os.File, s *seams, ranges ...[2]int64) error {
 
 // holeBytes returns the size of the holes of f in the range [from, to).
 func holeBytes(f *os.File, from, to int64) (n int64) {
-	for from = nextHoleStart(f, from); from < to; from = nextHoleStart(f, from) {
-		end := max(holeEnd(f, from), from+1) // so that the loop always advances
+	for from = system.NextHoleStart(f, from); from < to; from = system.NextHoleStart(f, from) {
+		end := max(system.HoleEnd(f, from), from+1) // so that the loop always advances
 		end = min(end, to)
 		n += end - from
 		from = end
@@ -47,7 +49,7 @@ func holeBytes(f *os.File, from, to int64) (n int64) {
 // fillRange allocates the holes of f in the range [from, to). It takes one piece at a time, because
 // xfs needs as much free space as a piece is long, even if most of it is already allocated.
 func fillRange(f *os.File, from, to int64, s *seams) error {
-	for from = nextHoleStart(f, from); from < to; from = nextHoleStart(f, from) {
+	for from = system.NextHoleStart(f, from); from < to; from = system.NextHoleStart(f, from) {
 		next := min(from+maxReserve, to)
 		if err := s.allocate(f, from, next); err != nil {
 			return err

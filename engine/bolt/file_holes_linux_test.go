@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/test/sparse"
 )
 
@@ -49,7 +50,7 @@ func TestOpen_FillsHoles(t *testing.T) {
 	path := sparseFile(t, o)
 	o.seams.allocate = func(f *os.File, from, to int64) error {
 		assert.LessOrEqual(t, to-from, int64(maxReserve), "xfs would need that much free space")
-		return allocate(f, from, to)
+		return system.Allocate(f, from, to)
 	}
 	assert.NotNil(t, openAt(t, path, o).journal)
 	assert.Zero(t, missingBytes(t, path))
@@ -118,7 +119,7 @@ func TestOpen_HolesLargerThanFreeSpace(t *testing.T) {
 
 			e := openAt(t, path, o)
 			commitBolt(t, e, writeOf("new", 0, 1))
-			free, _ := diskSpace(e.file)
+			free, _ := system.DiskSpace(e.file)
 			assert.Greater(t, free, int64(2<<20))
 			require.Equal(t, fits, e.journal != nil)
 			if fits {

@@ -1,12 +1,14 @@
 package bolt
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -236,4 +238,24 @@ func noise(rng *rand.Rand, n int) []byte {
 		b[i] = byte(rng.Uint32())
 	}
 	return b
+}
+
+// TestReserve_FreeSpace checks that, without preallocation, a nearly full disk rejects steps that
+// add data, accepts deletes, and accepts everything again once it has space.
+func TestReserve_FreeSpace(t *testing.T) {
+	var free atomic.Int64
+	free.Store(1 << 30)
+	o := config{journalBytes: 64 << 10}
+	o.seams.allocate = func(*os.File, int64, int64) error { return errors.ErrUnsupported }
+	o.seams.unreserved = func(*os.File) (int64, int64) { return free.Load(), 1 << 40 }
+	e := openAt(t, filepath.Join(t.TempDir(), "game.db"), o)
+	commitBolt(t, e, writeOf("a", 0, 1))
+	large := writeOf("b", 0, 1)
+	large.Events[0].Bytes = make([]byte, 2<<20) // On Windows, the file has room for less.
+
+	free.Store(100 << 10)
+	require.ErrorIs(t, commitSteps(e, stepOf(large)), engine.ErrDiskFull)
+	commitBolt(t, e, engine.Write{Machine: "a", Expect: 1, Purge: true})
+	free.Store(1 << 30)
+	commitBolt(t, e, large)
 }

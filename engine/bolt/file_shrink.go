@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 )
 
 // shrinkJournal is called by Close. If the journal has grown and takes up at least a fifth of the
@@ -84,7 +85,7 @@ func truncateFreeSpace(e *Engine) error {
 	if runtime.GOOS == "windows" { // A mapped file cannot be truncated.
 		return nil
 	}
-	if free, size := diskSpace(e.file); size == 0 || free < leastDiskFree {
+	if free, size := system.DiskSpace(e.file); size == 0 || free < leastDiskFree {
 		return nil
 	}
 	info, err := e.file.Stat()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 )
 
 // needsReopen implements the method Stopped of [boltbridge.File].
@@ -48,7 +49,7 @@ func (e *Engine) hasSpace() bool {
 	}
 	want, _ := r.target(e.memtable.unstored())
 	// The space is needed twice: for the new pages, and to overwrite shared ones.
-	if free, size := diskSpace(e.file); size > 0 && free < 2*(want-r.end) {
+	if free, size := system.DiskSpace(e.file); size > 0 && free < 2*(want-r.end) {
 		return false
 	}
 	return !fullDisk(e.opt.seams.allocate(e.file, r.end, want)) // A quota may not show in the free space.

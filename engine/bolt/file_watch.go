@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 )
 
 // fileName tracks the path at which the next Open must find the file. A file that is removed,
@@ -25,7 +26,7 @@ import (
 type fileName struct {
 	path   string
 	file   *os.File
-	id     fileID // identifies file
+	id     system.FileID // identifies file
 	log    *slog.Logger
 	size   atomic.Int64 // a lower bound on the file's size
 	unseen atomic.Bool  // a stat of the path has failed, and that was logged
@@ -41,14 +42,14 @@ func (n *fileName) keep(path string, f *os.File) error {
 		return err
 	}
 	n.file = f
-	n.id = idOf(info)
+	n.id = system.IDOf(info)
 	return nil
 }
 
 // check returns the reason why the next Open would not find the file, or nil if it would. It costs
 // one system call.
 func (n *fileName) check() error {
-	if n.id.isAt(n.path, n.size.Load()) { // load the size first, because it only grows
+	if n.id.IsAt(n.path, n.size.Load()) { // load the size first, because it only grows
 		return nil
 	}
 	return n.diagnose()
@@ -66,7 +67,7 @@ func (n *fileName) diagnose() error {
 	}
 	at, err := os.Stat(n.path)
 	stillAtPath := err == nil && os.SameFile(at, open)
-	linked := idOf(open).linked(&n.id)
+	linked := system.IDOf(open).Linked(&n.id)
 	switch {
 	case stillAtPath && open.Size() < least:
 		return fmt.Errorf("%s was truncated to %d of %d bytes", n.path, open.Size(), least)
@@ -80,7 +81,7 @@ func (n *fileName) diagnose() error {
 		return fmt.Errorf("%s was replaced by another file", n.path)
 	case !linked:
 		return fmt.Errorf("%s was removed", n.path)
-	case isMissingPath(err):
+	case system.IsMissingPath(err):
 		return fmt.Errorf("%s was renamed to %s", n.path, n.currentPath())
 	}
 	if !n.unseen.Swap(true) {

@@ -3,7 +3,6 @@ package bolt
 import (
 	"bytes"
 	"log/slog"
-	"math"
 	"os"
 	"runtime"
 	"syscall"
@@ -53,18 +52,4 @@ func TestFileName_Unseen(t *testing.T) {
 		require.NoError(t, commitSteps(e, stepOf(writeOf("c", seq, 1))))
 	}
 	require.Equal(t, 1, bytes.Count(log.Bytes(), []byte("cannot stat the file")))
-}
-
-func TestSpaceOf(t *testing.T) {
-	free, size := spaceOf(&syscall.Statfs_t{Bsize: 1 << 20, Frsize: 4 << 10, Bavail: 10, Blocks: 20})
-	require.Equal(t, []int64{40 << 10, 80 << 10}, []int64{free, size})
-	free, _ = spaceOf(&syscall.Statfs_t{Bsize: 4 << 10, Bavail: 10, Blocks: 20})
-	require.EqualValues(t, 40<<10, free)
-}
-
-// TestAddresses checks that mappings are small when address space is limited; see initialMmap.
-func TestAddresses(t *testing.T) {
-	require.True(t, hasAddressSpace(1<<30))
-	require.False(t, hasAddressSpace(math.MaxInt/2))
-	require.GreaterOrEqual(t, initialMmap(), smallMmap)
 }

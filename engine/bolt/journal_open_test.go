@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 
@@ -376,5 +377,42 @@ func TestJournal_DamagedLeaf(t *testing.T) {
 	for _, root := range []uint64{0, 1, 1 << 40, ^uint64(0)} {
 		_, _, err := findJournal(bytes.NewReader(raw), int64(len(raw)), root, size)
 		require.ErrorIs(t, err, engine.ErrCorrupt)
+	}
+}
+
+// TestJournal_Default checks that every system adds a journal to a file that has none, and that
+// the file can go back and forth.
+func TestJournal_Default(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "game.db")
+	for seq, option := range []int64{-1, 0, -1, 0} {
+		e, err := Open(path, &Options{Journal: option})
+		require.NoError(t, err)
+		assert.Equal(t, option == 0, e.journal != nil)
+		commitBolt(t, e, writeOf("a", uint64(seq), 1))
+		require.NoError(t, e.Close())
+	}
+}
+
+type cachedJournal struct {
+	journalFile
+	cached *bool
+}
+
+func (f cachedJournal) UseCache() { *f.cached = true }
+
+// TestJournal_LargeKernelPages checks that the journal gives up direct writes exactly if the
+// kernel's pages are larger than the file's.
+func TestJournal_LargeKernelPages(t *testing.T) {
+	for _, factor := range []int{1, 4} {
+		cached := false
+		o := config{journalBytes: 64 << 10}
+		o.seams.kernelPage = func() int { return factor * os.Getpagesize() }
+		o.seams.journalFile = func(path string, same os.FileInfo) (journalFile, error) {
+			f, err := openJournalFile(path, same)
+			assert.Implements(t, (*interface{ UseCache() })(nil), f)
+			return cachedJournal{f, &cached}, err
+		}
+		commitBolt(t, openAt(t, filepath.Join(t.TempDir(), "game.db"), o), writeOf("a", 0, 1))
+		assert.Equal(t, factor > 1, cached)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
@@ -187,14 +188,14 @@ func (s *journalState) planPieces(e *Engine, segment, segments, n int64) (err er
 		return err
 	}
 	s.head.Segments = n * segments
-	s.value, err = mapZeros(int(piece))
-	prefaultZeros(s.value)
+	s.value, err = system.MapZeros(int(piece))
+	system.PrefaultZeros(s.value)
 	return err
 }
 
 // free releases the memory that planSinglePiece allocated. No transaction may still be using it.
 func (s *journalState) free() {
-	unmapZeros(s.value)
+	system.UnmapZeros(s.value)
 	s.value = nil
 }
 

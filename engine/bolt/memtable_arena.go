@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"sync"
 	"time"
+
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 )
 
 // An arena holds the memtable's groups in memory outside the Go heap. On the heap they would cost
@@ -40,12 +42,12 @@ func (a *arena) copy(b []byte) []byte {
 		return bytes.Clone(b)
 	}
 	if len(b) > arenaPiece/8 {
-		own, err := mapZeros(len(b))
+		own, err := system.MapZeros(len(b))
 		if err != nil { // the operating system limits the number of mappings
 			return bytes.Clone(b)
 		}
 		a.long = append(a.long, own)
-		prefaultZeros(own)
+		system.PrefaultZeros(own)
 		copy(own, b)
 		return own
 	}
@@ -58,7 +60,7 @@ func (a *arena) copy(b []byte) []byte {
 		a.ready = 0
 	}
 	for ; a.ready < len(b); a.ready += provideChunk {
-		prefaultZeros(a.left[a.ready:][:provideChunk])
+		system.PrefaultZeros(a.left[a.ready:][:provideChunk])
 	}
 	n := copy(a.left, b)
 	b = a.left[:n:n]
@@ -70,7 +72,7 @@ func (a *arena) copy(b []byte) []byte {
 func (a *arena) free() {
 	a.kept.put(a.pieces)
 	for _, own := range a.long {
-		unmapZeros(own)
+		system.UnmapZeros(own)
 	}
 	*a = arena{kept: a.kept}
 }
@@ -95,7 +97,7 @@ func (p *arenaPieces) take() []byte {
 		p.free = p.free[:n-1]
 		return piece
 	}
-	piece, err := mapZeros(arenaPiece)
+	piece, err := system.MapZeros(arenaPiece)
 	if err != nil {
 		return nil
 	}
@@ -120,7 +122,7 @@ func (p *arenaPieces) drop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, piece := range p.free {
-		unmapZeros(piece)
+		system.UnmapZeros(piece)
 	}
 	p.free = nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/sorter"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/storage/erasure"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -133,7 +134,7 @@ func (s *salvage) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer s.file.Close()
-	if err := lockFile(s.file, false); errors.Is(err, engine.ErrLocked) {
+	if err := system.TryLock(s.file, false); errors.Is(err, engine.ErrLocked) {
 		return fmt.Errorf("%w: stop the process that has the file open", err)
 	}
 	dir, base := filepath.Split(s.to)

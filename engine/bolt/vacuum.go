@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/internal/threshold"
@@ -157,7 +158,7 @@ func (v *vacuum) run(ctx context.Context) (err error) {
 // the disk has space for a second one.
 func (v *vacuum) checkPreconditions() (info os.FileInfo, err error) {
 	e := v.e
-	if !replaceable {
+	if !system.Replaceable {
 		return nil, fmt.Errorf("%w: an open file cannot be replaced on this system", engine.ErrUnsupported)
 	}
 	if v.path, err = filepath.EvalSymlinks(e.name.path); err != nil {
@@ -166,13 +167,13 @@ func (v *vacuum) checkPreconditions() (info os.FileInfo, err error) {
 	if info, err = e.file.Stat(); err != nil {
 		return nil, err
 	}
-	if names := idOf(info).names(); names > 1 {
+	if names := system.IDOf(info).Links(); names > 1 {
 		return nil, fmt.Errorf("the file has %d hard links, and only one would point to the new file: remove the others", names)
 	}
 	v.report.Before = info.Size()
 	used, _ := e.reserve.pages()
 	needs := used + used/8 + 2*maxReserve
-	if free, size := diskSpace(e.file); size > 0 && free < needs {
+	if free, size := system.DiskSpace(e.file); size > 0 && free < needs {
 		return nil, fmt.Errorf("%w: the new file needs up to %d MB in addition to the old one, but the disk has %d MB left: nothing was changed",
 			engine.ErrDiskFull, needs>>20+1, free>>20)
 	}
@@ -214,7 +215,7 @@ func (v *vacuum) create(info os.FileInfo) error {
 		}
 		v.next.journal.checkpointer.stop()
 	}
-	if err := keepOwner(v.next.file, info); err != nil {
+	if err := system.KeepOwner(v.next.file, info); err != nil {
 		return fmt.Errorf("cannot give the new file the owner and permissions of the old one: %w", err)
 	}
 	return v.next.update(func(tx *txn) error {
@@ -313,7 +314,7 @@ func (v *vacuum) putAll(number int) error {
 // checkSpaceLeft returns ErrDiskFull if the disk is nearly full. The vacuum then stops before it
 // uses up the space that writes to the old file need.
 func (v *vacuum) checkSpaceLeft() error {
-	if free, size := diskSpace(v.e.file); size > 0 && free < maxReserve {
+	if free, size := system.DiskSpace(v.e.file); size > 0 && free < maxReserve {
 		return fmt.Errorf("%w: the disk has %d MB left", engine.ErrDiskFull, free>>20)
 	}
 	return nil

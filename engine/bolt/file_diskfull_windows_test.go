@@ -3,12 +3,9 @@ package bolt
 import (
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/windows"
 )
 
@@ -19,13 +16,4 @@ func TestWindows_FullDisk(t *testing.T) {
 		assert.True(t, fullAtMap(fmt.Errorf("truncate: %s", &fs.PathError{Op: "truncate", Err: code})), code)
 	}
 	assert.False(t, fullDisk(windows.ERROR_ACCESS_DENIED))
-}
-
-func TestWindows_DiskSpace(t *testing.T) {
-	f, err := os.Create(filepath.Join(t.TempDir(), "game.db"))
-	require.NoError(t, err)
-	defer f.Close()
-	free, size := diskSpace(f)
-	assert.Positive(t, free)
-	assert.GreaterOrEqual(t, size, free)
 }

@@ -1,4 +1,4 @@
-package bolt
+package system
 
 import (
 	"encoding/binary"
@@ -9,16 +9,16 @@ import (
 	"syscall"
 )
 
-// openWatch reports when any process, including this one, opens or closes a file.
-type openWatch struct {
+// OpenWatch reports when any process, including this one, opens or closes a file.
+type OpenWatch struct {
 	events *os.File
 	info   os.FileInfo // of the file
 }
 
-// watchOpens calls changed, in a separate goroutine, with the number of times that f was opened and
+// WatchOpens calls changed, in a separate goroutine, with the number of times that f was opened and
 // closed. The kernel coalesces consecutive identical events, so both numbers can be too low. If the
 // kernel's event queue overflowed, lost is called after changed.
-func watchOpens(f *os.File, changed func(opened, closed int), lost func()) (*openWatch, error) {
+func WatchOpens(f *os.File, changed func(opened, closed int), lost func()) (*OpenWatch, error) {
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
@@ -27,7 +27,7 @@ func watchOpens(f *os.File, changed func(opened, closed int), lost func()) (*ope
 	if err != nil {
 		return nil, os.NewSyscallError("inotify_init1", err)
 	}
-	w := &openWatch{os.NewFile(uintptr(fd), "inotify"), info}
+	w := &OpenWatch{os.NewFile(uintptr(fd), "inotify"), info}
 	// The link refers to the open file, even if another file is at its path by now.
 	if _, err := syscall.InotifyAddWatch(fd, fmt.Sprintf("/proc/self/fd/%d", f.Fd()), syscall.IN_OPEN|syscall.IN_CLOSE); err != nil {
 		w.events.Close()
@@ -37,7 +37,7 @@ func watchOpens(f *os.File, changed func(opened, closed int), lost func()) (*ope
 	return w, nil
 }
 
-func (w *openWatch) run(changed func(opened, closed int), lost func()) {
+func (w *OpenWatch) run(changed func(opened, closed int), lost func()) {
 	b := make([]byte, 4<<10)
 	for {
 		n, err := w.events.Read(b)
@@ -65,12 +65,12 @@ func (w *openWatch) run(changed func(opened, closed int), lost func()) {
 	}
 }
 
-// stop ends the callbacks. One that is in progress may still be running when it returns.
-func (w *openWatch) stop() { w.events.Close() }
+// Stop ends the callbacks. One that is in progress may still be running when it returns.
+func (w *OpenWatch) Stop() { w.events.Close() }
 
-// openElsewhere reports whether another process has the file at path open. It sees only the
+// OpenElsewhere reports whether another process has the file at path open. It sees only the
 // processes that this one may inspect.
-func (w *openWatch) openElsewhere(path string) bool {
+func (w *OpenWatch) OpenElsewhere(path string) bool {
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return false

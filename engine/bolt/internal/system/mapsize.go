@@ -1,10 +1,10 @@
-package bolt
+package system
 
 import "math/bits"
 
 const (
 	// smallMmap is the largest initial memory map outside Linux, and wherever address space is
-	// limited; see initialMmap.
+	// limited; see InitialMapSize.
 	smallMmap = 1 << 30
 	// runtimeAddresses is about how much address space a Go program has reserved when it starts.
 	runtimeAddresses = 5 << 28 // 1.25 GiB
@@ -13,9 +13,9 @@ const (
 	heapAddresses = 512 << 20
 )
 
-// mmapFor returns the size of the smallest map that bbolt uses for pages that end at the offset
+// MapSizeFor returns the size of the smallest map that bbolt uses for pages that end at the offset
 // end: a power of two up to 1 GiB, and then a multiple of 1 GiB.
-func mmapFor(end int64) int64 {
+func MapSizeFor(end int64) int64 {
 	if end < 1<<30 {
 		return 1 << bits.Len64(uint64(end))
 	}

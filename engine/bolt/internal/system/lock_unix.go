@@ -1,6 +1,6 @@
 //go:build unix && !solaris && !aix
 
-package bolt
+package system
 
 import (
 	"errors"
@@ -11,10 +11,10 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// lockFile takes the same lock as bbolt without waiting, or returns engine.ErrLocked. The lock
+// TryLock takes the same lock as bbolt without waiting, or returns engine.ErrLocked. The lock
 // belongs to the open file, so two opens in one process exclude each other. It is released when the
 // process exits.
-func lockFile(f *os.File, exclusive bool) error {
+func TryLock(f *os.File, exclusive bool) error {
 	how := syscall.LOCK_SH
 	if exclusive {
 		how = syscall.LOCK_EX
@@ -33,22 +33,24 @@ func lockFile(f *os.File, exclusive bool) error {
 	}
 }
 
-func unlockFile(f *os.File) {
+// Unlock releases the lock on f.
+func Unlock(f *os.File) {
 	_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) // after an error, closing the file still releases the lock
 }
 
-// handOver is called before bbolt locks f. It does nothing, because an open file can take its own
-// lock again without releasing it.
-func handOver(*os.File) {}
+// HandOverLock is called before bbolt locks f. It does nothing, because an open file can take its
+// own lock again without releasing it.
+func HandOverLock(*os.File) {}
 
-// lockDirectory locks the directory name, so that only one process at a time creates a database
-// file in it.
-func lockDirectory(name, _ string, deadline time.Time) (unlock func(), err error) {
+// LockDirectory locks the directory name, so that only one process at a time creates a database
+// file in it. It waits for the lock until the deadline. The second argument is the name of a lock
+// file, which only Windows needs.
+func LockDirectory(name, _ string, deadline time.Time) (unlock func(), err error) {
 	dir, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}
-	if err := lockUntil(dir, true, deadline); err != nil {
+	if err := LockUntil(dir, true, deadline); err != nil {
 		dir.Close()
 		return nil, err
 	}

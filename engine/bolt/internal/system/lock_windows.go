@@ -1,4 +1,4 @@
-package bolt
+package system
 
 import (
 	"errors"
@@ -7,8 +7,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/liap-tui/savepoint/engine"
 	"golang.org/x/sys/windows"
+
+	"github.com/liap-tui/savepoint/engine"
 )
 
 // A lock on one of these byte offsets, far beyond the end of the file, represents a lock on the
@@ -20,9 +21,9 @@ const (
 	ownByte   = 1<<64 - 2
 )
 
-// lockFile takes the locks of this package and of bbolt without waiting, or returns
+// TryLock takes the locks of this package and of bbolt without waiting, or returns
 // engine.ErrLocked. They are released when the process exits.
-func lockFile(f *os.File, exclusive bool) error {
+func TryLock(f *os.File, exclusive bool) error {
 	if err := lockByte(f, ownByte, exclusive); err != nil {
 		return err
 	}
@@ -33,11 +34,12 @@ func lockFile(f *os.File, exclusive bool) error {
 	return err
 }
 
-// handOver unlocks bboltByte, so that bbolt can lock it immediately afterwards. ownByte stays
+// HandOverLock unlocks bboltByte, so that bbolt can lock it immediately afterwards. ownByte stays
 // locked, so only a program that does not use this package could take the lock in between.
-func handOver(f *os.File) { unlockByte(f, bboltByte) }
+func HandOverLock(f *os.File) { unlockByte(f, bboltByte) }
 
-func unlockFile(f *os.File) {
+// Unlock releases both locks on f.
+func Unlock(f *os.File) {
 	unlockByte(f, bboltByte)
 	unlockByte(f, ownByte)
 }
@@ -62,11 +64,12 @@ func place(at uint64) *windows.Overlapped {
 	return &windows.Overlapped{Offset: uint32(at), OffsetHigh: uint32(at >> 32)}
 }
 
-// lockDirectory prevents other processes from creating the file named base in the directory name.
-// Windows cannot lock directories, so it opens a lock file exclusively instead. The system removes
-// the lock file when it is closed, even after a crash.
-func lockDirectory(name, base string, deadline time.Time) (unlock func(), err error) {
-	path, err := windows.UTF16PtrFromString(filepath.Join(name, siblingName(base, ".savepoint-lock")))
+// LockDirectory excludes other callers that pass the same directory name and lockName, and waits
+// for them until the deadline. Windows cannot lock directories, so it opens the file lockName in
+// the directory exclusively instead. The system removes that file when it is closed, even after a
+// crash.
+func LockDirectory(name, lockName string, deadline time.Time) (unlock func(), err error) {
+	path, err := windows.UTF16PtrFromString(filepath.Join(name, lockName))
 	if err != nil {
 		return nil, err
 	}
@@ -85,6 +88,6 @@ func lockDirectory(name, base string, deadline time.Time) (unlock func(), err er
 			}
 			return nil, err
 		}
-		time.Sleep(lockPause)
+		time.Sleep(LockPause)
 	}
 }

@@ -1,4 +1,4 @@
-package bolt
+package system
 
 import (
 	"os"
@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// diskSpace returns the number of bytes available to this process on the file's disk, and the
+// DiskSpace returns the number of bytes available to this process on the file's disk, and the
 // disk's total size. Both respect the user's quota, and are 0 if the system does not report them.
-func diskSpace(file *os.File) (free, size int64) {
+func DiskSpace(file *os.File) (free, size int64) {
 	path, err := filepath.EvalSymlinks(file.Name()) // A link may lead to another volume.
 	if err != nil {
 		path = file.Name()

@@ -1,15 +1,15 @@
 //go:build darwin || freebsd
 
-package bolt
+package system
 
 import (
 	"os"
 	"syscall"
 )
 
-// diskSpace returns the number of bytes available to this process on the file's disk, and the
+// DiskSpace returns the number of bytes available to this process on the file's disk, and the
 // disk's total size. Both are 0 if the operating system does not report them.
-func diskSpace(file *os.File) (free, size int64) {
+func DiskSpace(file *os.File) (free, size int64) {
 	var fs syscall.Statfs_t
 	if err := syscall.Fstatfs(int(file.Fd()), &fs); err != nil {
 		return 0, 0

@@ -1,6 +1,6 @@
 //go:build solaris || aix
 
-package bolt
+package system
 
 import (
 	"errors"
@@ -12,10 +12,10 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// lockFile takes the same lock as bbolt without waiting, or returns engine.ErrLocked. On these
+// TryLock takes the same lock as bbolt without waiting, or returns engine.ErrLocked. On these
 // systems the lock belongs to the process, so it excludes other processes but not a second open in
 // this one.
-func lockFile(f *os.File, exclusive bool) error {
+func TryLock(f *os.File, exclusive bool) error {
 	how := int16(syscall.F_RDLCK)
 	if exclusive {
 		how = syscall.F_WRLCK
@@ -32,16 +32,17 @@ func lockFile(f *os.File, exclusive bool) error {
 	}
 }
 
-func unlockFile(f *os.File) { _ = setLock(f, syscall.F_UNLCK) }
+// Unlock releases the lock on f.
+func Unlock(f *os.File) { _ = setLock(f, syscall.F_UNLCK) }
 
 func setLock(f *os.File, how int16) error {
 	return syscall.FcntlFlock(f.Fd(), syscall.F_SETLK, &syscall.Flock_t{Type: how, Whence: io.SeekStart})
 }
 
-// handOver is called before bbolt locks f. It does nothing, because a process can take its own lock
-// again without releasing it.
-func handOver(*os.File) {}
+// HandOverLock is called before bbolt locks f. It does nothing, because a process can take its own
+// lock again without releasing it.
+func HandOverLock(*os.File) {}
 
-// lockDirectory does nothing, because these systems cannot lock directories. If two processes
+// LockDirectory does nothing, because these systems cannot lock directories. If two processes
 // create a file concurrently, one may find that its file was replaced.
-func lockDirectory(string, string, time.Time) (unlock func(), err error) { return func() {}, nil }
+func LockDirectory(string, string, time.Time) (unlock func(), err error) { return func() {}, nil }

@@ -1,4 +1,4 @@
-package bolt
+package system
 
 import (
 	"fmt"
@@ -9,23 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// initialMmap returns the size of the initial memory map. While the file is smaller, it can grow
-// without a remap, which would wait for readers such as a backup. The map reserves address space,
-// not memory. A process usually has 128 TiB of address space; once only an eighth is left, after
-// about 1,800 files, further files get small maps.
-func initialMmap() int {
-	const large, left = 64 << 30, 16 << 40
-	if hasAddressSpace(left) {
-		return large * (strconv.IntSize / 64)
-	}
-	return fittingMmap(hasAddressSpace)
-}
-
 // hasAddressSpace reports whether the process has n bytes of address space left. It does not try to
 // map them: an emulator allocates memory for every page of a map, and under a limit the attempt
 // could make an allocation in another goroutine fail.
 func hasAddressSpace(n int64) bool {
-	all := addressSpace()
+	all := AddressSpace()
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_AS, &limit) == nil {
 		all = min(all, limit.Cur)
@@ -39,9 +27,9 @@ func hasAddressSpace(n int64) bool {
 	return uint64(n)+pages*uint64(os.Getpagesize()) <= all
 }
 
-// addressSpace returns the size of the process's address space, which is only 512 GiB on some arm64
+// AddressSpace returns the size of the process's address space, which is only 512 GiB on some arm64
 // kernels. The first thread's stack is at its end, and AT_RANDOM is an address in that stack.
-func addressSpace() uint64 {
+func AddressSpace() uint64 {
 	const atRandom = 25
 	vector, _ := unix.Auxv()
 	for _, entry := range vector {

@@ -1,6 +1,6 @@
 //go:build freebsd || netbsd || dragonfly
 
-package bolt
+package system
 
 import (
 	"math"
