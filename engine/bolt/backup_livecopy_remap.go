@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/liap-tui/savepoint/engine/bolt/internal/safeguard"
 )
 
 // remapPoll is the longest time for which a held tree delays a remap, and with it all transactions.
@@ -23,7 +25,7 @@ type treeGuard struct {
 // guardTree takes over tx, a read transaction. It calls remapped if it has ended tx for a remap.
 func guardTree(tx *txn, remapped func(*treeGuard)) *treeGuard {
 	g := &treeGuard{stop: make(chan struct{}), ended: make(chan struct{})}
-	_, mapped, _ := bboltLocks(tx.tx.DB()) // Open has logged an error.
+	_, mapped, _ := safeguard.Locks(tx.tx.DB()) // Open has logged an error.
 	go func() {
 		remap := g.await(mapped)
 		g.remapped.Store(remap)

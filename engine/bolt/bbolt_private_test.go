@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/engine/bolt/internal/safeguard"
 )
 
 // warningsAtOpen opens and closes a file, and returns the warnings that were logged.
@@ -31,7 +33,7 @@ func TestPrivate_RequiredBbolt(t *testing.T) {
 	}
 	mod, err := os.ReadFile("../../go.mod")
 	require.NoError(t, err)
-	assert.Contains(t, string(mod), "go.etcd.io/bbolt "+testedBbolt+"\n", "update testedBbolt")
+	assert.Contains(t, string(mod), "go.etcd.io/bbolt "+safeguard.TestedVersion+"\n", "update testedBbolt")
 }
 
 // otherBbolt stands in for the DB of another version of bbolt.
@@ -77,8 +79,8 @@ func TestPrivate_OtherBbolt(t *testing.T) {
 
 			clear(list.allocs)
 			assert.NotPanics(t, func() {
-				unlockAfterPanic(c.db)
-				noteGrowth(c.db, 7, 3, 5)
+				safeguard.UnlockAfterPanic(c.db)
+				safeguard.NoteGrowth(c.db, 7, 3, 5)
 			})
 			if !c.grows {
 				assert.Equal(t, map[Pgid]Txid{3: 7, 4: 7}, list.allocs)

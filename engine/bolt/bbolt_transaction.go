@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/safeguard"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
@@ -105,7 +106,7 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 		if err == nil {
 			e.follow(e.handle)
 			if page := e.handle.pageSize(); e.copies.held.Load() > 0 {
-				noteGrowth(e.handle.db, id, before/page, e.name.size.Load()/page)
+				safeguard.NoteGrowth(e.handle.db, id, before/page, e.name.size.Load()/page)
 			}
 			e.copies.follow()
 		}

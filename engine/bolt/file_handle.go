@@ -10,6 +10,7 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/safeguard"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 )
 
@@ -78,7 +79,7 @@ func (h *handle) begin(write bool) (*txn, error) {
 	returned := false
 	defer func() {
 		if !returned && !write {
-			unlockAfterPanic(h.db)
+			safeguard.UnlockAfterPanic(h.db)
 		}
 	}()
 	tx, err := h.db.Begin(write)
