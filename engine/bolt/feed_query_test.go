@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/filter"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
@@ -60,10 +61,10 @@ func searchFile(t *testing.T, o config) (path string, all []engine.Terms) {
 
 // meant returns the positions in a searchFile that a query selects.
 func meant(q engine.Query, all []engine.Terms) (found []uint64) {
-	f := newFilter(q)
+	f := filter.New(q)
 	for i, terms := range all {
 		env := record.Envelope{Time: terms.Time, Name: terms.Name, From: terms.From, To: terms.To, Actor: terms.Actor, Origin: terms.Origin}
-		if f.matchesEvent(searchKind(i), terms.Time, env.Append(nil)) {
+		if f.MatchesEvent(searchKind(i), terms.Time, env.Append(nil)) {
 			found = append(found, uint64(i+1))
 		}
 	}
@@ -164,7 +165,7 @@ func TestQuery_SkipsIndexPages(t *testing.T) {
 			})
 			e := openAt(t, path, config{readOnly: true})
 			for _, latest := range []bool{false, true} {
-				cursor := positionCursor{e: e, end: engine.All, page: feedPage{limit: firstQueryPage}, filter: newFilter(q)}
+				cursor := positionCursor{e: e, end: engine.All, page: feedPage{limit: firstQueryPage}, filter: filter.New(q)}
 				if latest {
 					cursor.latest = true
 					cursor.at = engine.All

@@ -1,4 +1,9 @@
-package bolt
+// Package filter decides which records match a query, so that the engine reads as few as possible.
+//
+// [New] prepares a query. [Filter.MatchesSummary] then rules out entire index pages,
+// [Filter.MatchesEntry] rules out single records by their index entries, and [Filter.MatchesEvent]
+// decides for an event that has been read.
+package filter
 
 import (
 	"math"
@@ -9,27 +14,32 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// queryFilter decides which records may match a query. The index stores only hashes of event names,
+// Filter decides which records may match a query. The index stores only hashes of event names,
 // phases and actors, so the filter holds the hashes of the values that the query asks for.
-type queryFilter struct {
+type Filter struct {
 	q      engine.Query
 	hashes format.TermHashes
 	low    int64 // lowest time
 	high   int64 // highest time
 }
 
-func newFilter(q engine.Query) *queryFilter {
-	f := &queryFilter{q: q, low: q.MinTime, high: q.MaxTime}
+// New returns the filter for q. If both of its time limits are 0, every time matches.
+func New(q engine.Query) *Filter {
+	f := &Filter{q: q, low: q.MinTime, high: q.MaxTime}
 	if f.low == 0 && f.high == 0 {
 		f.low, f.high = math.MinInt64, math.MaxInt64
 	}
-	f.hashes = format.TermHashes{Name: format.HashTerm([]byte(q.Name)), From: format.HashTerm([]byte(q.From)),
-		To: format.HashTerm([]byte(q.To)), Actor: format.HashActor([]byte(q.Actor))}
+	f.hashes = format.TermHashes{
+		Name:  format.HashTerm([]byte(q.Name)),
+		From:  format.HashTerm([]byte(q.From)),
+		To:    format.HashTerm([]byte(q.To)),
+		Actor: format.HashActor([]byte(q.Actor)),
+	}
 	return f
 }
 
-// matchesSummary reports whether an index page may have a record that matches.
-func (f *queryFilter) matchesSummary(c *format.PageSummary) bool {
+// MatchesSummary reports whether an index page may have a record that matches.
+func (f *Filter) MatchesSummary(c *format.PageSummary) bool {
 	if c.MaxTime < f.low || c.MinTime > f.high {
 		return false
 	}
@@ -51,21 +61,21 @@ func (f *queryFilter) matchesSummary(c *format.PageSummary) bool {
 	return found
 }
 
-// matchesEntry reports whether the record of an index entry may match.
-func (f *queryFilter) matchesEntry(p *format.IndexEntry) bool {
+// MatchesEntry reports whether the record of an index entry may match.
+func (f *Filter) MatchesEntry(p *format.IndexEntry) bool {
 	if !f.matchesTime(p.Time) || !f.matchesTerms(&p.Terms) {
 		return false
 	}
 	return f.q.Actor == "" || !p.Terms.Known || p.Terms.Actor == f.hashes.Actor
 }
 
-func (f *queryFilter) matchesTime(time int64) bool { return f.low <= time && time <= f.high }
+func (f *Filter) matchesTime(time int64) bool { return f.low <= time && time <= f.high }
 
-func (f *queryFilter) matchesKind(kind uint32) bool { return f.q.Kind == 0 || f.q.Kind == kind }
+func (f *Filter) matchesKind(kind uint32) bool { return f.q.Kind == 0 || f.q.Kind == kind }
 
 // matchesTerms reports whether a record with the hashes s may match the query's kind, event name,
 // phases and origin. It does not compare the actor or the time.
-func (f *queryFilter) matchesTerms(s *format.TermHashes) bool {
+func (f *Filter) matchesTerms(s *format.TermHashes) bool {
 	q := &f.q
 	if !f.matchesKind(s.Kind) {
 		return false
@@ -83,9 +93,9 @@ func (f *queryFilter) matchesTerms(s *format.TermHashes) bool {
 	return true
 }
 
-// matchesEvent reports whether the encoded event b matches the query. If b cannot be parsed, only
+// MatchesEvent reports whether the encoded event b matches the query. If b cannot be parsed, only
 // the kind and the time are compared.
-func (f *queryFilter) matchesEvent(kind uint32, time int64, b []byte) bool {
+func (f *Filter) MatchesEvent(kind uint32, time int64, b []byte) bool {
 	q := &f.q
 	if !f.matchesTime(time) || !f.matchesKind(kind) {
 		return false
