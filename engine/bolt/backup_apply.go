@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -60,7 +61,7 @@ func Apply(ctx context.Context, path string, opts *Options, changes iter.Seq2[en
 // applier applies changes in large transactions.
 type applier struct {
 	e       *Engine
-	entries []journalEntry
+	entries []memtable.Entry
 	values  []storedValue
 	bytes   int
 	ended   bool // until has been reached
@@ -111,7 +112,7 @@ func (a *applier) add(c *engine.Change) error {
 			return err
 		}
 		a.bytes += len(payload)
-		a.entries = append(a.entries, journalEntry{c.Number, payload})
+		a.entries = append(a.entries, memtable.Entry{LSN: c.Number, Payload: payload})
 		return nil
 	case changeValues:
 		for len(rest) > 0 {

@@ -263,7 +263,7 @@ func TestCopyHold_EventsLost(t *testing.T) {
 
 // TestCopyHold_PagesAreUsedAgain checks that, while a tree is retained, the file grows only by the
 // pages that differ from it, not with each transaction. Run it after each bbolt upgrade; see
-// noteGrowth.
+// safeguard.NoteGrowth.
 func TestCopyHold_PagesAreUsedAgain(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
 	e := openAt(t, path, config{})

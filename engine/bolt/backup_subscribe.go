@@ -116,14 +116,14 @@ func subscribe(o *opening) error {
 		pos := e.counters.pos
 		if i+1 < len(o.entries) {
 			var next format.GroupHeader
-			if _, err := next.Cut(o.entries[i+1].payload); err != nil {
+			if _, err := next.Cut(o.entries[i+1].Payload); err != nil {
 				return err
 			}
 			pos = next.Pos
 		}
-		r.payload = entry.payload
+		r.payload = entry.Payload
 		r.pack(&e.opt, math.MaxInt64)
-		e.changes.group(&r, entry.lsn, pos, false)
+		e.changes.group(&r, entry.LSN, pos, false)
 	}
 	if len(state) > maxChange {
 		state = nil

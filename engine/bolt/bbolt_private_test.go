@@ -33,7 +33,7 @@ func TestPrivate_RequiredBbolt(t *testing.T) {
 	}
 	mod, err := os.ReadFile("../../go.mod")
 	require.NoError(t, err)
-	assert.Contains(t, string(mod), "go.etcd.io/bbolt "+safeguard.TestedVersion+"\n", "update testedBbolt")
+	assert.Contains(t, string(mod), "go.etcd.io/bbolt "+safeguard.TestedVersion+"\n", "update safeguard.TestedVersion")
 }
 
 // otherBbolt stands in for the DB of another version of bbolt.

@@ -110,7 +110,7 @@ func (b bridged) checkpoint(all bool) error {
 	if j == nil {
 		return nil
 	}
-	if _, unstored := b.e.memtable.sizes(); !all && unstored.bytes <= int64(maxKept) {
+	if _, unstored := b.e.memtable.Sizes(); !all && unstored.Bytes <= int64(maxKept) {
 		return nil
 	}
 	j.awaited.Add(1)

@@ -77,8 +77,8 @@ func TestClosingFile_PrepareKeepsTheJournal(t *testing.T) {
 	for seq := uint64(3); seq < 6; seq++ {
 		require.NoError(t, commitSteps(e, stepOf(writeOf(machineName(0), seq, 1))))
 		require.NoError(t, bridged{e}.Prepare(t.Context(), true))
-		_, unstored := e.memtable.sizes()
-		require.Zero(t, unstored.bytes)
+		_, unstored := e.memtable.Sizes()
+		require.Zero(t, unstored.Bytes)
 		require.Zero(t, e.journal.targetSize.Load())
 	}
 }

@@ -1,12 +1,12 @@
 package bolt
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 )
 
@@ -42,7 +42,7 @@ func (e *Engine) measureFile(ctx context.Context, u *engine.Usage) (names []stri
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		entries := e.memtable.all()
+		entries := e.memtable.Entries()
 		var checkpointed uint64
 		err = e.view(func(tx *txn) (err error) {
 			if names, err = tx.names(); err != nil {
@@ -105,35 +105,20 @@ func (f *openedFile) pages(tx *txn) pagecheck.File {
 
 // measureJournal sets u.Journal to the number of records and bytes in the journal entries that are
 // not yet checkpointed, which are the entries with an LSN above checkpointed.
-func measureJournal(entries []journalEntry, checkpointed uint64, u *engine.Usage) error {
+func measureJournal(entries []memtable.Entry, checkpointed uint64, u *engine.Usage) error {
 	u.Journal = engine.JournalUsage{}
 	for i := range entries {
-		if entries[i].lsn <= checkpointed {
+		if entries[i].LSN <= checkpointed {
 			continue
 		}
-		part, err := splitEntry(entries[i].payload)
+		part, err := splitEntry(entries[i].Payload)
 		if err != nil {
-			return fmt.Errorf("%w: journal record %d: %w", engine.ErrCorrupt, entries[i].lsn, err)
+			return fmt.Errorf("%w: journal record %d: %w", engine.ErrCorrupt, entries[i].LSN, err)
 		}
 		u.Journal.Records += int64(part.records)
-		u.Journal.Bytes += int64(len(entries[i].payload))
+		u.Journal.Bytes += int64(len(entries[i].Payload))
 	}
 	return nil
-}
-
-// all returns copies of all journal entries in the memtable. mt may be nil.
-func (mt *memtable) all() (entries []journalEntry) {
-	if mt == nil {
-		return nil
-	}
-	mt.mu.RLock()
-	defer mt.mu.RUnlock()
-	for _, gen := range mt.generations {
-		for _, e := range gen.entries {
-			entries = append(entries, journalEntry{e.lsn, bytes.Clone(e.payload)})
-		}
-	}
-	return entries
 }
 
 // measureBucket fills in the sizes of the bucket named b.Name. Each transaction reads about

@@ -206,7 +206,7 @@ func TestSession_ChangedLast(t *testing.T) {
 		w.Events[0].Terms.Time = changed.Add(-age).UnixMicro()
 		require.NoError(t, commitSteps(e, stepOf(w)))
 		require.NoError(t, commitSteps(e, stepOf(writeOf("a", w.Seq, 0, w.Seq))))
-		require.Equal(t, age == 0, old.changedLast(changed, e.memtable.all(), time.Hour))
+		require.Equal(t, age == 0, old.changedLast(changed, e.memtable.Entries(), time.Hour))
 	}
 }
 

@@ -194,7 +194,7 @@ func (c *headComparison) inDoubt(machine string) bool {
 	// The writes in the memtable were checked when they were accepted. Their machines may have
 	// events beyond their stored heads, because a checkpoint stores events before heads.
 	if e.memtable != nil {
-		if _, ok := e.memtable.latest(machine); ok {
+		if _, ok := e.memtable.Latest(machine); ok {
 			return false
 		}
 	}

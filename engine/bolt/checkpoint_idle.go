@@ -48,7 +48,7 @@ func releaseIdleResources(j *journalWriter) bool {
 	defer e.writing.Unlock()
 	j.checkpointing.Lock()
 	defer j.checkpointing.Unlock()
-	e.reserve.releaseSpace(e.memtable.unstored()) // groups may have arrived since the checkpoint
+	e.reserve.releaseSpace(e.memtable.Unstored()) // groups may have arrived since the checkpoint
 	return true
 }
 

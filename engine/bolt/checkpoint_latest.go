@@ -6,12 +6,13 @@ import (
 	"runtime"
 	"slices"
 
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
 // take fills the engine's batch with the heads and snapshots that result from the groups.
-func (p *checkpointParts) take(tx *txn, groups []journalEntry) error {
+func (p *checkpointParts) take(tx *txn, groups []memtable.Entry) error {
 	b := &p.j.e.batch
 	restart := func() {
 		b.end()
@@ -26,7 +27,7 @@ func (p *checkpointParts) take(tx *txn, groups []journalEntry) error {
 		want = b.describe()
 		restart()
 	}
-	if !p.takeLatest(tx, groups[0].payload) {
+	if !p.takeLatest(tx, groups[0].Payload) {
 		restart()
 		return p.j.replay(tx, groups)
 	}
@@ -54,50 +55,43 @@ func (p *checkpointParts) takeLatest(tx *txn, firstGroup []byte) bool {
 	b := &p.j.e.batch
 	w := &p.write
 	b.begin(tx, stored)
-	for _, gen := range p.frozen {
-		for i, key := range gen.keys {
-			if i%(16*yieldEvery) == 0 { // A machine is less work than a group.
-				runtime.Gosched()
-			}
-			m := b.ledger.machine(key)
-			last := gen.latest[i].last
-			first := gen.writes.oldest(last, func(*writeRef) bool { return true })
-			if m.lost || m.rejection != nil {
-				return false
-			}
-			if err := w.Parse(gen.ref(first).write); err != nil {
-				return false
-			}
-			if err := stored.follows(w, &m.head); err != nil {
-				return false
-			}
-			if !p.takeSnapshots(m, gen, last) {
-				return false
-			}
-			if last != first {
-				if err := w.Parse(gen.ref(last).write); err != nil {
-					return false
-				}
-			}
-			b.ledger.skipTo(w, m)
+	taken := 0
+	for chain := range p.frozen.Chains() {
+		if taken%(16*yieldEvery) == 0 { // A machine is less work than a group.
+			runtime.Gosched()
 		}
+		m := b.ledger.machine(chain.Machine())
+		if m.lost || m.rejection != nil {
+			return false
+		}
+		if err := w.Parse(chain.First()); err != nil {
+			return false
+		}
+		if err := stored.follows(w, &m.head); err != nil {
+			return false
+		}
+		if !p.takeSnapshots(m, chain) {
+			return false
+		}
+		if chain.Len() > 1 {
+			if err := w.Parse(chain.Latest()); err != nil {
+				return false
+			}
+		}
+		b.ledger.skipTo(w, m)
+		taken++
 	}
 	return true
 }
 
-// takeSnapshots adds the snapshots that a machine's writes in gen store or drop, up to the write
-// last. It reports whether it could parse them.
-func (p *checkpointParts) takeSnapshots(m *machineState, gen *generation, last int32) bool {
-	p.refs = p.refs[:0]
-	at := gen.writes.withSnaps(last)
-	for at != noWrite {
-		p.refs = append(p.refs, gen.ref(at))
-		at = gen.writes.withSnaps(gen.writes.at(at).before)
-	}
+// takeSnapshots adds the snapshots that a chain of m's writes stores or drops. It reports whether
+// it could parse them.
+func (p *checkpointParts) takeSnapshots(m *machineState, chain memtable.Chain) bool {
+	p.refs = chain.AppendSnapshotWrites(p.refs[:0])
 	c := &p.j.e.batch.changes
 	w := &p.write
 	for _, ref := range slices.Backward(p.refs) {
-		if w.Parse(ref.write) != nil {
+		if w.Parse(ref.Bytes) != nil {
 			return false
 		}
 		for _, seq := range w.Drop {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -42,21 +43,21 @@ var (
 // checkpoint needs little memory beyond the groups themselves.
 type checkpointParts struct {
 	j         *journalWriter
-	frozen    []*generation     // the groups
+	frozen    memtable.Frozen   // the groups
 	last      uint64            // the LSN of the latest group
 	left      []*machineState   // machines whose events and snapshots are not stored yet, by number
 	snapshots []pendingSnapshot // the snapshots of those machines, in the same order
 	doublings int               // of the next part; see mostDoublings
-	refs      []entryRef        // one machine's writes, latest first
+	refs      []memtable.Write  // one machine's writes, latest first
 	write     format.StepWrite
 	pending   []pendingEvent // one machine's events
 }
 
 // begin adds the groups to the engine's batch.
-func (p *checkpointParts) begin(entries []journalEntry) error {
+func (p *checkpointParts) begin(entries []memtable.Entry) error {
 	e := p.j.e
 	b := &e.batch
-	p.last = entries[len(entries)-1].lsn
+	p.last = entries[len(entries)-1].LSN
 	if err := e.view(func(tx *txn) error { return p.take(tx, entries) }); err != nil {
 		if errors.Is(err, engine.ErrCorrupt) { // a page is corrupt, so later checkpoints would fail too
 			e.halt(err)
@@ -84,11 +85,7 @@ func (p *checkpointParts) begin(entries []journalEntry) error {
 // journalWriter.ahead records how far store got. The size of the parts doubles at most doublings
 // times. With 0, which is for a full disk, it stays the same even if a caller waits.
 func (p *checkpointParts) store(doublings int) error {
-	bytes := int64(0)
-	for _, gen := range p.frozen {
-		bytes += gen.bytes
-	}
-	if len(p.left) <= p.machinesPerPart() && bytes <= partBytes {
+	if len(p.left) <= p.machinesPerPart() && p.frozen.Size() <= partBytes {
 		return nil
 	}
 	defer p.j.throttle.setLeft(0)
@@ -181,16 +178,11 @@ func (p *checkpointParts) storeSome(tx *txn, most, bytes int) (machines, snapsho
 // collectEvents collects the events of machine m from the checkpoint's groups into p.pending,
 // oldest first.
 func (p *checkpointParts) collectEvents(m *machineState) error {
-	p.refs = p.refs[:0]
+	p.refs = p.frozen.AppendWrites(p.refs[:0], m.key)
 	p.pending = p.pending[:0]
-	for _, gen := range slices.Backward(p.frozen) {
-		for at := gen.last(m.key); at != noWrite; at = gen.writes.at(at).before {
-			p.refs = append(p.refs, gen.ref(at))
-		}
-	}
 	var w format.WriteEvents
 	for _, ref := range slices.Backward(p.refs) {
-		for w.Begin(ref.write); w.Next(); {
+		for w.Begin(ref.Bytes); w.Next(); {
 			p.pending = append(p.pending, pendingEvent{m, w.Number, w.Kind, w.Schema, w.Entry})
 		}
 		if err := w.Err(); err != nil {

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -186,4 +187,20 @@ func TestCheckpointParts_BoundMemory(t *testing.T) {
 			require.Less(t, most, int64(machines*eventBytes/4))
 		})
 	}
+}
+
+// TestCheckpointParts_Memory: a checkpoint in parts has no list of all events, which would take 136
+// bytes for each.
+func TestCheckpointParts_Memory(t *testing.T) {
+	const machines, events = 50, 50_000
+	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{journalBytes: 16 << 20, partMachines: 10})
+	for m := range machines {
+		require.NoError(t, commitSteps(e, stepOf(writeOf(fmt.Sprint("m", m), 0, events/machines))))
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	require.NoError(t, e.journal.checkpointInParts())
+	runtime.ReadMemStats(&after)
+	t.Logf("%d bytes an event", (after.TotalAlloc-before.TotalAlloc)/events)
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(events*200))
 }

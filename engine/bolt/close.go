@@ -83,8 +83,8 @@ func (e *Engine) releaseResources() error {
 		e.journal.close()
 	}
 	if e.memtable != nil {
-		e.memtable.reset()
-		e.memtable.kept.drop()
+		e.memtable.Reset()
+		e.memtable.FreeUnused()
 	}
 	if e.handle != nil && e.dead.Load() == nil {
 		err := guarded(e.handle.close)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 )
 
 // A batch collects the steps of one or more groups and stores them in the buckets in one
@@ -80,8 +81,8 @@ func (b *batch) take(s *engine.Step) error {
 // takeAll takes the steps of a group and fills in their results. It reports whether
 // it accepted at least one step that has a write.
 func (b *batch) takeAll(steps []engine.Step, out []engine.Result) (taken bool) {
-	var u unstored
-	u.add(steps)
+	var u memtable.Unstored
+	u.Add(steps)
 	b.ledger.full = b.reserve.full(u)
 	b.record.begin(&b.ledger)
 	for i := range steps {

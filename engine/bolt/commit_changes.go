@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -24,7 +25,7 @@ type changes struct {
 	// If groups is set, new events are not added to the fields events and indexEntries, which would
 	// take as much memory as the groups themselves. They are instead parsed from groups again when
 	// they are stored. See checkpointParts.
-	groups []journalEntry
+	groups []memtable.Entry
 }
 
 // newEntries yields the index entries of the new events. They come from c.indexEntries or, if
@@ -41,7 +42,7 @@ func (c *changes) newEntries() iter.Seq2[format.IndexEntry, error] {
 			if i%yieldEvery == 0 {
 				runtime.Gosched()
 			}
-			err := eachEncodedWrite(c.groups[i].payload, func(b []byte) error {
+			err := eachEncodedWrite(c.groups[i].Payload, func(b []byte) error {
 				for w.Begin(b); w.Next(); {
 					e := &w.Entry
 					entry := format.IndexEntry{Pos: e.Pos, Number: w.Number, Seq: e.Seq, Time: e.Time, Terms: hashesOf(w.Kind, e.Bytes)}

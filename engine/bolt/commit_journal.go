@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
@@ -88,7 +89,7 @@ func (j *journalWriter) expose(lsn uint64) {
 	e.changes.publishing.Lock()
 	defer e.changes.publishing.Unlock()
 	e.counts.willReach(l.counters.pos)
-	e.memtable.add(journalEntry{lsn, j.record.payload}, j.record.spans)
+	e.memtable.Add(memtable.Entry{LSN: lsn, Payload: j.record.payload}, j.record.spans)
 	j.cacheHeadsAndCounters(l)
 	e.counts.add(l.countChanges())
 	e.changes.group(&j.record, lsn, l.counters.pos, l.edit)
@@ -104,9 +105,9 @@ func (j *journalWriter) journalable(steps []engine.Step) (ok, larger bool) {
 			}
 		}
 	}
-	var u unstored
-	u.add(steps)
-	ok = u.bytes < j.place.head.Segment
+	var u memtable.Unstored
+	u.Add(steps)
+	ok = u.Bytes < j.place.head.Segment
 	return ok, !ok
 }
 
@@ -115,8 +116,8 @@ func (j *journalWriter) journalable(steps []engine.Step) (ok, larger bool) {
 func (j *journalWriter) prepare(steps []engine.Step) (damaged bool, err error) {
 	l := &j.ledger
 	l.begin(j.e.counters)
-	u := j.e.memtable.unstored()
-	u.add(steps)
+	u := j.e.memtable.Unstored()
+	u.Add(steps)
 	l.full = j.e.reserve.full(u)
 	j.heads.group++
 	var missing []*machineState
@@ -199,12 +200,12 @@ func (j *journalWriter) machineOf(w *engine.Write) (m *machineState, found bool,
 // memtableHead returns the head of a machine if the memtable has one. The result omits the opaque
 // bytes of Write.Head.
 func (j *journalWriter) memtableHead(key string) (h storedHead, ok bool, err error) {
-	ref, ok := j.e.memtable.latest(key)
+	ref, ok := j.e.memtable.Latest(key)
 	if !ok {
 		return storedHead{}, false, nil
 	}
 	var w format.StepWrite
-	if err := w.Parse(ref.write); err != nil {
+	if err := w.Parse(ref.Bytes); err != nil {
 		return storedHead{}, false, fmt.Errorf("%w: %w", engine.ErrNothingStored, err)
 	}
 	h = headOfWrite(&w)
@@ -269,7 +270,7 @@ func (j *journalWriter) storeDirect(steps []engine.Step, out []engine.Result) er
 	}
 	err := j.transactDirect(steps, out)
 	// A checkpoint in parts needs less space, and frees space for the steps.
-	if _, all := j.e.memtable.sizes(); all.bytes > 0 && errors.Is(err, engine.ErrDiskFull) {
+	if _, all := j.e.memtable.Sizes(); all.Bytes > 0 && errors.Is(err, engine.ErrDiskFull) {
 		if err := j.checkpointNow(nil, 0); err != nil {
 			return err
 		}
@@ -282,9 +283,9 @@ func (j *journalWriter) storeDirect(steps []engine.Step, out []engine.Result) er
 // commitDirect: because they need more than one part, or because a checkpoint is unfinished and a
 // trim would encounter events that the heads do not cover yet.
 func (j *journalWriter) checkpointBeforeDirect() error {
-	u := j.e.memtable.unstored()
+	u := j.e.memtable.Unstored()
 	unfinished := j.ahead.lsn != 0
-	fitsOnePart := u.bytes <= partBytes && u.machines <= int64(j.e.opt.partMachines)<<mostDoublings
+	fitsOnePart := u.Bytes <= partBytes && u.Machines <= int64(j.e.opt.partMachines)<<mostDoublings
 	if !unfinished && fitsOnePart {
 		return nil
 	}
@@ -302,7 +303,7 @@ func (j *journalWriter) transactDirect(steps []engine.Step, out []engine.Result)
 	b := &e.batch
 	defer b.end()
 	clear(out)
-	entries, _ := e.memtable.freeze()
+	entries := e.memtable.Freeze().Entries()
 	lsn := j.journal.Load().Next()
 	var counts headCounts
 	err := e.update(func(tx *txn) error {
@@ -337,7 +338,7 @@ func (j *journalWriter) transactDirect(steps []engine.Step, out []engine.Result)
 		}
 		return err
 	}
-	e.memtable.reset()
+	e.memtable.Reset()
 	j.heads.clear()
 	j.cacheHeadsAndCounters(&b.ledger)
 	e.counts.set(counts)

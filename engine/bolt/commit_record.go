@@ -3,15 +3,16 @@ package bolt
 import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
 // journalRecord builds the journal record of one group. Its buffers are reused for
 // the next group.
 type journalRecord struct {
-	payload []byte        // the form that the memtable copies
-	group   journal.Group // the form that is written: the payload, possibly compressed
-	spans   []writeSpan   // where each write is in payload
+	payload []byte          // the form that the memtable copies
+	group   journal.Group   // the form that is written: the payload, possibly compressed
+	spans   []memtable.Span // where each write is in payload
 	write   format.StepWrite
 }
 
@@ -70,14 +71,14 @@ func (r *journalRecord) add(l *ledger, s *engine.Step) {
 		}
 		from := len(b)
 		b = sw.Append(b)
-		r.spans = append(r.spans, writeSpan{
-			machine: w.Machine,
-			mem:     m.mem,
-			from:    from + 4, // after the write's length
-			to:      len(b),
-			head:    len(w.Machine) + len(w.Head),
-			first:   w.Expect == 0,
-			snaps:   len(w.Snapshots)+len(w.Drop) > 0,
+		r.spans = append(r.spans, memtable.Span{
+			Machine:   w.Machine,
+			Hint:      m.mem.hint(),
+			From:      from + 4, // after the write's length
+			To:        len(b),
+			HeadSize:  len(w.Machine) + len(w.Head),
+			Creates:   w.Expect == 0,
+			Snapshots: len(w.Snapshots)+len(w.Drop) > 0,
 		})
 	}
 	r.payload = b

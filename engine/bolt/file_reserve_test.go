@@ -217,7 +217,7 @@ func TestReserve_GiveBack(t *testing.T) {
 		w.Events[0].Bytes = noise(rng, 10_000)
 		require.NoError(t, commitSteps(e, stepOf(w)))
 	}
-	e.reserve.releaseSpace(e.memtable.unstored())
+	e.reserve.releaseSpace(e.memtable.Unstored())
 	full = true // others have taken the rest of the disk
 	have := e.reserve.have
 	require.NoError(t, makeCheckpoint(e, nil))

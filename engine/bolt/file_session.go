@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
@@ -150,7 +151,7 @@ const changeSlack = time.Minute
 // file. changed is the file's change time. It must be within slack of the session's transaction, or
 // of the latest events in the journal. Otherwise the file may have been overwritten with a copy
 // that was made during writes. The inode would not reveal that, because overwriting keeps it.
-func (s *session) changedLast(changed time.Time, entries []journalEntry, slack time.Duration) bool {
+func (s *session) changedLast(changed time.Time, entries []memtable.Entry, slack time.Duration) bool {
 	near := func(micros int64) bool { return changed.Sub(time.UnixMicro(micros)).Abs() <= slack }
 	if near(s.time) {
 		return true
@@ -158,7 +159,7 @@ func (s *session) changedLast(changed time.Time, entries []journalEntry, slack t
 	for _, entry := range slices.Backward(entries) {
 		events := 0
 		found := false
-		err := eachWrite(entry.payload, func(w *format.StepWrite) bool {
+		err := eachWrite(entry.Payload, func(w *format.StepWrite) bool {
 			for i := range w.Events {
 				events++
 				found = found || near(w.Events[i].Time)

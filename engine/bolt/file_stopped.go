@@ -47,7 +47,7 @@ func (e *Engine) hasSpace() bool {
 	if guarded(func() error { r.end, _ = e.handle.space(); return nil }) != nil {
 		return false
 	}
-	want, _ := r.target(e.memtable.unstored())
+	want, _ := r.target(e.memtable.Unstored())
 	// The space is needed twice: for the new pages, and to overwrite shared ones.
 	if free, size := system.DiskSpace(e.file); size > 0 && free < 2*(want-r.end) {
 		return false

@@ -2,6 +2,7 @@ package bolt
 
 import (
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -16,16 +17,23 @@ type headCache struct {
 }
 
 // memtableMachine is what the committer caches about a machine: its head, without storedHead.bytes,
-// and its index in a generation of the memtable.
+// and its place in the memtable.
 type memtableMachine struct {
-	head       storedHead
-	generation uint64 // 0 = not in any generation
-	at         int32  // index in generation.latest
+	head  storedHead
+	place memtable.Hint
 
 	cache *headCache
 	epoch uint64        // the epoch in which it was put into the active half; 0 = never
 	group uint64        // the last group that wrote to the machine
 	state *machineState // its state in that group
+}
+
+// hint returns the machine's place in the memtable, or nil if m is nil.
+func (m *memtableMachine) hint() *memtable.Hint {
+	if m == nil {
+		return nil
+	}
+	return &m.place
 }
 
 var headsKept = threshold.New("bolt.headsKept", 16<<10, 1) // in each half

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -260,14 +261,13 @@ func (l *liveCounts) all() []engine.Count {
 // countChanges returns how the writes in the memtable mt change the stored headCounts. mt must be a
 // new memtable with a single generation. If follows is not nil, it is called with the oldest write
 // of each machine.
-func (mt *memtable) countChanges(e *Engine, follows followCheck) (headCounts, error) {
+func countChanges(e *Engine, mt *memtable.Table, follows followCheck) (headCounts, error) {
 	change := headCounts{}
 	names := phaseNames{}
 	var w format.StepWrite
 	err := e.view(func(tx *txn) error {
-		gen := mt.active()
-		for _, latest := range gen.latest {
-			if err := w.Parse(gen.ref(latest.last).write); err != nil {
+		for chain := range mt.Chains() {
+			if err := w.Parse(chain.Latest()); err != nil {
 				return err
 			}
 			h := headOfWrite(&w)
@@ -285,8 +285,7 @@ func (mt *memtable) countChanges(e *Engine, follows followCheck) (headCounts, er
 			if follows == nil {
 				continue
 			}
-			oldest := gen.writes.oldest(latest.last, func(*writeRef) bool { return true })
-			if err := w.Parse(gen.ref(oldest).write); err != nil {
+			if err := w.Parse(chain.First()); err != nil {
 				return err
 			}
 			if err := follows(&w, &before); err != nil {

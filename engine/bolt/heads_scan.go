@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -34,7 +35,7 @@ func newHeadScan(e *Engine, prefix, after string) *headScan {
 	if after != "" && after >= prefix {
 		s.from = append([]byte(after), 0)
 	}
-	s.mem.keys = e.memtable.keys(prefix, string(s.from))
+	s.mem.keys = e.memtable.Keys(prefix, string(s.from))
 	return s
 }
 
@@ -188,17 +189,17 @@ func (f *fileHeads) take(o *config) (machine string, head engine.Head) {
 // memtableHeads supplies a headScan with the heads of the machines that were in the memtable when
 // the scan started.
 type memtableHeads struct {
-	keys         keyRuns
-	machines     []string   // the keys of the round, and the next key if there is one
-	refs         []entryRef // the latest write of each machine of the round
-	at           int        // the first machine that is left
-	checkpointed uint64     // the LSN up to which the file has all writes
+	keys         memtable.KeySet
+	machines     []string         // the keys of the round, and the next key if there is one
+	refs         []memtable.Write // the latest write of each machine of the round
+	at           int              // the first machine that is left
+	checkpointed uint64           // the LSN up to which the file has all writes
 }
 
 // start copies the latest writes of up to limit machines, beginning at the key from.
-func (m *memtableHeads) start(t *memtable, from []byte, limit int) {
-	m.machines = m.keys.first(string(from), limit+1)
-	m.refs = t.latestOf(m.machines[:min(limit, len(m.machines))], m.refs[:0])
+func (m *memtableHeads) start(t *memtable.Table, from []byte, limit int) {
+	m.machines = m.keys.First(string(from), limit+1)
+	m.refs = t.LatestOf(m.machines[:min(limit, len(m.machines))], m.refs[:0])
 	m.at = 0
 }
 
@@ -213,11 +214,11 @@ func (m *memtableHeads) key() string  { return m.machines[m.at] }
 func (m *memtableHeads) take() (h engine.Head, newer bool, err error) {
 	ref := m.refs[m.at]
 	m.at++
-	if ref.lsn <= m.checkpointed {
+	if ref.LSN <= m.checkpointed {
 		return engine.Head{}, false, nil
 	}
 	var w format.StepWrite
-	if err := w.Parse(ref.write); err != nil {
+	if err := w.Parse(ref.Bytes); err != nil {
 		return engine.Head{}, false, err
 	}
 	head := headOfWrite(&w)

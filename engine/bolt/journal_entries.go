@@ -3,6 +3,7 @@ package bolt
 import (
 	"errors"
 
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
@@ -55,7 +56,7 @@ func splitEntry(payload []byte) (p entryParts, err error) {
 
 // entryParts is a parsed journal entry.
 type entryParts struct {
-	spans   []writeSpan
+	spans   []memtable.Span
 	before  fileCounters // the counters before the entry
 	records uint64       // number of events in the entry
 	last    uint64       // the last position assigned
@@ -95,13 +96,13 @@ func (s *entrySplitter) split(payload []byte) (p entryParts, err error) {
 			p.last = max(p.last, w.Pos)
 			p.number = max(p.number, w.Number)
 			to := len(payload) - len(rest)
-			p.spans = append(p.spans, writeSpan{
-				machine: s.machine(w.Machine),
-				from:    to - len(b),
-				to:      to,
-				head:    len(w.Machine) + len(w.Head),
-				first:   w.Expect == 0,
-				snaps:   len(w.Snaps)+len(w.Drop) > 0,
+			p.spans = append(p.spans, memtable.Span{
+				Machine:   s.machine(w.Machine),
+				From:      to - len(b),
+				To:        to,
+				HeadSize:  len(w.Machine) + len(w.Head),
+				Creates:   w.Expect == 0,
+				Snapshots: len(w.Snaps)+len(w.Drop) > 0,
 			})
 		}
 	}

@@ -7,12 +7,13 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
 // replay applies the steps of entries again, in order. Each step must get the same numbers and
 // positions as when it was appended (R4, R11).
-func (b *batch) replay(entries []journalEntry) error {
+func (b *batch) replay(entries []memtable.Entry) error {
 	r := stepReader{b: b}
 	if b.changes.groups == nil {
 		n := recordsIn(entries)
@@ -20,24 +21,24 @@ func (b *batch) replay(entries []journalEntry) error {
 		b.changes.indexEntries = slices.Grow(b.changes.indexEntries, n)
 	}
 	for i, entry := range entries {
-		earlierAreStored := i == 0 || entries[i-1].lsn <= b.ahead.lsn
-		if earlierAreStored && entry.lsn > b.ahead.lsn {
+		earlierAreStored := i == 0 || entries[i-1].LSN <= b.ahead.lsn
+		if earlierAreStored && entry.LSN > b.ahead.lsn {
 			b.leaveOutStored()
 		}
 		if i%yieldEvery == 0 {
 			runtime.Gosched()
 		}
-		if err := r.replayGroup(entry.payload); err != nil {
+		if err := r.replayGroup(entry.Payload); err != nil {
 			if errors.Is(err, errUntil) {
 				return err
 			}
 			if !errors.Is(err, format.ErrNewer) {
 				err = fmt.Errorf("%w: %w", errJournalDiffers, err)
 			}
-			return fmt.Errorf("journal record %d: %w", entry.lsn, err)
+			return fmt.Errorf("journal record %d: %w", entry.LSN, err)
 		}
 	}
-	if n := len(entries); n > 0 && entries[n-1].lsn <= b.ahead.lsn {
+	if n := len(entries); n > 0 && entries[n-1].LSN <= b.ahead.lsn {
 		b.leaveOutStored()
 	}
 	return nil
@@ -48,19 +49,19 @@ var errJournalDiffers = fmt.Errorf("%w: the journal does not continue from the p
 
 // recordsIn estimates the number of events in entries, ignoring the last entry, so that their
 // memory can be allocated in one go.
-func recordsIn(entries []journalEntry) int {
+func recordsIn(entries []memtable.Entry) int {
 	if len(entries) < 2 {
 		return 0
 	}
 	var first, last format.GroupHeader
-	_, firstErr := first.Cut(entries[0].payload)
-	_, lastErr := last.Cut(entries[len(entries)-1].payload)
+	_, firstErr := first.Cut(entries[0].Payload)
+	_, lastErr := last.Cut(entries[len(entries)-1].Payload)
 	if firstErr != nil || lastErr != nil || last.Pos < first.Pos {
 		return 0
 	}
 	bytes := 0
 	for i := range entries {
-		bytes += len(entries[i].payload)
+		bytes += len(entries[i].Payload)
 	}
 	return int(min(last.Pos-first.Pos, uint64(bytes)))
 }
@@ -197,13 +198,13 @@ func (r *stepReader) addWrite() {
 // countersBeforeEntries recovers the counters of a file whose stored counters are lost. It returns
 // the counters as they were before the first journal entry, which that entry records. If there are
 // no entries, it returns c.
-func countersBeforeEntries(entries []journalEntry, c fileCounters) (fileCounters, error) {
+func countersBeforeEntries(entries []memtable.Entry, c fileCounters) (fileCounters, error) {
 	if len(entries) == 0 {
 		return c, nil
 	}
 	var head format.GroupHeader
-	if _, err := head.Cut(entries[0].payload); err != nil {
-		return c, fmt.Errorf("%w: record %d: %w", errJournalDiffers, entries[0].lsn, err)
+	if _, err := head.Cut(entries[0].Payload); err != nil {
+		return c, fmt.Errorf("%w: record %d: %w", errJournalDiffers, entries[0].LSN, err)
 	}
 	return fileCounters{head.Number, head.Pos, head.Machines}, nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -15,7 +16,7 @@ import (
 // backlog holds the groups that the previous process left in the journal without checkpointing
 // them. They are loaded into a memtable, as they were in that process.
 type backlog struct {
-	memtable *memtable
+	memtable *memtable.Table
 	counters fileCounters // after the latest group
 	counts   headCounts   // how the groups change the counts in the buckets
 	events   int64
@@ -50,7 +51,7 @@ func canResume(o *opening) bool {
 	}
 	bytes := int64(0)
 	for i := range o.entries {
-		bytes += int64(len(o.entries[i].payload))
+		bytes += int64(len(o.entries[i].Payload))
 	}
 	return bytes >= e.opt.resumeBytes
 }
@@ -64,8 +65,8 @@ func readBacklog(o *opening, continued bool) (_ *backlog, err error) {
 	err = onAllProcessors(len(parts), func(from, to int) (err error) {
 		var s entrySplitter
 		for i := from; i < to; i++ {
-			if parts[i], err = s.split(o.entries[i].payload); err != nil {
-				return fmt.Errorf("%w: record %d: %w", errJournalDiffers, o.entries[i].lsn, err)
+			if parts[i], err = s.split(o.entries[i].Payload); err != nil {
+				return fmt.Errorf("%w: record %d: %w", errJournalDiffers, o.entries[i].LSN, err)
 			}
 		}
 		return nil
@@ -73,17 +74,17 @@ func readBacklog(o *opening, continued bool) (_ *backlog, err error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &backlog{memtable: newMemtable(), counters: o.found.counters}
+	b := &backlog{memtable: memtable.New(), counters: o.found.counters}
 	defer func() {
 		if err != nil {
-			b.memtable.reset()
+			b.memtable.Reset()
 		}
 	}()
 	for i, entry := range o.entries {
 		p := &parts[i]
 		c := b.counters
 		if continued && p.before != c {
-			return nil, fmt.Errorf("%w: journal record %d expects the file's counters to be %+v, but they are %+v", errJournalDiffers, entry.lsn, p.before, c)
+			return nil, fmt.Errorf("%w: journal record %d expects the file's counters to be %+v, but they are %+v", errJournalDiffers, entry.LSN, p.before, c)
 		}
 		b.counters = fileCounters{
 			number:   max(c.number, p.number),
@@ -91,13 +92,13 @@ func readBacklog(o *opening, continued bool) (_ *backlog, err error) {
 			machines: c.machines + p.number - p.before.number, // each new number is a new machine
 		}
 		b.events += int64(p.records)
-		b.memtable.put(entry, p.spans)
+		b.memtable.Adopt(entry, p.spans)
 	}
 	var follows followCheck
 	if continued {
 		follows = o.found.counters.follows
 	}
-	if b.counts, err = b.memtable.countChanges(o.e, follows); err != nil {
+	if b.counts, err = countChanges(o.e, b.memtable, follows); err != nil {
 		return nil, err
 	}
 	return b, nil

@@ -157,11 +157,11 @@ func (j *journalWriter) timeCheckpoint() int64 {
 // contains, including the data that the next checkpoint will store.
 func (j *journalWriter) sizeFor(full time.Duration) int64 {
 	used, _ := j.e.reserve.pages()
-	u := j.e.memtable.unstored()
+	u := j.e.memtable.Unstored()
 	inBuckets := max(0, used-j.place.place.Length)
-	content := inBuckets + 2*(u.bytes+u.born*bytesOfMachine)
+	content := inBuckets + 2*(u.Bytes+u.NewMachines*bytesOfMachine)
 	size := j.place.size() * max(journalGrowth, int64(checkpointsApart/full))
-	burst := j.written.Load() < burstBlocks && u.bytes < burstData
+	burst := j.written.Load() < burstBlocks && u.Bytes < burstData
 	if burst || content < smallContent {
 		size = min(size, smallJournal)
 	}

@@ -48,7 +48,7 @@ func TestJournal_CheckpointsAreLarge(t *testing.T) {
 	for range 3 { // the third is received when the first has been handled
 		e.journal.checkpointer.woken <- struct{}{}
 	}
-	require.NotEmpty(t, e.memtable.keys("", ""))
+	require.NotEmpty(t, e.memtable.Keys("", ""))
 	seq := uint64(1)
 	for e.journal.journal.Load().State().Checkpointed == 0 {
 		require.Less(t, seq, uint64(1000), "there is no checkpoint")
@@ -72,7 +72,7 @@ func TestJournal_Grows(t *testing.T) {
 		seq = busy(t, e, seq, 1)
 	}
 	busy(t, e, seq, 5)
-	require.NotEmpty(t, e.memtable.keys("", ""), "the larger journal is used")
+	require.NotEmpty(t, e.memtable.Keys("", ""), "the larger journal is used")
 	path := copyFile(t, e)
 	want := holds(t, e)
 	killBolt(e)

@@ -88,7 +88,7 @@ func (s *spareJournal) put(j *journalWriter) error {
 		}
 		err := s.ifJournalCurrent(j, salt, func() error {
 			unwritten := next.place.Length - int64(i*len(value))
-			if err := j.e.reserve.fullWith(j.e.memtable.unstored(), unwritten); err != nil {
+			if err := j.e.reserve.fullWith(j.e.memtable.Unstored(), unwritten); err != nil {
 				return err
 			}
 			err := j.e.update(func(tx *txn) error { return tx.addToSpare(i, len(next.pieces.values), value) })
@@ -210,12 +210,12 @@ func (s *spareJournal) follow(j *journalWriter) (groups int, err error) {
 	}
 	var r journalRecord
 	first := s.opened.Next()
-	entries := j.e.memtable.entriesFrom(first)
+	entries := j.e.memtable.EntriesFrom(first)
 	err = s.opened.Transfer(func() *journal.Group {
-		if groups == len(entries) || entries[groups].lsn != first+uint64(groups) {
+		if groups == len(entries) || entries[groups].LSN != first+uint64(groups) {
 			return nil
 		}
-		r.payload = entries[groups].payload
+		r.payload = entries[groups].Payload
 		r.pack(&j.e.opt, s.next.head.Segment)
 		groups++
 		return &r.group
@@ -224,7 +224,7 @@ func (s *spareJournal) follow(j *journalWriter) (groups int, err error) {
 	case errors.Is(err, journal.ErrFull), errors.Is(err, journal.ErrTooLarge):
 		return groups, journal.ErrFull
 	case err == nil && groups < len(entries):
-		err = fmt.Errorf("journal record %d cannot be copied to the new journal: the record must keep its number, but the new journal expects number %d", entries[groups].lsn, s.opened.Next())
+		err = fmt.Errorf("journal record %d cannot be copied to the new journal: the record must keep its number, but the new journal expects number %d", entries[groups].LSN, s.opened.Next())
 	}
 	if err != nil { // R6
 		err = fmt.Errorf("grow the journal: %w", err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/errs"
@@ -105,9 +106,9 @@ func putJournalStateAhead(tx *txn, checkpointed uint64, salt journal.Salt, a ahe
 
 // checkpointedAfter returns what the checkpointed LSN will be after entries have been stored in the
 // buckets.
-func (s *journalState) checkpointedAfter(entries []journalEntry) uint64 {
+func (s *journalState) checkpointedAfter(entries []memtable.Entry) uint64 {
 	if n := len(entries); n > 0 {
-		return entries[n-1].lsn
+		return entries[n-1].LSN
 	}
 	return s.checkpointed
 }

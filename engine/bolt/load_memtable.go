@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -21,8 +22,8 @@ import (
 // Only writes that have something to deliver are read. The cost of a load thus depends on what it
 // delivers, not on how many writes the machine has.
 type journalView struct {
-	held   []heldWrites       // oldest first
-	newer  []heldWrites       // the part of held with writes that the transaction does not see
+	held   []memtable.Held    // oldest first
+	newer  []memtable.Held    // the part of held with writes that the transaction does not see
 	last   storedHead         // after the latest write
 	end    uint64             // last seq of the machine in the file
 	snaps  []memtableSnapshot // in delivery order: those to deliver, and those that hide a snapshot in the file
@@ -48,7 +49,7 @@ type memtableSnapshot struct {
 
 // pin holds the machine's writes in the memtable, so that a checkpoint cannot free their memory. A
 // load calls pin before its first transaction, and calls reset when it ends.
-func (v *journalView) pin(t *memtable, machine string) { v.held = t.hold(machine, v.held[:0]) }
+func (v *journalView) pin(t *memtable.Table, machine string) { v.held = t.Hold(machine, v.held[:0]) }
 
 // reset releases the writes, and returns an empty view that reuses the buffers of v.
 func (v *journalView) reset() journalView {
@@ -58,7 +59,7 @@ func (v *journalView) reset() journalView {
 	clear(w.Snaps[:cap(w.Snaps)])
 	clear(v.snaps[:cap(v.snaps)])
 	for i := range v.held {
-		v.held[i].gen.letGo()
+		v.held[i].Release()
 	}
 	clear(v.held)
 	if cap(w.Events) > 1024 || cap(v.snaps) > 1024 || cap(v.item) > maxKept || cap(v.head) > maxKept {
@@ -85,7 +86,7 @@ func (v *journalView) begin(tx *txn, want *engine.LoadRange) error {
 		return err
 	}
 	for i := range v.held {
-		hasNewer := v.held[i].restrictToAfter(checkpointed)
+		hasNewer := v.held[i].RestrictToAfter(checkpointed)
 		if hasNewer && v.newer == nil {
 			v.newer = v.held[i:]
 		}
@@ -93,9 +94,9 @@ func (v *journalView) begin(tx *txn, want *engine.LoadRange) error {
 	if len(v.newer) == 0 {
 		return nil
 	}
-	v.end, _ = format.PeekSeqs(v.newer[0].bytes(v.newer[0].first))
+	v.end, _ = format.PeekSeqs(v.newer[0].First())
 	top := &v.newer[len(v.newer)-1]
-	v.head = format.AppendHead(v.head[:0], top.bytes(top.latest))
+	v.head = format.AppendHead(v.head[:0], top.Latest())
 	if err := v.write.Parse(v.head); err != nil {
 		return err
 	}
@@ -118,8 +119,8 @@ func (v *journalView) collectSnapshots(want *engine.LoadRange) error {
 search:
 	for g := range v.newer {
 		h := &v.newer[len(v.newer)-1-g]
-		for i := h.writes.withSnaps(h.latest); i >= h.first; i = h.writes.withSnaps(h.writes.at(i).before) {
-			if err := w.Parse(h.bytes(i)); err != nil {
+		for i := h.LatestWithSnapshots(); h.Has(i); i = h.PreviousWithSnapshots(i) {
+			if err := w.Parse(h.Bytes(i)); err != nil {
 				return err
 			}
 			for k := range w.Snaps {
@@ -250,9 +251,9 @@ func (v *journalView) emitEvents(want *engine.LoadRange, emit emitFunc) error {
 }
 
 // emitDown emits the wanted events of a generation, latest first.
-func (v *journalView) emitDown(h *heldWrites, want *engine.LoadRange, emit emitFunc) error {
-	for i := h.upTo(want.To); i >= h.first; i = h.writes.at(i).before {
-		if err := v.emitWrite(h.bytes(i), want, emit); err != nil {
+func (v *journalView) emitDown(h *memtable.Held, want *engine.LoadRange, emit emitFunc) error {
+	for i := h.UpTo(want.To); h.Has(i); i = h.Previous(i) {
+		if err := v.emitWrite(h.Bytes(i), want, emit); err != nil {
 			return err
 		}
 		if v.write.Expect <= want.After {
@@ -268,15 +269,15 @@ func (v *journalView) emitDown(h *heldWrites, want *engine.LoadRange, emit emitF
 var seqsPerRound = threshold.New[uint64]("bolt.seqsPerRound", 256, 1)
 
 // emitUp emits the wanted events of a generation, oldest first.
-func (v *journalView) emitUp(h *heldWrites, want *engine.LoadRange, emit emitFunc) error {
-	after, _ := format.PeekSeqs(h.bytes(h.first))
-	_, last := format.PeekSeqs(h.bytes(h.latest))
+func (v *journalView) emitUp(h *memtable.Held, want *engine.LoadRange, emit emitFunc) error {
+	after, _ := format.PeekSeqs(h.First())
+	_, last := format.PeekSeqs(h.Latest())
 	after = max(after, want.After)
 	for after < min(last, want.To) {
 		v.page = v.page[:0]
 		to := min(want.To, after+seqsPerRound)
-		for i := h.upTo(to); i >= h.first; i = h.writes.at(i).before {
-			if _, seq := format.PeekSeqs(h.bytes(i)); seq <= after {
+		for i := h.UpTo(to); h.Has(i); i = h.Previous(i) {
+			if _, seq := format.PeekSeqs(h.Bytes(i)); seq <= after {
 				break
 			}
 			v.page = append(v.page, i)
@@ -285,7 +286,7 @@ func (v *journalView) emitUp(h *heldWrites, want *engine.LoadRange, emit emitFun
 			return errWritesNotConsecutive
 		}
 		for _, i := range slices.Backward(v.page) {
-			if err := v.emitWrite(h.bytes(i), want, emit); err != nil {
+			if err := v.emitWrite(h.Bytes(i), want, emit); err != nil {
 				return err
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/pace"
@@ -493,13 +494,13 @@ func (v *vacuum) swap(ctx context.Context) error {
 	if err := e.writableErr(); err != nil {
 		return err
 	}
-	var entries []journalEntry
-	var generations int
+	var frozen memtable.Frozen
 	if j := e.journal; j != nil {
 		j.checkpointing.Lock()
 		defer j.checkpointing.Unlock()
-		entries, generations = e.memtable.freeze()
+		frozen = e.memtable.Freeze()
 	}
+	entries := frozen.Entries()
 	defer e.batch.end()
 	if err := v.copyChanged(ctx, func(tx *txn) error { return v.finish(tx, entries) }); err != nil {
 		return err
@@ -521,7 +522,7 @@ func (v *vacuum) swap(ctx context.Context) error {
 		v.exchange()
 		v.used.renew(&e.dictionaries)
 		if e.journal != nil {
-			e.memtable.release(generations)
+			e.memtable.Release(frozen)
 		}
 		return nil
 	})
@@ -542,7 +543,7 @@ func (v *vacuum) swap(ctx context.Context) error {
 // finish completes the new file in tx, its last transaction before the swap. It copies the
 // dictionaries in use and the values that no checksum covers, and compares the checksums of both
 // files. It then stores entries, the groups that are only in the old file's journal.
-func (v *vacuum) finish(tx *txn, entries []journalEntry) error {
+func (v *vacuum) finish(tx *txn, entries []memtable.Entry) error {
 	var sums sums
 	var rest entryBuffer // v.entries still holds values that tx has put
 	err := v.e.view(func(old *txn) error {

@@ -1,4 +1,4 @@
-package bolt
+package memtable
 
 import "math/bits"
 

@@ -1,4 +1,4 @@
-package bolt
+package memtable
 
 import (
 	"slices"
@@ -7,20 +7,20 @@ import (
 	"sync"
 )
 
-// keyRuns is a set of machine keys, stored as sorted runs. A key may occur in several runs. The
+// KeySet is a set of machine keys, stored as sorted runs. A key may occur in several runs. The
 // runs are shared and must not be modified.
-type keyRuns [][]string
+type KeySet [][]string
 
-// keys returns the keys in the memtable that have the prefix and are not less than from. Its cost
-// depends on the keys added since the last call, not on the size of the memtable. mt may be nil.
-func (mt *memtable) keys(prefix, from string) (runs keyRuns) {
-	if mt == nil {
+// Keys returns the keys in the memtable that have the prefix and are not less than from. Its cost
+// depends on the keys added since the last call, not on the size of the memtable. t may be nil.
+func (t *Table) Keys(prefix, from string) (runs KeySet) {
+	if t == nil {
 		return nil
 	}
-	mt.mu.RLock()
-	generations := slices.Clone(mt.generations)
-	active := mt.active().keys // The other generations are frozen.
-	mt.mu.RUnlock()
+	t.mu.RLock()
+	generations := slices.Clone(t.generations)
+	active := t.active().keys // The other generations are frozen.
+	t.mu.RUnlock()
 	for i, gen := range generations {
 		keys := active
 		if i < len(generations)-1 {
@@ -37,8 +37,8 @@ func (mt *memtable) keys(prefix, from string) (runs keyRuns) {
 	return runs
 }
 
-// first returns up to limit keys that are not less than from, in order and without duplicates.
-func (r keyRuns) first(from string, limit int) (keys []string) {
+// First returns up to limit keys that are not less than from, in order and without duplicates.
+func (r KeySet) First(from string, limit int) (keys []string) {
 	for _, run := range r {
 		run = run[sort.SearchStrings(run, from):]
 		keys = mergeKeys(keys, run[:min(limit, len(run))])
@@ -50,13 +50,13 @@ func (r keyRuns) first(from string, limit int) (keys []string) {
 // keyOrder sorts the keys of a generation on demand, so that writers do not pay for scans.
 type keyOrder struct {
 	mu     sync.Mutex
-	runs   keyRuns // each is more than twice as long as the next
-	sorted int     // number of keys in runs
+	runs   KeySet // each is more than twice as long as the next
+	sorted int    // number of keys in runs
 }
 
 // update sorts the keys that were added since the last call, and returns sorted runs that together
 // contain all of keys. Between calls, keys may only be appended to.
-func (o *keyOrder) update(keys []string) keyRuns {
+func (o *keyOrder) update(keys []string) KeySet {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.sorted < len(keys) {

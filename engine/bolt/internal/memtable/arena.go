@@ -1,4 +1,4 @@
-package bolt
+package memtable
 
 import (
 	"bytes"
@@ -16,7 +16,7 @@ import (
 // read may crash the process. A reader must therefore hold one of these:
 //   - the memtable's lock;
 //   - a reference to the memtable generation that owns the arena;
-//   - journalWriter.checkpointing, which a checkpoint must hold to drop a generation.
+//   - a lock that prevents Table.Release and Table.Reset, which drop generations.
 type arena struct {
 	kept   *arenaPieces
 	pieces [][]byte
