@@ -40,6 +40,26 @@ func (o copyOpening) scan(f io.ReaderAt, r journal.Range, id journal.ID, salt jo
 	return s, err
 }
 
+// readBeyond sets o.beyondPos if the journal has records after a gap. It must run before Open
+// stores anything, because the last of them may need a key that was added during the copying.
+func (o copyOpening) readBeyond() error {
+	beyond := o.copyEnd.Beyond
+	if len(beyond) == 0 {
+		return nil
+	}
+	payload := slices.Clone(beyond[len(beyond)-1].Payload)
+	var head format.GroupHeader
+	group, err := o.e.opt.keys.UnpackGroup(payload, o.found.journal.head.Segment)
+	if err == nil {
+		_, err = head.Cut(group)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %s: journal record: %w", engine.ErrCorrupt, o.e.path, err)
+	}
+	o.beyondPos = head.Pos
+	return nil
+}
+
 // check returns an error unless the buckets contain exactly what was written to them.
 func (o copyOpening) check() error {
 	r := &o.e.report
@@ -63,22 +83,12 @@ func (o copyOpening) check() error {
 func (o copyOpening) describe() error {
 	e := o.e
 	r := engine.CopyReport{
-		Complete: o.copyEnd.Complete && !e.report.MetaDamaged,
-		Pos:      e.counts.last.Load(),
-		Machines: e.counts.machines.Load(),
-		Replayed: e.report.Replay.Records,
-	}
-	if beyond := o.copyEnd.Beyond; len(beyond) > 0 {
-		var head format.GroupHeader
-		group, err := e.opt.keys.UnpackGroup(slices.Clone(beyond[len(beyond)-1].Payload), o.found.journal.head.Segment)
-		if err == nil {
-			_, err = head.Cut(group)
-		}
-		if err != nil {
-			return fmt.Errorf("%w: %s: journal record: %w", engine.ErrCorrupt, e.path, err)
-		}
-		r.Beyond = int64(len(beyond))
-		r.BeyondPos = head.Pos
+		Complete:  o.copyEnd.Complete && !e.report.MetaDamaged,
+		Pos:       e.counts.last.Load(),
+		Machines:  e.counts.machines.Load(),
+		Replayed:  e.report.Replay.Records,
+		Beyond:    int64(len(o.copyEnd.Beyond)),
+		BeyondPos: o.beyondPos,
 	}
 	err := e.Query(context.Background(), engine.Query{Newest: true, Limit: 1}, func(rec engine.Record) error {
 		if t, ok := record.PeekTerms(rec.Bytes); ok {

@@ -1,6 +1,7 @@
 package bolt
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -12,7 +13,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -204,4 +208,43 @@ func judgeRebuilt(t *testing.T, r *writtenFile, path string, first int, adopt bo
 	}
 	assert.GreaterOrEqual(t, at, first, "it lacks what was acknowledged before the copy began")
 	return "right"
+}
+
+// TestAdoptCopy_KeyAddedMeanwhile checks that a copy is left as it was if a record after the gap in
+// its journal needs a missing key, which the copy's identity does not list yet.
+func TestAdoptCopy_KeyAddedMeanwhile(t *testing.T) {
+	secrets := testSecrets{1}
+	path := filepath.Join(t.TempDir(), "game.db")
+	e := openAt(t, path, config{journalBytes: 256 << 10, keys: format.NewKeyring(&secrets), hold: holdLimits{time: -1}})
+	commitAndRead := func(seq uint64) []byte {
+		commitBolt(t, e, writeOf("a", seq, 1))
+		b, err := os.ReadFile(path)
+		require.NoError(t, err)
+		return b
+	}
+	copied := commitAndRead(0)
+	missed := commitAndRead(1)
+	secrets = append(secrets, 2)
+	require.NoError(t, changeKey(e))
+	latest := commitAndRead(2)
+	for _, part := range e.journal.place.records() {
+		for at := part[0]; at < part[1]; at += journal.Align {
+			block := latest[at:][:journal.Align]
+			if !bytes.HasPrefix(missed[at:], block) {
+				copy(copied[at:], block)
+			}
+		}
+	}
+	copyPath := filepath.Join(t.TempDir(), "copy.db")
+	require.NoError(t, os.WriteFile(copyPath, copied, 0o600))
+
+	_, err := openWith(copyPath, config{adoptCopy: true, keys: testKeys(t, 1)})
+	require.ErrorIs(t, err, encryption.ErrKey)
+	after, err := os.ReadFile(copyPath)
+	require.NoError(t, err)
+	require.True(t, bytes.Equal(copied, after), "the copy was changed")
+
+	adopted := openAt(t, copyPath, config{adoptCopy: true, keys: testKeys(t, 1, 2)})
+	assert.EqualValues(t, 1, adopted.report.Copy.Beyond)
+	assert.EqualValues(t, 2, adopted.report.Copy.BeyondPos)
 }

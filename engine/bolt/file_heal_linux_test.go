@@ -1,6 +1,7 @@
 package bolt
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"testing"
@@ -86,7 +87,12 @@ func TestOpen_RefusedKeyKeepsTimes(t *testing.T) {
 	if system.Allocate(f, far, far+length) != nil {
 		t.Skip("it needs a file system that preallocates")
 	}
+	otherSecret, err := encryption.NewKey(1, bytes.Repeat([]byte{0xff}, encryption.SecretLen))
+	require.NoError(t, err)
+	wrong := keyed(t, 0, ids...)
+	wrong.keys.Use(otherSecret)
 	for name, o := range map[string]config{
+		"a wrong key":   wrong,
 		"no keys":       {},
 		"a missing key": keyed(t, 0, ids[1:]...),
 		"too many keys": keyed(t, 0, append(ids, maxKeys+1)...),
