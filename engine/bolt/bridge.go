@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
 	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 )
@@ -97,7 +98,7 @@ func (b bridged) Prepare(ctx context.Context, leaving bool) error {
 	}
 	// Close unmaps the file before it unlocks it, which takes time for each page that was used.
 	return e.view(func(tx *txn) error {
-		dropMapping(tx.mapped())
+		system.DropMapping(tx.mapped())
 		return nil
 	})
 }
@@ -109,7 +110,7 @@ func (b bridged) checkpoint(all bool) error {
 	if j == nil {
 		return nil
 	}
-	if _, unstored := b.e.memtable.sizes(); !all && unstored.bytes <= int64(maxKept) {
+	if _, unstored := b.e.memtable.Sizes(); !all && unstored.Bytes <= int64(maxKept) {
 		return nil
 	}
 	j.awaited.Add(1)

@@ -36,8 +36,8 @@ import (
 var maxHeadsAtOpen = threshold.New("bolt.maxHeadsAtOpen", 100_000, 1)
 
 // A headComparison compares all heads with their checksum in the background. It reads them in one
-// read transaction, which delays a write only if bbolt has to remap the file; see initialMmap. A nil
-// headComparison has already succeeded.
+// read transaction, which delays a write only if bbolt has to remap the file; see
+// system.InitialMapSize. A nil headComparison has already succeeded.
 type headComparison struct {
 	e       *Engine
 	cancel  context.CancelCauseFunc // nil before start
@@ -194,7 +194,7 @@ func (c *headComparison) inDoubt(machine string) bool {
 	// The writes in the memtable were checked when they were accepted. Their machines may have
 	// events beyond their stored heads, because a checkpoint stores events before heads.
 	if e.memtable != nil {
-		if _, ok := e.memtable.latest(machine); ok {
+		if _, ok := e.memtable.Latest(machine); ok {
 			return false
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 )
 
 // needsReopen implements the method Stopped of [boltbridge.File].
@@ -46,9 +47,9 @@ func (e *Engine) hasSpace() bool {
 	if guarded(func() error { r.end, _ = e.handle.space(); return nil }) != nil {
 		return false
 	}
-	want, _ := r.target(e.memtable.unstored())
+	want, _ := r.target(e.memtable.Unstored())
 	// The space is needed twice: for the new pages, and to overwrite shared ones.
-	if free, size := diskSpace(e.file); size > 0 && free < 2*(want-r.end) {
+	if free, size := system.DiskSpace(e.file); size > 0 && free < 2*(want-r.end) {
 		return false
 	}
 	return !fullDisk(e.opt.seams.allocate(e.file, r.end, want)) // A quota may not show in the free space.

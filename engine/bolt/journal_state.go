@@ -9,7 +9,9 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
 	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
@@ -104,9 +106,9 @@ func putJournalStateAhead(tx *txn, checkpointed uint64, salt journal.Salt, a ahe
 
 // checkpointedAfter returns what the checkpointed LSN will be after entries have been stored in the
 // buckets.
-func (s *journalState) checkpointedAfter(entries []journalEntry) uint64 {
+func (s *journalState) checkpointedAfter(entries []memtable.Entry) uint64 {
 	if n := len(entries); n > 0 {
-		return entries[n-1].lsn
+		return entries[n-1].LSN
 	}
 	return s.checkpointed
 }
@@ -187,14 +189,14 @@ func (s *journalState) planPieces(e *Engine, segment, segments, n int64) (err er
 		return err
 	}
 	s.head.Segments = n * segments
-	s.value, err = mapZeros(int(piece))
-	prefaultZeros(s.value)
+	s.value, err = system.MapZeros(int(piece))
+	system.PrefaultZeros(s.value)
 	return err
 }
 
 // free releases the memory that planSinglePiece allocated. No transaction may still be using it.
 func (s *journalState) free() {
-	unmapZeros(s.value)
+	system.UnmapZeros(s.value)
 	s.value = nil
 }
 

@@ -40,9 +40,9 @@ func TestFromSource_Tail(t *testing.T) {
 			c, err := db.LogOf(kind, "p").Copy(ctx, machinelog.NewestSnapshot(0).AndRecords(moves))
 			require.NoError(t, err)
 			c.Records = c.Records[:copied]
-			a := NewAttempt(db, RebuildTarget{Kind: kind, ID: "p", To: moves})
+			a := newAttempt(db, rebuildTarget{kind: kind, id: "p", to: moves})
 			state, err := fromSource(ctx, a, copySource{c})
-			a.Free()
+			a.free()
 			require.NoError(t, err)
 			require.Equal(t, maxTail < normal, state.encSeq > 0, "whether the tail was shortened")
 

@@ -1,0 +1,19 @@
+package bolt
+
+import (
+	"fmt"
+	"io/fs"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"golang.org/x/sys/windows"
+)
+
+func TestWindows_FullDisk(t *testing.T) {
+	for _, code := range []error{windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL, windows.ERROR_DISK_QUOTA_EXCEEDED} {
+		assert.True(t, fullAtWrite(&fs.PathError{Op: "write", Err: code}), code)
+		assert.False(t, fullAtWrite(&fs.PathError{Op: "sync", Err: code}), code)
+		assert.True(t, fullAtMap(fmt.Errorf("truncate: %s", &fs.PathError{Op: "truncate", Err: code})), code)
+	}
+	assert.False(t, fullDisk(windows.ERROR_ACCESS_DENIED))
+}
