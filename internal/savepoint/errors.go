@@ -17,14 +17,14 @@ import (
 // RefusedError reports why the rules of the game refused a write.
 type RefusedError struct {
 	// Kind and ID identify the machine. They are empty if the refusal comes from the callback of
-	// [DB.Update], which may involve several machines.
+	// DB.Update, which may involve several machines.
 	Kind, ID string
 	// Event is the name of the refused event. It is empty if a Save was refused, or if the refusal
 	// is an error that an Update's callback returned on its own.
 	Event string
 	// Why is the error that the rule returned. Show its text to the player, and log the text of the
 	// RefusedError itself. If a callback passes on a refusal that it got from a method of
-	// [Machine], Why is still the error of the original rule.
+	// Machine, Why is still the error of the original rule.
 	//
 	// The library never reveals the game's state in Why. If the refusal comes from Kind.Legal,
 	// package invariant or document.Transition, the text is just "that is not possible now".
@@ -138,8 +138,8 @@ type LossError struct {
 	Kind, ID string
 	From, To uint64 // the seqs of the first and last records that would be discarded
 	// Records is the number of intact records that would be discarded. If the call is rolling back
-	// a migration, the number omits records that were written by a migration, [Store.Mark] or
-	// [Store.Delete].
+	// a migration, the number omits records that were written by a migration, Store.Mark or
+	// Store.Delete.
 	Records int
 	Why     error // why the records cannot be kept
 }

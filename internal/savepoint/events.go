@@ -36,12 +36,12 @@ type Meta struct {
 	Error        string // in a record written by Store.Mark, the error message
 	Report       string // in the record of a recovery, the report as JSON; see Store.Recoveries
 	// Took is the time since the machine's previous record. It is never negative. It is 0 in Check
-	// and Apply, in the records that [DB.Feed] returns, and if the previous record is lost.
+	// and Apply, in the records that DB.Feed returns, and if the previous record is lost.
 	Took time.Duration
 
 	// Drew reports whether the event's Apply called [Meta.Rand]. It is false in Check and Apply.
 	Drew bool `msgpack:"-" json:"-"`
-	// Joint reports whether the record belongs to a [DB.Update] that also wrote to another machine.
+	// Joint reports whether the record belongs to a DB.Update that also wrote to another machine.
 	// It is false in Check and Apply, and in records written by savepoint 0.2.0 or earlier.
 	Joint bool `msgpack:"-" json:"-"`
 

@@ -27,7 +27,7 @@ func (s Strategy) String() string {
 	return fmt.Sprintf("strategy(%d)", uint8(s))
 }
 
-// A ConflictPolicy specifies what [Store.Save] does when the seq passed to [IfSeq] is not the
+// A ConflictPolicy specifies what Store.Save does when the seq passed to [IfSeq] is not the
 // machine's current seq, usually because another write came first.
 type ConflictPolicy uint8
 

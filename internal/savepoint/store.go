@@ -14,7 +14,7 @@ type Head struct {
 	Upcast  bool
 	Created time.Time
 	// Updated is the time of the last activity: the latest record, not counting those written by a
-	// migration, [Store.Rebuild] or [Store.Mark]. Two such records do count, so that timers restart
+	// migration, Store.Rebuild or Store.Mark. Two such records do count, so that timers restart
 	// from them: a rebuild that would otherwise make a timer overdue, and a migration back to an
 	// older version that undoes records.
 	Updated      time.Time
@@ -25,7 +25,7 @@ type Head struct {
 	// idempotency [Key]. The Head then describes the machine after that earlier write. If later
 	// records exist, it may lack Pos and the revision, which are not stored with the key.
 	Repeated bool
-	// Behind is set only by [DB.States], which may return a state from before the requested point
+	// Behind is set only by DB.States, which may return a state from before the requested point
 	// if the kind is not registered. Behind is the number of records between that state and the
 	// point.
 	Behind uint64
