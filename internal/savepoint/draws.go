@@ -18,14 +18,14 @@ type Draws struct {
 	State     atomic.Uint32
 	Seed      []byte // nil until the first call
 	generator *rand.Rand
-	Fixed     *uint64 // if not nil, a new seed is derived from it; see fixedSeed
+	Fixed     *uint64 // if not nil, a new seed is derived from it; see DeriveSeed
 }
 
-// The states of draws.
+// The values of Draws.State.
 const (
 	DrawsEnded = iota // no Apply is using it
-	DrawsOpen
-	drawsNone // replaying a record that has no seed
+	DrawsOpen         // Apply is running, and may draw
+	drawsNone         // replaying a record that has no seed
 )
 
 // seedLen is the length of a stored seed in bytes.

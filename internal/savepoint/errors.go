@@ -3,15 +3,64 @@ package savepoint
 import (
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"strings"
 	"time"
 
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/text/plural"
+)
+
+// Errors related to opening a file.
+var (
+	ErrLocked      = engine.ErrLocked
+	ErrForeign     = engine.ErrForeign
+	ErrNewer       = engine.ErrNewer
+	ErrNoMigration = errors.New("savepoint: no migration")
+	ErrCorrupt     = engine.ErrCorrupt
+	ErrKey         = encryption.ErrKey
+	ErrReadOnly    = engine.ErrReadOnly
+)
+
+// Errors related to a machine.
+var (
+	ErrNotFound    = errs.ErrNotFound
+	ErrDeleted     = errs.ErrDeleted
+	ErrNoPoint     = errs.ErrNoPoint
+	ErrCompacted   = errs.ErrCompacted
+	ErrQuarantined = errs.ErrQuarantined
+)
+
+// Errors related to a write.
+var (
+	ErrBadID       = errors.New("savepoint: bad id")
+	ErrBadEvent    = errors.New("savepoint: bad event")
+	ErrRefused     = errors.New("savepoint: refused")
+	ErrConflict    = errors.New("savepoint: conflict")
+	ErrIllegal     = errors.New("savepoint: illegal phase change")
+	ErrKeyReused   = errors.New("savepoint: key reused")
+	ErrTooLarge    = engine.ErrTooLarge
+	ErrNested      = callback.ErrNested
+	ErrBusy        = callback.ErrBusy
+	ErrAborted     = errors.New("savepoint: aborted")
+	ErrDiskFull    = engine.ErrDiskFull
+	ErrInDoubt     = engine.ErrInDoubt
+	ErrStopped     = engine.ErrStopped
+	ErrUnavailable = engine.ErrUnavailable
+	ErrUnsupported = engine.ErrUnsupported
+	ErrClosed      = engine.ErrClosed
+	ErrBadCursor   = errors.New("savepoint: bad cursor")
+)
+
+// Errors that indicate a bug in the application.
+var (
+	ErrProgram = errors.New("savepoint: the application fails on stored data")
+	ErrShape   = fmt.Errorf("%w: schema mismatch", ErrProgram)
 )
 
 // RefusedError reports why the rules of the game refused a write.
@@ -86,6 +135,12 @@ func (e *ConflictError) Error() string {
 
 // Is reports whether target is ErrConflict.
 func (e *ConflictError) Is(target error) bool { return target == ErrConflict }
+
+// AskForBase makes Save look up the state at e.Want and try again.
+func AskForBase(e *ConflictError) { e.needsBase = true }
+
+// NeedsBase reports whether AskForBase was called.
+func NeedsBase(e *ConflictError) bool { return e.needsBase }
 
 // CorruptError identifies a corrupt stored value of a machine.
 type CorruptError struct {
@@ -175,6 +230,15 @@ type InDoubtError struct {
 	ack  any  // the *core.Ack of the write, if the caller stopped waiting for it
 }
 
+// InDoubt returns an InDoubtError. open reports whether the database is still writable. ack is the
+// *core.Ack of the write if its caller has stopped waiting for it, and otherwise nil.
+func InDoubt(token string, cause error, open bool, ack any) *InDoubtError {
+	return &InDoubtError{Token: token, Cause: cause, open: open, ack: ack}
+}
+
+// AckOf returns the *core.Ack of a write that its caller has stopped waiting for, or nil.
+func AckOf(e *InDoubtError) any { return e.ack }
+
 func (e *InDoubtError) Error() string {
 	repeated := strings.TrimPrefix(ErrInDoubt.Error(), prefix) + ": "
 	cause := strings.NewReplacer(prefix, "", repeated, "").Replace(e.Cause.Error())
@@ -211,6 +275,13 @@ func (e *PanicError) Unwrap() error {
 	return WithoutRefusal(err)
 }
 
+// Guard, when deferred, converts a panic in an application function to a *PanicError.
+func Guard(in string, err *error) {
+	if p := recover(); p != nil {
+		*err = &PanicError{In: in, Value: p, Stack: debug.Stack()}
+	}
+}
+
 // ProgramError identifies a stored value that is intact, but that the application cannot use.
 type ProgramError struct {
 	Kind, ID string
@@ -233,63 +304,21 @@ func (e *ProgramError) Unwrap() []error {
 	return []error{ErrProgram, why}
 }
 
-// The root package documents these.
-var (
-	ErrLocked      = engine.ErrLocked
-	ErrForeign     = engine.ErrForeign
-	ErrNewer       = engine.ErrNewer
-	ErrNoMigration = errors.New("savepoint: no migration")
-	ErrCorrupt     = engine.ErrCorrupt
-	ErrKey         = encryption.ErrKey
-	ErrReadOnly    = engine.ErrReadOnly
-)
-
-// The root package documents these.
-var (
-	ErrNotFound    = errs.ErrNotFound
-	ErrDeleted     = errs.ErrDeleted
-	ErrNoPoint     = errs.ErrNoPoint
-	ErrCompacted   = errs.ErrCompacted
-	ErrQuarantined = errs.ErrQuarantined
-)
-
-// The root package documents these.
-var (
-	ErrBadID       = errors.New("savepoint: bad id")
-	ErrBadEvent    = errors.New("savepoint: bad event")
-	ErrRefused     = errors.New("savepoint: refused")
-	ErrConflict    = errors.New("savepoint: conflict")
-	ErrIllegal     = errors.New("savepoint: illegal phase change")
-	ErrKeyReused   = errors.New("savepoint: key reused")
-	ErrTooLarge    = engine.ErrTooLarge
-	ErrNested      = callback.ErrNested
-	ErrBusy        = callback.ErrBusy
-	ErrAborted     = errors.New("savepoint: aborted")
-	ErrDiskFull    = engine.ErrDiskFull
-	ErrInDoubt     = engine.ErrInDoubt
-	ErrStopped     = engine.ErrStopped
-	ErrUnavailable = engine.ErrUnavailable
-	ErrUnsupported = engine.ErrUnsupported
-	ErrClosed      = engine.ErrClosed
-	ErrBadCursor   = errors.New("savepoint: bad cursor")
-)
-
-// The root package documents these.
-var (
-	ErrProgram = errors.New("savepoint: the application fails on stored data")
-	ErrShape   = fmt.Errorf("%w: schema mismatch", ErrProgram)
-)
-
-// InDoubt returns an InDoubtError with all its fields.
-func InDoubt(token string, cause error, open bool, ack any) *InDoubtError {
-	return &InDoubtError{Token: token, Cause: cause, open: open, ack: ack}
+// ShapeError reports whether err is a mismatch between a value and a type, and if so, returns the
+// path of the field.
+func ShapeError(err error) (path string, ok bool) {
+	if s, ok := errors.AsType[*codec.ShapeError](err); ok {
+		return s.Path, true
+	}
+	return "", false
 }
 
-// AckOf returns the *core.Ack of a write that its caller has stopped waiting for, or nil.
-func AckOf(e *InDoubtError) any { return e.ack }
-
-// AskForBase makes Save look up the state at e.Want and try again.
-func AskForBase(e *ConflictError) { e.needsBase = true }
-
-// NeedsBase reports whether AskForBase was called.
-func NeedsBase(e *ConflictError) bool { return e.needsBase }
+// reasonOf returns the reason inside an *engine.Damage, and any other error unchanged. The Damage
+// itself names the machine by its engine key, which would be redundant in an error that already
+// gives the kind and ID.
+func reasonOf(err error) error {
+	if d, ok := errors.AsType[*engine.Damage](err); ok && d.Why != nil {
+		return d.Why
+	}
+	return err
+}

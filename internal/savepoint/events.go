@@ -83,11 +83,7 @@ func (m Meta) Rand() *rand.Rand {
 // Origin describes where an event came from.
 type Origin uint8
 
-func (o Origin) String() string { return record.OriginName(uint8(o)) }
-
-func (o Origin) set(w *WriteOptions) { w.Origin = o }
-
-// The root package documents these.
+// The origins.
 const (
 	OriginUser Origin = iota + 1
 	OriginSystem
@@ -95,3 +91,7 @@ const (
 	OriginRecovery
 	OriginAdmin
 )
+
+func (o Origin) String() string { return record.OriginName(uint8(o)) }
+
+func (o Origin) set(w *WriteOptions) { w.Origin = o }

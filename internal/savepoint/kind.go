@@ -1,38 +1,33 @@
 package savepoint
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
-
-	"github.com/liap-tui/savepoint/internal/storage/record"
 )
-
-// Version is the version of a kind's schema.
-type Version struct{ Major, Minor, Patch uint16 }
-
-func (v Version) String() string { return fmt.Sprintf("%d.%d.%d", v.Major, v.Minor, v.Patch) }
-
-// Compare returns a negative number if v is older than w, zero if they are equal, and a positive
-// number if v is newer.
-func (v Version) Compare(w Version) int { return cmp.Compare(PackVersion(v), PackVersion(w)) }
-
-// Strategy determines what a kind stores for each write.
-type Strategy uint8
-
-func (s Strategy) String() string {
-	if int(s) < len(StrategyNames) {
-		return StrategyNames[s]
-	}
-	return fmt.Sprintf("strategy(%d)", uint8(s))
-}
 
 // A ConflictPolicy specifies what Store.Save does when the seq passed to [IfSeq] is not the
 // machine's current seq, usually because another write came first.
 type ConflictPolicy uint8
 
+// The conflict policies.
+const (
+	ConflictRefuse ConflictPolicy = iota
+	ConflictUseLatest
+	ConflictUseIncoming
+	ConflictMerge
+	ConflictManual
+)
+
 // RevisionNaming determines the name that a revision gets in addition to its number.
 type RevisionNaming uint8
+
+// The naming schemes for revisions.
+const (
+	SequentialRevisions RevisionNaming = iota
+	SemanticRevisions
+	TimestampRevisions
+	HashedRevisions
+)
 
 // KindInfo summarizes what the file contains for one kind.
 type KindInfo struct {
@@ -69,61 +64,3 @@ func (e *KindError) Error() string {
 	}
 	return fmt.Sprintf("savepoint: kind %q cannot be registered:\n\t%s", e.Kind, strings.Join(e.Problems, "\n\t"))
 }
-
-// The root package documents these.
-const (
-	Hybrid Strategy = iota + 1
-	EventSourced
-	SnapshotOnly
-	Versioned
-)
-
-// The root package documents these.
-const (
-	ConflictRefuse ConflictPolicy = iota
-	ConflictUseLatest
-	ConflictUseIncoming
-	ConflictMerge
-	ConflictManual
-)
-
-// The root package documents these.
-const (
-	SequentialRevisions RevisionNaming = iota
-	SemanticRevisions
-	TimestampRevisions
-	HashedRevisions
-)
-
-// V is documented in the root package.
-func V(major, minor, patch uint16) Version { return Version{major, minor, patch} }
-
-var StrategyNames = [...]string{"", "hybrid", "event_sourced", "snapshot_only", "versioned"}
-
-func ValidateStrategy(s Strategy) error {
-	if int(s) >= len(StrategyNames) {
-		return fmt.Errorf("unknown strategy %d: use Hybrid, EventSourced, SnapshotOnly or Versioned", uint8(s))
-	}
-	return nil
-}
-
-// KeepsEvents reports whether records are stored.
-func KeepsEvents(s Strategy) bool { return s != SnapshotOnly }
-
-// ByPolicy reports whether the strategy takes automatic snapshots in addition to records, as the
-// SnapshotPolicy specifies.
-func ByPolicy(s Strategy) bool { return s == Hybrid || s == Versioned }
-
-// PackVersion returns the version in its stored form. Newer versions have greater numbers.
-func PackVersion(v Version) uint64 {
-	return uint64(v.Major)<<32 | uint64(v.Minor)<<16 | uint64(v.Patch)
-}
-
-func UnpackVersion(p uint64) Version {
-	major, minor, patch := record.SplitVersion(p)
-	return Version{major, minor, patch}
-}
-
-// VersionReads reports whether version v of a kind can read data from version old unchanged. That holds
-// within a major version, where the only changes are new optional fields.
-func VersionReads(v Version, old Version) bool { return v.Major == old.Major && v.Compare(old) >= 0 }

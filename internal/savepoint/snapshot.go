@@ -5,6 +5,12 @@ import "time"
 // A Switch is On, Off, or zero for the default.
 type Switch int8
 
+// The values of a Switch.
+const (
+	Off Switch = -1
+	On  Switch = 1
+)
+
 // SnapshotInfo describes one stored snapshot.
 type SnapshotInfo struct {
 	Kind, ID     string
@@ -22,9 +28,3 @@ type SnapshotInfo struct {
 	Tags         []string
 	Err          error // non-nil if the snapshot is corrupt; only Kind, ID and Seq are set then
 }
-
-// The root package documents these.
-const (
-	Off Switch = -1
-	On  Switch = 1
-)

@@ -37,8 +37,5 @@ type State[S any] struct {
 	Value S
 }
 
-// A WriteOption adds metadata to a write, such as who made it and why, or a condition.
-type WriteOption interface{ set(*WriteOptions) }
-
 // Memory is the path of a database without a file.
 const Memory = ":memory:"

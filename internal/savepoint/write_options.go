@@ -2,13 +2,20 @@ package savepoint
 
 import "strings"
 
+// A WriteOption adds metadata to a write, such as who made it and why, or a condition.
+type WriteOption interface{ set(*WriteOptions) }
+
+type optionFunc func(*WriteOptions)
+
+func (f optionFunc) set(o *WriteOptions) { f(o) }
+
 // WriteOptions are the options of one write.
 type WriteOptions struct {
 	Conditions
 	Actor, Cause, Correlation string
 	Tags                      []string
 	Origin                    Origin
-	derived                   bool // origin was derived from actor
+	derived                   bool // Origin was derived from Actor
 	Because                   string
 	Assigned                  []string // see record.Envelope.Assigned
 }
@@ -40,7 +47,7 @@ var DefaultWriteOptions = func() *WriteOptions {
 	return o
 }()
 
-// Add applies opts. Unless an option has set the origin explicitly, add then derives it from the
+// Add applies opts. Unless an option has set the origin explicitly, Add then derives it from the
 // actor: OriginSystem if the actor starts with "system", and otherwise OriginUser.
 func (o *WriteOptions) Add(opts []WriteOption) {
 	given := o.Origin
@@ -62,52 +69,52 @@ func (o *WriteOptions) Add(opts []WriteOption) {
 	}
 }
 
-// By is documented in the root package.
+// By returns the option that sets the actor.
 func By(actor string) WriteOption {
 	actor = strings.Clone(actor)
 	return optionFunc(func(o *WriteOptions) { o.Actor = actor })
 }
 
-// IfSeq is documented in the root package.
+// IfSeq returns the option that requires that the machine is at seq.
 func IfSeq(seq uint64) WriteOption {
 	return optionFunc(func(o *WriteOptions) { o.IfSeq, o.HasIfSeq = seq, true })
 }
 
-// MustExist is documented in the root package.
+// MustExist returns the option that requires that the machine exists.
 func MustExist() WriteOption {
 	return optionFunc(func(o *WriteOptions) { o.MustExist = true })
 }
 
-// Key is documented in the root package.
+// Key returns the option that sets the idempotency key.
 func Key(key string) WriteOption {
 	key = strings.Clone(key) // The machine remembers it, and some web frameworks reuse its memory.
 	return optionFunc(func(o *WriteOptions) { o.Key = key })
 }
 
-// NoWait is documented in the root package.
+// NoWait returns the option that makes a write fail if the queue is full.
 func NoWait() WriteOption {
 	return optionFunc(func(o *WriteOptions) { o.NoWait = true })
 }
 
-// Because is documented in the root package.
+// Because returns the option that sets the reason for a write.
 func Because(reason string) WriteOption {
 	reason = strings.Clone(reason)
 	return optionFunc(func(o *WriteOptions) { o.Because = reason })
 }
 
-// Cause is documented in the root package.
+// Cause returns the option that sets what caused a write.
 func Cause(cause string) WriteOption {
 	cause = strings.Clone(cause)
 	return optionFunc(func(o *WriteOptions) { o.Cause = cause })
 }
 
-// Correlation is documented in the root package.
+// Correlation returns the option that sets what a write belongs to.
 func Correlation(id string) WriteOption {
 	id = strings.Clone(id)
 	return optionFunc(func(o *WriteOptions) { o.Correlation = id })
 }
 
-// Tag is documented in the root package.
+// Tag returns the option that adds tags.
 func Tag(tags ...string) WriteOption {
 	own := make([]string, len(tags))
 	for i, tag := range tags {
@@ -115,7 +122,3 @@ func Tag(tags ...string) WriteOption {
 	}
 	return optionFunc(func(o *WriteOptions) { o.Tags = append(o.Tags, own...) })
 }
-
-type optionFunc func(*WriteOptions)
-
-func (f optionFunc) set(o *WriteOptions) { f(o) }
