@@ -9,12 +9,13 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/mirror"
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Options is converted from the type of the root package, which documents it.
+// Options configure a database.
 type Options struct {
 	ReadOnly         bool
 	Shared           bool
@@ -63,7 +64,24 @@ type Options struct {
 	Provenance
 }
 
-// Hooks is converted from the type of the root package, which documents it.
+// Provenance records where the values of Options came from.
+type Provenance struct {
+	origins       []origin // oldest first; see Sources
+	OnlyExisting  bool     // Archive receives no new segments
+	WallClock     bool     // Now is time.Now
+	DefaultKeep   bool     // Snapshot.Keep was not set
+	DefaultEvents bool     // Snapshot.Events was not set
+}
+
+// Archives reports whether compaction may store the records that it removes in Options.Archive.
+func (o *Options) Archives() bool { return o.Archive != nil && !o.OnlyExisting }
+
+// Acceptance returns the stored fields that the options allow a kind to lose.
+func (o *Options) Acceptance() kindnote.Acceptance {
+	return kindnote.Acceptance{All: o.AcceptLostFields, Named: o.AcceptLossOf}
+}
+
+// Hooks holds the application's functions that are called after something has happened.
 type Hooks struct {
 	Committed   func(report.Write)
 	Refused     func(report.Write)
@@ -75,7 +93,7 @@ type Hooks struct {
 	Violations  func(savepoint.State[savepoint.Doc]) []string
 }
 
-// CacheOptions is converted from the type of the root package, which documents it.
+// CacheOptions limits the machines that are kept in memory.
 type CacheOptions struct {
 	Bytes    int64
 	Machines int
@@ -83,7 +101,7 @@ type CacheOptions struct {
 	Off      bool
 }
 
-// SnapshotPolicy is converted from the type of the root package, which documents it.
+// SnapshotPolicy specifies when snapshots are stored, and how many are kept.
 type SnapshotPolicy struct {
 	Events  int
 	Every   time.Duration
@@ -94,7 +112,10 @@ type SnapshotPolicy struct {
 	MaxAge  time.Duration
 }
 
-// RetentionPolicy is converted from the type of the root package, which documents it.
+// Prunes reports whether the policy limits the number or the age of snapshots.
+func (p *SnapshotPolicy) Prunes() bool { return p.Keep >= 0 || p.MaxAge > 0 }
+
+// RetentionPolicy limits how much of a machine's log is kept.
 type RetentionPolicy struct {
 	MaxRecords   int
 	Batch        int
@@ -102,14 +123,4 @@ type RetentionPolicy struct {
 	MaxAge       time.Duration
 	ArchiveAfter time.Duration
 	PurgeAfter   time.Duration
-}
-
-// Provenance records where the values of Options came from.
-type Provenance struct {
-	origins      []origin // oldest first; see Sources
-	OnlyExisting bool     // Archive receives no new segments
-	WallClock    bool     // Now is time.Now
-	DefaultKeep  bool     // Snapshot.Keep was not set
-
-	DefaultEvents bool // Snapshot.Events was not set
 }

@@ -1,11 +1,8 @@
 package upcast
 
 import (
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
@@ -15,14 +12,14 @@ import (
 type Hop struct {
 	From, To savepoint.Version
 	State    *Migration            // nil if the state does not change
-	Events   map[string]*Migration // by the name in from
+	Events   map[string]*Migration // by the name in version From
 }
 
 // Graph holds a kind's migrations as a directed graph, with versions as nodes and hops as
 // edges.
 type Graph struct {
-	Hops   map[savepoint.Version][]*Hop // keyed by from, sorted by to
-	Starts []savepoint.Version          // the keys of hops, in order
+	Hops   map[savepoint.Version][]*Hop // keyed by From, sorted by To
+	Starts []savepoint.Version          // the keys of Hops, in order
 }
 
 // NewGraph groups a list of migrations into hops. It calls problem for each invalid
@@ -55,46 +52,15 @@ func NewGraph(list []Migration, problem func(string, ...any)) *Graph {
 	return g
 }
 
-// Problem returns why the migration is invalid, or "" if it is valid.
-func (m *Migration) Problem() string {
-	ofState := m.Event == ""
-	renames := m.Rename != ""
-	renamesOrDrops := renames || m.Drop
-	converts := renames || m.Up != nil
-	switch {
-	case m.From == savepoint.Version{} || m.To == savepoint.Version{}:
-		return "From or To is missing: set both; the first version of a kind is 1.0.0"
-	case m.From == m.To:
-		return "From and To are equal: To must be later than From"
-	case ofState && renamesOrDrops:
-		return "Rename and Drop apply only to events: set Event"
-	case ofState && m.Up == nil:
-		return "it has no Up: set it, or remove the migration if the state does not change"
-	case ofState:
-		return ""
-	case strings.HasPrefix(m.Event, "_") || strings.HasPrefix(m.Rename, "_"):
-		return "names that begin with _ are reserved: use the name of one of your events"
-	case m.Down != nil:
-		return "an event migration cannot have a Down, because stored events are never changed: remove Down"
-	case m.Drop && converts:
-		return "a dropped event cannot have Up or Rename: remove them, or remove Drop"
-	case m.Rename == m.Event:
-		return "it is renamed to itself: remove Rename"
-	case !m.Drop && !converts:
-		return "it changes nothing: set Up, Rename or Drop"
-	}
-	return ""
-}
-
 // hop returns the hop between two versions, creating it if necessary.
-func (m *Graph) hop(from, to savepoint.Version) *Hop {
-	for _, h := range m.Hops[from] {
+func (g *Graph) hop(from, to savepoint.Version) *Hop {
+	for _, h := range g.Hops[from] {
 		if h.To == to {
 			return h
 		}
 	}
 	h := &Hop{From: from, To: to, Events: map[string]*Migration{}}
-	m.Hops[from] = append(m.Hops[from], h)
+	g.Hops[from] = append(g.Hops[from], h)
 	return h
 }
 
@@ -104,12 +70,12 @@ func (m *Graph) hop(from, to savepoint.Version) *Hop {
 //   - each event that the migrations leave with a name that the kind does not list.
 //
 // The function lists reports whether an event name is in Kind.Events.
-func (m *Graph) Check(to savepoint.Version, lists func(event string) bool, problem func(string, ...any)) {
-	for _, from := range m.Starts {
-		for _, h := range m.Hops[from] {
-			switch _, leads := m.Path(h.To, to); {
+func (g *Graph) Check(to savepoint.Version, lists func(event string) bool, problem func(string, ...any)) {
+	for _, from := range g.Starts {
+		for _, h := range g.Hops[from] {
+			switch _, leads := g.Path(h.To, to); {
 			case h.To.Compare(from) < 0:
-				if back, circle := m.Path(h.To, from); circle {
+				if back, circle := g.Path(h.To, from); circle {
 					problem("migrations form a cycle: %s, and back through migration %s to %s: use Down for the reverse direction", formatHopVersions(back), from, h.To)
 				} else {
 					problem("migration %s to %s goes to an older version: use Down for the reverse direction", from, h.To)
@@ -119,7 +85,7 @@ func (m *Graph) Check(to savepoint.Version, lists func(event string) bool, probl
 			case !leads:
 				problem("migration %s to %s ends at %s, and no migration continues from there to %s: add the missing migration", from, h.To, h.To, to)
 			default:
-				m.checkEvents(h, to, lists, problem)
+				g.checkEvents(h, to, lists, problem)
 			}
 		}
 	}
@@ -139,8 +105,8 @@ func formatHopVersions(path []*Hop) string {
 
 // checkEvents follows each event that h migrates through all further hops, up to the given version.
 // It calls problem if the kind does not list the event's final name.
-func (m *Graph) checkEvents(h *Hop, to savepoint.Version, lists func(string) bool, problem func(string, ...any)) {
-	rest, _ := m.Path(h.To, to)
+func (g *Graph) checkEvents(h *Hop, to savepoint.Version, lists func(string) bool, problem func(string, ...any)) {
+	rest, _ := g.Path(h.To, to)
 	for _, name := range slices.Sorted(maps.Keys(h.Events)) {
 		last := Renamed(append([]*Hop{h}, rest...), name)
 		if last != "" && !lists(last) {
@@ -167,13 +133,13 @@ func Renamed(path []*Hop, name string) string {
 // Path returns the shortest sequence of hops from one version to another, and reports whether there
 // is one. The path is empty if data of version from needs no migration. Among equally short paths,
 // it picks the one through the oldest versions.
-func (m *Graph) Path(from, to savepoint.Version) (path []*Hop, ok bool) {
+func (g *Graph) Path(from, to savepoint.Version) (path []*Hop, ok bool) {
 	type node struct {
 		at       savepoint.Version
 		by       *Hop // the hop that arrives at this version
 		previous int
 	}
-	nodes := []node{{at: m.readAs(from, to), previous: -1}}
+	nodes := []node{{at: g.readAs(from, to), previous: -1}}
 	seen := map[savepoint.Version]bool{nodes[0].at: true}
 	for i := 0; i < len(nodes); i++ {
 		if nodes[i].at == to {
@@ -183,8 +149,8 @@ func (m *Graph) Path(from, to savepoint.Version) (path []*Hop, ok bool) {
 			slices.Reverse(path)
 			return path, true
 		}
-		for _, h := range m.Hops[nodes[i].at] {
-			if at := m.readAs(h.To, to); h.To.Compare(to) <= 0 && !seen[at] {
+		for _, h := range g.Hops[nodes[i].at] {
+			if at := g.readAs(h.To, to); h.To.Compare(to) <= 0 && !seen[at] {
 				seen[at] = true
 				nodes = append(nodes, node{at, h, i})
 			}
@@ -196,13 +162,13 @@ func (m *Graph) Path(from, to savepoint.Version) (path []*Hop, ok bool) {
 // readAs returns the version at which the path of migrations starts for data stored by version v.
 // The argument to is the target version. The result is v if a migration starts at v. Otherwise it
 // may be a later version with the same major number, which can read the data unchanged; see
-// Migration.
-func (m *Graph) readAs(v, to savepoint.Version) savepoint.Version {
-	if v == to || len(m.Hops[v]) > 0 {
+// the root package's Migration.
+func (g *Graph) readAs(v, to savepoint.Version) savepoint.Version {
+	if v == to || len(g.Hops[v]) > 0 {
 		return v
 	}
-	if i, _ := slices.BinarySearchFunc(m.Starts, v, savepoint.Version.Compare); i < len(m.Starts) {
-		if next := m.Starts[i]; savepoint.VersionReads(next, v) && next.Compare(to) <= 0 {
+	if i, _ := slices.BinarySearchFunc(g.Starts, v, savepoint.Version.Compare); i < len(g.Starts) {
+		if next := g.Starts[i]; savepoint.VersionReads(next, v) && next.Compare(to) <= 0 {
 			return next
 		}
 	}
@@ -214,8 +180,8 @@ func (m *Graph) readAs(v, to savepoint.Version) savepoint.Version {
 
 // LastStartBefore returns the last version of v's major version at which a migration starts, if
 // that is older than v.
-func (m *Graph) LastStartBefore(v savepoint.Version) (last savepoint.Version, ok bool) {
-	for _, start := range m.Starts {
+func (g *Graph) LastStartBefore(v savepoint.Version) (last savepoint.Version, ok bool) {
+	for _, start := range g.Starts {
 		if start.Major == v.Major {
 			last = start
 			ok = start.Compare(v) < 0
@@ -223,45 +189,3 @@ func (m *Graph) LastStartBefore(v savepoint.Version) (last savepoint.Version, ok
 	}
 	return last, ok
 }
-
-// Migration is converted from the type of the root package, which documents it.
-type Migration struct {
-	From, To savepoint.Version
-	Event    string
-	Up       func(savepoint.Doc) (savepoint.Doc, error)
-	Down     func(savepoint.Doc) (savepoint.Doc, error)
-	Rename   string
-	Drop     bool
-}
-
-// String implements Migration.String of the root package.
-func (m *Migration) String() string {
-	if m.Event == "" {
-		return fmt.Sprintf("migration %s to %s", m.From, m.To)
-	}
-	return fmt.Sprintf("migration %s to %s of event %q", m.From, m.To, m.Event)
-}
-
-// CallUp calls Up and converts a panic to an error.
-func (m *Migration) CallUp(d savepoint.Doc) (_ savepoint.Doc, err error) {
-	defer savepoint.Guard("Up", &err)
-	return rejectNilDoc(m.Up(d))
-}
-
-// CallDown calls Down and converts a panic to an error.
-func (m *Migration) CallDown(d savepoint.Doc) (_ savepoint.Doc, err error) {
-	if m.Down == nil {
-		return nil, fmt.Errorf("%w: the migration has no Down function", savepoint.ErrNoMigration)
-	}
-	defer savepoint.Guard("Down", &err)
-	return rejectNilDoc(m.Down(d))
-}
-
-func rejectNilDoc(d savepoint.Doc, err error) (savepoint.Doc, error) {
-	if err == nil && d == nil {
-		err = errNilDoc
-	}
-	return d, err
-}
-
-var errNilDoc = errors.New("the migration returned a nil document")
