@@ -248,25 +248,6 @@ func (s *shaper) fields(t reflect.Type) {
 	s.printf("%s", end)
 }
 
-func fullName(t reflect.Type) string {
-	if t.Name() == "" || t.PkgPath() == "" {
-		return StoredName(t)
-	}
-	return asInRoot(t.PkgPath() + "." + t.Name())
-}
-
-// StoredName is like t.String, for a name that is stored.
-func StoredName(t reflect.Type) string { return asInRoot(t.String()) }
-
-// aliasedPrefix starts the full names of the types for which the root package has aliases.
-var aliasedPrefix = "github.com/liap-tui/savepoint/internal/savepoint."
-
-// asInRoot spells those types as the root package's own, as stored names do. They also occur in the
-// names of an application's generic types, as arguments.
-func asInRoot(name string) string {
-	return strings.ReplaceAll(name, aliasedPrefix, "github.com/liap-tui/savepoint.")
-}
-
 // A comparison compares the shape of old values with the shape of their new type.
 type comparison struct {
 	list       []Change
