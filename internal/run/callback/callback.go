@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"reflect"
 	"regexp"
 	"runtime"
@@ -156,8 +157,8 @@ func (m *Marks) Await(ctx context.Context, wait func(context.Context) error) err
 
 var errCheckNested = errors.New("the wait is taking long: check whether the caller is inside a callback and would deadlock")
 
-// stack returns the names of the functions on the stack of the calling goroutine,
-// the innermost first.
+// stack returns the names of the functions on the stack of the calling goroutine, the innermost
+// first, as asInRoot spells them.
 func stack() (names []string) {
 	pcs := make([]uintptr, 128)
 	n := runtime.Callers(2, pcs)
@@ -180,11 +181,16 @@ var (
 	module = strings.TrimSuffix(here, "/internal/run/callback")
 )
 
-// asInRoot renames a function of the root package's implementation as if the root declared it.
+// asInRoot renames a function of the core, the assembly or a feature as if the root package
+// declared it, because those packages implement the root's methods. It leaves other names
+// unchanged, including those of the services in a feature's subdirectories; see isBetween.
 func asInRoot(name string) string {
 	rest, internal := strings.CutPrefix(name, module+"/internal/")
+	if !internal {
+		return name
+	}
 	pkg, function, _ := strings.Cut(rest, ".")
-	if internal && (pkg == "core" || pkg == "assembly" || strings.HasPrefix(pkg, "feature/")) {
+	if pkg == "core" || pkg == "assembly" || path.Dir(pkg) == "feature" {
 		return module + "." + function
 	}
 	return name
