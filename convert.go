@@ -176,8 +176,8 @@ func internalDocFunc(fn func(Doc) (Doc, error)) func(values.Doc) (values.Doc, er
 	}
 }
 
-func (o RecoverOptions) internal() recovery.RecoverOptions {
-	return recovery.RecoverOptions{
+func (o RecoverOptions) internal() recovery.Options {
+	return recovery.Options{
 		To:        o.To.internal(),
 		Else:      convertEach(o.Else, Point.internal),
 		Partial:   o.Partial,

@@ -43,14 +43,14 @@ func kindSpec[S any](k *Kind[S]) *core.KindSpec {
 // kindFuncs wraps the functions of k so that they take states, values and events as any.
 func kindFuncs[S any](k *Kind[S]) core.KindFuncs {
 	f := core.KindFuncs{
-		Phases:     k.Phase != nil,
-		Validates:  k.Validate != nil,
-		StateIsDoc: reflect.TypeFor[S]() == reflect.TypeFor[Doc](),
+		HasPhase:    k.Phase != nil,
+		HasValidate: k.Validate != nil,
+		StateIsDoc:  reflect.TypeFor[S]() == reflect.TypeFor[Doc](),
 
-		Fresh:   func() any { return new(State[S]) },
-		Value:   func(st any) any { return &st.(*State[S]).Value },
-		SetHead: func(st any, h *Head) { st.(*State[S]).Head = *h },
-		Head:    func(st any) *Head { return &st.(*State[S]).Head },
+		NewState: func() any { return new(State[S]) },
+		ValueOf:  func(st any) any { return &st.(*State[S]).Value },
+		SetHead:  func(st any, h *Head) { st.(*State[S]).Head = *h },
+		Head:     func(st any) *Head { return &st.(*State[S]).Head },
 		Initial: func(value any) {
 			if k.New != nil {
 				*value.(*S) = k.New()
@@ -59,9 +59,9 @@ func kindFuncs[S any](k *Kind[S]) core.KindFuncs {
 			var zero S
 			*value.(*S) = zero
 		},
-		Phase: func(any) string { return "" },
-		Valid: func(any) error { return nil },
-		Rules: func(ev, value any, m *Meta) (err error) {
+		Phase:    func(any) string { return "" },
+		Validate: func(any) error { return nil },
+		Check: func(ev, value any, m *Meta) (err error) {
 			c, ok := ev.(Checker[S])
 			if !ok {
 				return nil
@@ -69,7 +69,7 @@ func kindFuncs[S any](k *Kind[S]) core.KindFuncs {
 			defer values.Guard("Check", &err)
 			return c.Check(value.(*S), *m)
 		},
-		Change: func(ev, value any, m *Meta) (err error) {
+		Apply: func(ev, value any, m *Meta) (err error) {
 			defer values.Guard("Apply", &err)
 			return ev.(Event[S]).Apply(value.(*S), *m)
 		},
@@ -91,7 +91,7 @@ func kindFuncs[S any](k *Kind[S]) core.KindFuncs {
 		f.Phase = func(value any) string { return k.Phase(value.(*S)) }
 	}
 	if k.Validate != nil {
-		f.Valid = func(value any) (err error) {
+		f.Validate = func(value any) (err error) {
 			defer values.Guard("Validate", &err)
 			return k.Validate(value.(*S))
 		}
@@ -104,7 +104,7 @@ func kindFuncs[S any](k *Kind[S]) core.KindFuncs {
 		}
 	}
 	if k.TimerActor != nil {
-		f.Actor = func(value any) (_ string, err error) {
+		f.TimerActor = func(value any) (_ string, err error) {
 			defer values.Guard("TimerActor", &err)
 			return k.TimerActor(value.(*S)), nil
 		}
@@ -123,7 +123,7 @@ func kindFuncs[S any](k *Kind[S]) core.KindFuncs {
 		}
 	}
 	if k.SnapshotWhen != nil {
-		f.Snapshot = func(value any) bool { return k.SnapshotWhen(value.(*S)) }
+		f.SnapshotWhen = func(value any) bool { return k.SnapshotWhen(value.(*S)) }
 	}
 	if k.Merge != nil {
 		f.Merge = func(ancestor, mine, theirs any) (_ any, err error) {

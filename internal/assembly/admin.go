@@ -27,11 +27,11 @@ import (
 // serveAdmin creates the admin socket if Options.Admin is set. If that fails, as on a full disk, it
 // keeps trying in the background.
 func serveAdmin(db *core.DB) {
-	if !db.Opt.Admin || db.Opt.ReadOnly || db.Opt.Engine != nil || db.Path == savepoint.Memory {
+	if !db.Options.Admin || db.Options.ReadOnly || db.Options.Engine != nil || db.Path == savepoint.Memory {
 		return
 	}
 	served := admin.Database{
-		Engine: db.Eng, States: func(ctx context.Context, kind string, id string, m admin.Moment, fn func(admin.State) error) error {
+		Engine: db.Engine, States: func(ctx context.Context, kind string, id string, m admin.Moment, fn func(admin.State) error) error {
 			return statesForAdmin(ctx, db, kind, id, m, fn)
 		}, Stats: db.Stats, Health: db.CheckHealth, Backup: db.BackupFile, Extract: func(ctx context.Context, path string) error { return rehearsal.Extract(ctx, db, path) },
 		Migrate: func(ctx context.Context, m admin.Migration) (admin.Migrated, error) {
@@ -42,14 +42,14 @@ func serveAdmin(db *core.DB) {
 			if err != nil {
 				return nil, err
 			}
-			return verification.VerifyMachine(ctx, db, k, id)
+			return verification.Verify(ctx, db, k, id)
 		},
 		Changes: func() (<-chan struct{}, func()) {
 			sub := db.Notifier.Subscribe("")
 			return sub.Signal, func() { db.Notifier.Unsubscribe("", sub) }
 		},
 	}
-	unexported.Set[repair.Repairer](&served, Bridged{db})
+	unexported.Set[repair.Repairer](&served, Bridge{db})
 	path := atomicfile.Abs(db.Path) // The working directory may change before a retry.
 	listen := func() (*admin.Server, error) {
 		s, err := admin.Serve(path, served, db.Log)
@@ -80,11 +80,11 @@ func serveAdmin(db *core.DB) {
 
 // migrateForAdmin runs Migrate for a client of the admin socket.
 func migrateForAdmin(ctx context.Context, db *core.DB, m admin.Migration) (admin.Migrated, error) {
-	k, err := servedKind(db, db.Kinds.FindOrStub(m.Kind).Stored)
+	k, err := servedKind(db, db.Kinds.FindOrStub(m.Kind).StoredName)
 	if err != nil {
 		return admin.Migrated{}, err
 	}
-	rep, err := migration.MigrateKind(ctx, db, k, migration.MigrateOptions{To: savepoint.V(m.To[0], m.To[1], m.To[2]), AcceptLoss: m.AcceptLoss, Reason: m.Reason, Actor: record.ActorAdmin})
+	rep, err := migration.Migrate(ctx, db, k, migration.Options{To: savepoint.V(m.To[0], m.To[1], m.To[2]), AcceptLoss: m.AcceptLoss, Reason: m.Reason, Actor: record.ActorAdmin})
 	sent := admin.Migrated{To: [3]uint16{rep.To.Major, rep.To.Minor, rep.To.Patch}, Machines: rep.Machines, Migrated: rep.Migrated, Behind: rep.Behind,
 		Reinstated: rep.Reinstated, Lost: rep.Lost, Played: rep.Played}
 	for _, failure := range rep.Failed {

@@ -37,13 +37,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
-// Bridged implements [bridge.DB], which documents the methods.
-type Bridged struct{ DB *core.DB }
+// Bridge implements [bridge.DB], which documents the methods.
+type Bridge struct{ DB *core.DB }
 
-func (b Bridged) Logger() *slog.Logger     { return b.DB.Log }
-func (b Bridged) Closing() <-chan struct{} { return b.DB.Background.Done() }
+func (b Bridge) Logger() *slog.Logger     { return b.DB.Log }
+func (b Bridge) Closing() <-chan struct{} { return b.DB.Background.Done() }
 
-func (Bridged) Variables() [][3]string {
+func (Bridge) Variables() [][3]string {
 	all := [][3]string{{kindnote.AcceptVariable, "-", "AcceptLostFields"}, {kindnote.AcceptNamedVariable, "-", "AcceptLossOf"}, {offsite.DropVariable, "-", "-"}}
 	for _, s := range config.Configurable {
 		all = append(all, [3]string{s.Variable, s.Key, s.Field})
@@ -51,106 +51,106 @@ func (Bridged) Variables() [][3]string {
 	return all
 }
 
-func (b Bridged) Rehearse(ctx context.Context, report *findings.Report) error {
+func (b Bridge) Rehearse(ctx context.Context, report *findings.Report) error {
 	return rehearsal.Rehearse(ctx, b.DB, report)
 }
 
-func (b Bridged) Extract(ctx context.Context, path string) error {
+func (b Bridge) Extract(ctx context.Context, path string) error {
 	return rehearsal.Extract(ctx, b.DB, path)
 }
 
-func (b Bridged) SendIndexes(ctx context.Context, w io.Writer) error {
+func (b Bridge) SendIndexes(ctx context.Context, w io.Writer) error {
 	return b.DB.Catalog.Send(ctx, w)
 }
 
-func (b Bridged) WarmUp(ctx context.Context, indexes io.Reader, passed bool) any {
+func (b Bridge) WarmUp(ctx context.Context, indexes io.Reader, passed bool) any {
 	return warmUp(ctx, b.DB, indexes, passed)
 }
 
-func (b Bridged) OpenProjection(name string) (any, error) {
+func (b Bridge) OpenProjection(name string) (any, error) {
 	s, err := feed.OpenProjection(b.DB, name)
 	return s, savepoint.Outward(err)
 }
 
-func (b Bridged) LeaveRollbacks()  { migration.LeaveRollbacks(b.DB) }
-func (b Bridged) SuccessorFailed() { migration.SuccessorFailed(b.DB) }
+func (b Bridge) LeaveRollbacks()  { migration.LeaveRollbacks(b.DB) }
+func (b Bridge) SuccessorFailed() { migration.SuccessorFailed(b.DB) }
 
-func (b Bridged) Probe(notes map[string][]byte, register func() error) ([]repair.PreviousKind, error) {
+func (b Bridge) Probe(notes map[string][]byte, register func() error) ([]repair.PreviousKind, error) {
 	return registration.Probe(b.DB, notes, register)
 }
 
-func (b Bridged) LackedUnused(ctx context.Context, notes map[string][]byte) map[string][]string {
+func (b Bridge) LackedUnused(ctx context.Context, notes map[string][]byte) map[string][]string {
 	return registration.LackedUnused(ctx, b.DB, notes)
 }
 
-func (b Bridged) SetHandoverError(err error) {
+func (b Bridge) SetHandoverError(err error) {
 	b.DB.Health.SetSocketError("handover", "no new release can take over", err)
 }
 
 // The methods of bridge.Inspection.
 
-func (b Bridged) Head(ctx context.Context, kind, id string) (any, uint64, error) {
+func (b Bridge) Head(ctx context.Context, kind, id string) (any, uint64, error) {
 	return b.DB.HeadOf(ctx, kind, id)
 }
 
-func (b Bridged) DurableHead(ctx context.Context, kind, id string) (any, uint64, error) {
+func (b Bridge) DurableHead(ctx context.Context, kind, id string) (any, uint64, error) {
 	return b.DB.DurableHead(ctx, b.DB.Kinds.FindOrStub(kind), id)
 }
 
-func (b Bridged) Records(ctx context.Context, kind, id string, from uint64, fn func(uint64, *record.Envelope) bool) error {
+func (b Bridge) Records(ctx context.Context, kind, id string, from uint64, fn func(uint64, *record.Envelope) bool) error {
 	_, err := b.DB.LogOf(b.DB.Kinds.FindOrStub(kind), id).Walk(ctx, machinelog.Records(from-1, engine.All), func(e *machinelog.Entry) error {
 		return core.StopUnless(e.Err != nil || fn(e.Seq, new(*e.Record)))
 	})
 	return err
 }
 
-func (b Bridged) Outages(ctx context.Context) scheduler.Outages {
+func (b Bridge) Outages(ctx context.Context) scheduler.Outages {
 	exact, _ := b.DB.Uptime.Outages(ctx).Exact()
 	return exact
 }
 
-func (b Bridged) Deadline(ctx context.Context, kind, id string, seq uint64, fired int64) (scheduler.Deadline, error) {
+func (b Bridge) Deadline(ctx context.Context, kind, id string, seq uint64, fired int64) (scheduler.Deadline, error) {
 	return timers.PastDeadline(ctx, b.DB, b.DB.Kinds.FindOrStub(kind).At(id), seq, fired)
 }
 
-func (b Bridged) Engine() engine.Engine { return b.DB.Eng }
+func (b Bridge) Engine() engine.Engine { return b.DB.Engine }
 
 // Config returns the options that the database uses. The caller must not modify them.
-func (b Bridged) Config() *config.Options { return &b.DB.Opt }
-func (b Bridged) Store(kind string) any   { return b.DB.Kinds.StoreOf(kind) }
+func (b Bridge) Config() *config.Options { return &b.DB.Options }
+func (b Bridge) Store(kind string) any   { return b.DB.Kinds.StoreOf(kind) }
 
-func (b Bridged) MarkOutdated(kind, id string, err error) error {
+func (b Bridge) MarkOutdated(kind, id string, err error) error {
 	return b.DB.MarkOutdated(b.DB.Background, b.DB.Kinds.FindOrStub(kind), id, false, err)
 }
 
-func (b Bridged) UseArchive(o *config.Options) (err error) {
-	b.DB.Opt.Archive = o.Archive
-	if b.DB.Erasure == nil && o.KeyStore != nil { // A server decrypts its file, but not the archive.
-		b.DB.Opt.KeyStore, b.DB.Erasure = o.KeyStore, shredding.New(b.DB.Eng, o.KeyStore, false)
+func (b Bridge) UseArchive(o *config.Options) (err error) {
+	b.DB.Options.Archive = o.Archive
+	if b.DB.Shredding == nil && o.KeyStore != nil { // A server decrypts its file, but not the archive.
+		b.DB.Options.KeyStore, b.DB.Shredding = o.KeyStore, shredding.New(b.DB.Engine, o.KeyStore, false)
 	}
 	readClaim(b.DB)
-	b.DB.Outside, err = sealing.New(o.Encryption)
+	b.DB.OutsideKeys, err = sealing.New(o.Encryption)
 	return err
 }
 
 // The methods of bridge.Keep.
 
-func (Bridged) Errorf(format string, args ...any) error { return savepoint.Outwardf(format, args...) }
+func (Bridge) Errorf(format string, args ...any) error { return savepoint.Outwardf(format, args...) }
 
-func (b Bridged) Patched(kind string) *bridge.Patched { return b.DB.Kinds.Find(kind).Patched }
+func (b Bridge) Patched(kind string) *bridge.Patched { return b.DB.Kinds.Find(kind).Patched }
 
-func (b Bridged) InPlay(ctx context.Context, kind string) any {
+func (b Bridge) InPlay(ctx context.Context, kind string) any {
 	return feed.CurrentHeads(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), catalog.Filter{InPlay: true})
 }
 
-func (b Bridged) RunTimers(ctx context.Context, kind string, expire func(context.Context, string) error) error {
-	return timers.RunTimers(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), expire)
+func (b Bridge) RunTimers(ctx context.Context, kind string, expire func(context.Context, string) error) error {
+	return timers.Run(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), expire)
 }
 
-func (b Bridged) LoadStamped(ctx context.Context, kind, id string, locked func(document any, at bridge.Stamp)) (any, error) {
+func (b Bridge) LoadStamped(ctx context.Context, kind, id string, locked func(document any, at bridge.Stamp)) (any, error) {
 	var head savepoint.Head
 	err := b.DB.ReadDurable(ctx, b.DB.Kinds.FindOrStub(kind).At(id), func(m *core.Machine) error {
-		locked(m.Kind.Value(m.Live), core.StampOf(m.Seq, &m.H))
+		locked(m.Kind.Value(m.Live), core.StampOf(m.Seq, &m.Head))
 		return nil
 	}, func(h savepoint.Head) error {
 		head = h
@@ -159,7 +159,7 @@ func (b Bridged) LoadStamped(ctx context.Context, kind, id string, locked func(d
 	return head, err
 }
 
-func (b Bridged) DurableStamp(ctx context.Context, kind, id string) (bridge.Stamp, bool) {
+func (b Bridge) DurableStamp(ctx context.Context, kind, id string) (bridge.Stamp, bool) {
 	stored, h, err := b.DB.LogOf(b.DB.Kinds.FindOrStub(kind), id).ReadHead(ctx)
 	if err != nil || stored.Number == 0 {
 		return bridge.Stamp{}, false
@@ -167,7 +167,7 @@ func (b Bridged) DurableStamp(ctx context.Context, kind, id string) (bridge.Stam
 	return core.StampOf(stored.Seq, &h), true
 }
 
-func (b Bridged) Explain(ctx context.Context, kind, id string, from, to bridge.Stamp, past *graph.Past, doc []byte) bool {
+func (b Bridge) Explain(ctx context.Context, kind, id string, from, to bridge.Stamp, past *graph.Past, doc []byte) bool {
 	k := b.DB.Kinds.FindOrStub(kind)
 	paths, redacted, ok := k.Patched.Corrections.Between(id, from, to)
 	past.Redacted = ok && redacted
@@ -182,7 +182,7 @@ func (b Bridged) Explain(ctx context.Context, kind, id string, from, to bridge.S
 	return ok
 }
 
-func (b Bridged) Misfits(kind string, state []byte) []graph.Misfit {
+func (b Bridge) Misfits(kind string, state []byte) []graph.Misfit {
 	kinds, err := b.DB.Kinds.Named([]string{kind})
 	if err != nil || kinds[0].Patched == nil {
 		return nil
@@ -190,70 +190,70 @@ func (b Bridged) Misfits(kind string, state []byte) []graph.Misfit {
 	return kinds[0].Misfits(state)
 }
 
-func (b Bridged) RedactGame(ctx context.Context, kind, id string, r *bridge.Redaction) error {
+func (b Bridge) RedactGame(ctx context.Context, kind, id string, r *bridge.Redaction) error {
 	return erasure.Redact(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), id, erasure.Redaction{Game: r, Edited: map[erasure.ShownState][2][]byte{}})
 }
 
 // The methods of bridge.Views.
 
-func (b Bridged) Subscribe(kind, id string) bridge.Subscription {
+func (b Bridge) Subscribe(kind, id string) bridge.Subscription {
 	return feed.SubscribeView(b.DB, b.DB.Kinds.Find(kind), id)
 }
 
-func (b Bridged) ReadLatest(ctx context.Context, kind, id string, changes *bridge.Changes) (bridge.Latest, error) {
+func (b Bridge) ReadLatest(ctx context.Context, kind, id string, changes *bridge.Changes) (bridge.Latest, error) {
 	return feed.ReadThroughOutage(ctx, b.DB, b.DB.Kinds.Find(kind).At(id), changes)
 }
 
-func (b Bridged) Decode(kind string, encoded []byte) (any, error) {
+func (b Bridge) Decode(kind string, encoded []byte) (any, error) {
 	st, err := b.DB.Kinds.Find(kind).Decode(encoded)
 	return st, savepoint.Outward(err)
 }
 
-func (b Bridged) MayWait() error { return savepoint.Outward(b.DB.Callbacks.Check()) }
+func (b Bridge) MayWait() error { return savepoint.Outward(b.DB.Callbacks.Check()) }
 
-func (b Bridged) UnderTest(kind string) bool { return b.DB.Kinds.Find(kind).UnderTest() }
+func (b Bridge) UnderTest(kind string) bool { return b.DB.Kinds.Find(kind).UnderTest() }
 
-func (b Bridged) CheckReader(kind, id string, r *bridge.Reader, state any, call func()) {
+func (b Bridge) CheckReader(kind, id string, r *bridge.Reader, state any, call func()) {
 	feed.CheckSee(b.DB, b.DB.Kinds.Find(kind), id, r, state, call)
 }
 
 // The methods of bridge.Results.
 
-func (Bridged) CheckID(id string) error { return core.CheckID(id) }
+func (Bridge) CheckID(id string) error { return core.CheckID(id) }
 
-func (b Bridged) FinalPhases(kind string) map[string]bool { return b.DB.Kinds.Find(kind).Final }
+func (b Bridge) FinalPhases(kind string) map[string]bool { return b.DB.Kinds.Find(kind).Final }
 
-func (b Bridged) PhaseOf(kind string, state any) (string, error) {
+func (b Bridge) PhaseOf(kind string, state any) (string, error) {
 	k := b.DB.Kinds.Find(kind)
 	phase, err := k.PhaseOf(k.Value(state))
 	return phase, savepoint.Outward(err)
 }
 
-func (b Bridged) KeepsEvents(kind string) bool {
+func (b Bridge) KeepsEvents(kind string) bool {
 	return savepoint.KeepsEvents(b.DB.Kinds.Find(kind).Strategy)
 }
 
-func (b Bridged) Lives(ctx context.Context, kind, id string, from uint64) (bridge.Lives, error) {
+func (b Bridge) Lives(ctx context.Context, kind, id string, from uint64) (bridge.Lives, error) {
 	lives, err := history.LivesFrom(ctx, b.DB, b.DB.Kinds.Find(kind), id, from)
 	return lives, savepoint.Outward(err)
 }
 
-func (b Bridged) SnapshotState(ctx context.Context, kind, id string, seq uint64) (any, error) {
+func (b Bridge) SnapshotState(ctx context.Context, kind, id string, seq uint64) (any, error) {
 	st, err := history.SnapshotState(ctx, b.DB, b.DB.Kinds.Find(kind), id, seq)
 	return st, savepoint.Outward(err)
 }
 
 // The methods of bridge.Testing.
 
-func (b Bridged) VerifyAll(ctx context.Context) error {
+func (b Bridge) VerifyAll(ctx context.Context) error {
 	return b.DB.Maintainer.VerifyAll(ctx)
 }
 
-func (b Bridged) EvictAll() { b.DB.Cache.EvictAll() }
+func (b Bridge) EvictAll() { b.DB.Cache.EvictAll() }
 
-func (b Bridged) AwaitBackupAtClose() { b.DB.Backup.BePatient() }
+func (b Bridge) AwaitBackupAtClose() { b.DB.Backup.BePatient() }
 
-func (b Bridged) ScrubOnce() {
+func (b Bridge) ScrubOnce() {
 	store, _ := verification.Scrubbed(b.DB)
 	store.Rest = func(_ context.Context, d time.Duration) error {
 		if d == store.Every {
@@ -264,12 +264,12 @@ func (b Bridged) ScrubOnce() {
 	b.DB.Scrub.Run(context.Background(), store)
 }
 
-func (b Bridged) CheckNormalized(kind string) { b.DB.Kinds.Find(kind).CheckNormalized() }
-func (b Bridged) CheckAllRules(kind string)   { verification.CheckAllRules(b.DB.Kinds.Find(kind)) }
-func (b Bridged) SetLargeKind(machines int64) { b.DB.Catalog.SetLargeKind(machines) }
-func (b Bridged) FixSeed(seed *uint64)        { b.DB.FixSeed(seed) }
+func (b Bridge) CheckNormalized(kind string) { b.DB.Kinds.Find(kind).CheckNormalized() }
+func (b Bridge) CheckAllRules(kind string)   { verification.CheckAllRules(b.DB.Kinds.Find(kind)) }
+func (b Bridge) SetLargeKind(machines int64) { b.DB.Catalog.SetLargeKind(machines) }
+func (b Bridge) FixSeed(seed *uint64)        { b.DB.FixSeed(seed) }
 
-func (b Bridged) SpendDigestBudget(kind string) { b.DB.Kinds.Find(kind).SpendDigestBudget() }
+func (b Bridge) SpendDigestBudget(kind string) { b.DB.Kinds.Find(kind).SpendDigestBudget() }
 
 // The code below describes a database and its options to package protection, which checks deploys.
 
@@ -294,7 +294,7 @@ func protectionSetup(o *config.Options, path string, archiveAtURL bool) *protect
 	}
 }
 
-func (b Bridged) Protection(ctx context.Context, next *protection.Inventory) (*protection.Inventory, error) {
+func (b Bridge) Protection(ctx context.Context, next *protection.Inventory) (*protection.Inventory, error) {
 	db := b.DB
 	if db.Closed.Load() {
 		return nil, savepoint.ErrClosed
@@ -302,9 +302,9 @@ func (b Bridged) Protection(ctx context.Context, next *protection.Inventory) (*p
 	ctx, cancel := db.Tasks.Bind(ctx)
 	defer cancel(nil)
 	return protection.Describe(ctx, &protection.Running{
-		Setup: protectionSetup(&db.Opt, db.Path, db.Backup.HoldsArchive()), ID: db.Report.Identity.ID,
+		Setup: protectionSetup(&db.Options, db.Path, db.Backup.HoldsArchive()), ID: db.OpenReport.Identity.ID,
 		Engine: rehearsal.SealedEngine(db), File: db.FileEngine(), Notes: db.Notes,
-		Backup: db.Backup, Mirrors: db.Mirrors, Sealing: db.Outside, LastSegment: func(ctx context.Context, machine string) (protection.Segment, bool) {
+		Backup: db.Backup, Mirrors: db.Mirrors, Sealing: db.OutsideKeys, LastSegment: func(ctx context.Context, machine string) (protection.Segment, bool) {
 			return lastSegment(ctx, db, machine)
 		},
 	}, next)

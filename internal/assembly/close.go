@@ -25,12 +25,12 @@ func closeEngine(ctx context.Context, db *core.DB, leaving *succession.Leaving) 
 		db.Catalog.FileClosed("")
 		behind := db.Backup.Finish(ctx)
 		db.Backup.Leave()
-		return errors.Join(db.Eng.Close(), behind)
+		return errors.Join(db.Engine.Close(), behind)
 	}
 	if file := db.FileEngine(); file != nil {
 		file.KeepSpace()
 	}
-	err := db.Eng.Close()
+	err := db.Engine.Close()
 	db.Catalog.FileClosed(headsSum(db))
 	if leaving.Released != nil {
 		leaving.Released()
@@ -123,7 +123,7 @@ func Shutdown(ctx context.Context, db *core.DB) error {
 	}
 	db.Tasks.Stop(task.BeforeNotes)
 	closeCatalog(ctx, db, leaving != nil)
-	db.Mirrors.Close(ctx, db.Committing)
+	db.Mirrors.Close(ctx, db.CommitContext)
 	db.Tasks.Stop(task.BeforeEngine)
 	db.Cache.Close()
 	ended := make(chan error, 1)

@@ -24,20 +24,20 @@ type warmStart struct {
 // catalog sends, and may be nil. States are prepared only if the rehearsal has passed.
 func warmUp(ctx context.Context, db *core.DB, indexes io.Reader, passed bool) *warmStart {
 	w := &warmStart{kinds: map[string]*core.Kind{}, advised: db.Catalog.Advised()}
-	if m, _ := extract.ReadManifest(ctx, db.Eng); m != nil && passed && !db.Opt.Cache.Off {
+	if m, _ := extract.ReadManifest(ctx, db.Engine); m != nil && passed && !db.Options.Cache.Off {
 		room := db.Cache.Room() / 2
 		for _, k := range db.Kinds.All() {
-			if len(m.Unsteady[k.Stored]) > 0 {
+			if len(m.Unsteady[k.StoredName]) > 0 {
 				continue
 			}
 			adoptable := false
 			err := parallel.Contain(func() error {
-				ids, err := rehearsal.IdsToRehearse(ctx, db, k, false, false)
+				ids, err := rehearsal.IDs(ctx, db, k, false, false)
 				adoptable = db.PrepareStates(ctx, k, ids, &room)
 				return err
 			})
 			if err == nil && adoptable {
-				w.kinds[k.Stored] = k
+				w.kinds[k.StoredName] = k
 			}
 		}
 	}
@@ -56,7 +56,7 @@ func inherit(ctx context.Context, db *core.DB) {
 	}
 	lifecycleOf(db).warm, w.kinds = w.kinds, nil
 	db.Catalog.MarkAdvised(w.advised...)
-	if w.indexes != nil && db.Report.Clean && db.Catalog.Inherit(ctx, w.indexes, headsSum(db)) {
+	if w.indexes != nil && db.OpenReport.Clean && db.Catalog.Inherit(ctx, w.indexes, headsSum(db)) {
 		db.FileEngine().TrustHeads()
 	}
 }
@@ -71,8 +71,8 @@ func headsSum(db *core.DB) string {
 
 // adoptPrepared gives a kind that is being registered the states that were prepared for it.
 func adoptPrepared(db *core.DB, k *core.Kind) {
-	rehearsed := lifecycleOf(db).warm[k.Stored]
-	delete(lifecycleOf(db).warm, k.Stored)
+	rehearsed := lifecycleOf(db).warm[k.StoredName]
+	delete(lifecycleOf(db).warm, k.StoredName)
 	if rehearsed == nil || len(rehearsed.Mismatches(k)) > 0 {
 		return
 	}

@@ -26,7 +26,7 @@ func Rekey(ctx context.Context, db *core.DB) ([]engine.KeyUse, error) {
 		}
 		use, err := r.Rekey(ctx)
 		if err == nil {
-			err = db.Outside.Renew()
+			err = db.OutsideKeys.Renew()
 		}
 		if err == nil && file != nil {
 			err = db.Backup.AwaitRelease(ctx, db.Notes, file)
@@ -40,7 +40,7 @@ func keyedEngine(ctx context.Context, db *core.DB, doing string, call func(engin
 	if db.Closed.Load() {
 		return nil, savepoint.ErrClosed
 	}
-	r, ok := contract.As[engine.Rekeyer](db.Eng)
+	r, ok := contract.As[engine.Rekeyer](db.Engine)
 	if !ok {
 		return nil, savepoint.Outwardf("%s %s: %w: the engine does not support encryption", doing, db.Path, savepoint.ErrUnsupported)
 	}

@@ -35,14 +35,14 @@ func openEngine(ctx context.Context, db *core.DB) error {
 		return savepoint.Outwardf("open %s: %w", db.Path, err)
 	}
 	switch {
-	case db.Opt.Engine != nil:
-		db.Eng = contract.New(db.Opt.Engine)
+	case db.Options.Engine != nil:
+		db.Engine = contract.New(db.Options.Engine)
 		if db.FileEngine() != nil {
 			limitHeap(db)
 		}
 	case db.Path == savepoint.Memory:
-		db.Eng = memory.New()
-		if b := &db.Opt.Backup; b.Target != nil || b.Directory != "" || b.URL != "" { // Tests often share a server's options, so this is no error.
+		db.Engine = memory.New()
+		if b := &db.Options.Backup; b.Target != nil || b.Directory != "" || b.URL != "" { // Tests often share a server's options, so this is no error.
 			db.Log.Warn("Options.Backup is ignored for a database in Memory: only a file has a continuous backup")
 		}
 	case db.Path == "":
@@ -50,11 +50,11 @@ func openEngine(ctx context.Context, db *core.DB) error {
 	default:
 		limitHeap(db)
 		subscriber := db.Backup.Subscriber()
-		e, err := core.OpenFileWithin(ctx, db.Path, db.Opt, subscriber)
+		e, err := core.OpenFileWithin(ctx, db.Path, db.Options, subscriber)
 		if err != nil {
 			return savepoint.Outward(err)
 		}
-		db.Eng = e
+		db.Engine = e
 	}
 	return nil
 }
@@ -62,7 +62,7 @@ func openEngine(ctx context.Context, db *core.DB) error {
 // limitHeap keeps the checkpoints of a file from exhausting a small container. After a crash, the
 // first of them starts while the file is being opened.
 func limitHeap(db *core.DB) {
-	if db.Opt.ReadOnly {
+	if db.Options.ReadOnly {
 		return
 	}
 	if limit := budget.LimitHeap(); limit > 0 {
@@ -73,9 +73,9 @@ func limitHeap(db *core.DB) {
 // encryptMachines wraps the engine in the layer that encrypts machines of erasable kinds. It does
 // nothing without a key store.
 func encryptMachines(db *core.DB, path string) {
-	if db.Opt.KeyStore != nil {
-		db.Erasure = shredding.New(db.Eng, db.Opt.KeyStore, db.Opt.Engine == nil && path != savepoint.Memory)
-		db.Eng = db.Erasure
+	if db.Options.KeyStore != nil {
+		db.Shredding = shredding.New(db.Engine, db.Options.KeyStore, db.Options.Engine == nil && path != savepoint.Memory)
+		db.Engine = db.Shredding
 	}
 }
 
@@ -89,20 +89,20 @@ func findArchive(db *core.DB) (a beside.Archive, used bool) {
 		return a, false
 	}
 	a = db.File.Archive()
-	db.Opt.SetDefaultArchive(a.Beside)
-	return a, db.Opt.Archive == archive.Dir(a.Dir())
+	db.Options.SetDefaultArchive(a.Beside)
+	return a, db.Options.Archive == archive.Dir(a.Dir())
 }
 
 // prepareSideFiles sets the default archive, and reports what could be lost next to the file. The
 // file must be locked, because its previous owner may create an archive until then.
 func prepareSideFiles(db *core.DB) {
-	if !db.HasFile() || db.Opt.ReadOnly {
+	if !db.HasFile() || db.Options.ReadOnly {
 		return
 	}
-	named := db.Opt.Archive != nil
+	named := db.Options.Archive != nil
 	a, used := findArchive(db)
-	if used || db.Opt.Archive == nil {
-		fills := !named && db.Opt.Archives()
+	if used || db.Options.Archive == nil {
+		fills := !named && db.Options.Archives()
 		if err := a.Connect(fills); err != nil {
 			db.Log.Warn("cannot link to the archive, so an earlier release or a command with the file's other path may not find it", "archive", a.Dir(), "error", err)
 		}
@@ -130,7 +130,7 @@ func warnOfMount(db *core.DB, what string) {
 // locateOutside sets db.backup, and the key store, the archive and the backup's target that the
 // options name by URL. It restores the file if it is missing.
 func locateOutside(ctx context.Context, db *core.DB) error {
-	o := &db.Opt
+	o := &db.Options
 	if o.KeyStore != nil {
 		o.KeyStoreURL = ""
 	}
@@ -148,33 +148,33 @@ func locateOutside(ctx context.Context, db *core.DB) error {
 // joinOutside checks that the open file may continue its backup, and finds out which data outside
 // the file belongs to it.
 func joinOutside(ctx context.Context, db *core.DB) (err error) {
-	id := &db.Report.Identity
-	if id.Backup && db.Report.ReadOnly == nil && db.Writable() == nil {
+	id := &db.OpenReport.Identity
+	if id.Backup && db.OpenReport.ReadOnly == nil && db.Writable() == nil {
 		db.Projections.RecordRestore(db.Background)
 		offsite.NoteChosen(db.Background, db.Notes, id.Left)
 	}
-	file := offsite.File{ID: id.ID, History: engine.History{Eras: db.Eras, Last: db.LastPos}, Chosen: id.Made}
-	if db.Opt.AcceptLostPages || db.Opt.AdoptCopy {
+	file := offsite.File{ID: id.ID, History: engine.History{Eras: db.Eras, Last: db.PosAtOpen}, Chosen: id.Made}
+	if db.Options.AcceptLostPages || db.Options.AdoptCopy {
 		file.Chosen = time.Now()
 	}
 	if err := db.Backup.Join(ctx, db.Notes, file); err != nil {
 		return err
 	}
-	if db.Opt.Archive != nil || len(db.Opt.Mirrors) > 0 {
-		if db.Outside, err = sealing.New(db.Opt.Encryption); err != nil {
+	if db.Options.Archive != nil || len(db.Options.Mirrors) > 0 {
+		if db.OutsideKeys, err = sealing.New(db.Options.Encryption); err != nil {
 			return err
 		}
 	}
 	readClaim(db)
-	if !db.Opt.ReadOnly && db.Opt.Engine == nil && !bridge.IsScratch(ctx) {
+	if !db.Options.ReadOnly && db.Options.Engine == nil && !bridge.IsScratch(ctx) {
 		warnOfCopy(db)
 		db.Backup.CheckRecorded(db.Background, db.Notes)
 	}
-	if file, ok := contract.As[interface{ VacuumAtRest(int64, func()) }](db.Eng); ok && db.Opt.Engine == nil && !db.File.Mounted() {
-		file.VacuumAtRest(db.Opt.BackupRate, db.ClaimNewFile)
+	if file, ok := contract.As[interface{ VacuumAtRest(int64, func()) }](db.Engine); ok && db.Options.Engine == nil && !db.File.Mounted() {
+		file.VacuumAtRest(db.Options.BackupRate, db.ClaimNewFile)
 	}
-	db.Mirrors, err = mirrors.Open(db.Background, db.Opt.Mirrors, mirrors.Env{
-		Notes: db.Notes, Claim: &db.Claim.Claim, Seal: db.SealSnapshot, Writable: db.Writable, ReadOnly: db.Opt.ReadOnly, OnlyUser: db.Opt.OnlyUser,
+	db.Mirrors, err = mirrors.Open(db.Background, db.Options.Mirrors, mirrors.Env{
+		Notes: db.Notes, Claim: &db.Claim.Claim, Seal: db.SealSnapshot, Writable: db.Writable, ReadOnly: db.Options.ReadOnly, OnlyUser: db.Options.OnlyUser,
 	})
 	db.Sources = openSources(db)
 	return err
@@ -182,20 +182,20 @@ func joinOutside(ctx context.Context, db *core.DB) (err error) {
 
 // readClaim sets db.claim, if the database keeps data in a key store, an archive or a mirror.
 func readClaim(db *core.DB) {
-	db.Claim.OnlyUser = db.Opt.OnlyUser
-	if db.Opt.KeyStore == nil && db.Opt.Archive == nil && len(db.Opt.Mirrors) == 0 {
+	db.Claim.OnlyUser = db.Options.OnlyUser
+	if db.Options.KeyStore == nil && db.Options.Archive == nil && len(db.Options.Mirrors) == 0 {
 		return
 	}
 	ctx := db.Background
 	opening := ownership.Opening{
-		ReadOnly:  db.Opt.ReadOnly,
+		ReadOnly:  db.Options.ReadOnly,
 		Inherited: func() ([4]byte, bool) { return db.Backup.InheritedTag(ctx, db.Notes) },
 		HasMachines: func() (found bool, err error) {
-			err = db.Eng.Scan(ctx, "", "", 1, func(string, engine.Head) error { found = true; return nil })
+			err = db.Engine.Scan(ctx, "", "", 1, func(string, engine.Head) error { found = true; return nil })
 			return found, err
 		},
 	}
-	if db.Opt.Engine == nil && db.Path != savepoint.Memory {
+	if db.Options.Engine == nil && db.Path != savepoint.Memory {
 		opening.Place = ownership.PlaceOf(db.Path)
 	}
 	err := db.Claim.Load(ctx, db.Notes, opening)
@@ -212,7 +212,7 @@ func readClaim(db *core.DB) {
 // warnOfCopy logs a warning if purges leave data for a database that this one was copied from. A
 // moved disk can count as a copy, and its operator would otherwise find out only from a purge.
 func warnOfCopy(db *core.DB) {
-	if db.Claim.IsCopy() && !db.Opt.OnlyUser {
+	if db.Claim.IsCopy() && !db.Options.OnlyUser {
 		db.Log.Warn("this file counts as a copy, so purges of the original's erasable games fail, and others may leave archived records and mirrored snapshots: "+
 			"if no other database needs them, as after moving a disk, set Options.OnlyUser (OUTSIDE_ONLY_USER=true) and repeat those purges",
 			"file", db.Path, "original", db.Claim.Other)
@@ -221,8 +221,8 @@ func warnOfCopy(db *core.DB) {
 
 // claimKeys tells the erasure layer, if there is one, which keys belong to this database.
 func claimKeys(db *core.DB) {
-	if db.Erasure != nil {
-		db.Erasure.SetKeyOwner(shredding.Owner{Tag: db.Claim.Tag, CheckForeignDelete: db.Claim.MayBelongToOthers})
+	if db.Shredding != nil {
+		db.Shredding.SetKeyOwner(shredding.Owner{Tag: db.Claim.Tag, CheckForeignDelete: db.Claim.MayBelongToOthers})
 	}
 }
 
@@ -234,16 +234,16 @@ func openSources(db *core.DB) (all []core.Source) {
 		all = append(all, m)
 	}
 	open := func(path string) (engine.Engine, error) {
-		return core.OpenFile(path, &config.Options{ReadOnly: true, Encryption: db.Opt.Encryption}, nil)
+		return core.OpenFile(path, &config.Options{ReadOnly: true, Encryption: db.Options.Encryption}, nil)
 	}
-	if s := db.Backup.Source(open, db.Erasure); s != nil {
+	if s := db.Backup.Source(open, db.Shredding); s != nil {
 		all = append(all, s)
 	}
 	return all
 }
 
-// OpenContext opens a database and starts its services.
-func OpenContext(ctx context.Context, path string, opts *config.Options, doc savepoint.PublicDoc) (*core.DB, error) {
+// Open opens a database and starts its services.
+func Open(ctx context.Context, path string, opts *config.Options, doc savepoint.PublicDoc) (*core.DB, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
@@ -254,7 +254,7 @@ func OpenContext(ctx context.Context, path string, opts *config.Options, doc sav
 	}
 	opt.AcceptLostFields, opt.AcceptLossOf = accepted.All, accepted.Named
 	db := core.New(path, opt, upcalls{}, doc)
-	if db.Opt.ReadOnly { // Otherwise prepareSideFiles does it.
+	if db.Options.ReadOnly { // Otherwise prepareSideFiles does it.
 		findArchive(db)
 	}
 	if err := openEngine(ctx, db); err != nil {
@@ -271,13 +271,13 @@ func OpenContext(ctx context.Context, path string, opts *config.Options, doc sav
 	if err != nil {
 		db.Tasks.Stop(task.BeforeEngine)
 		db.Backup.Leave()
-		if db.Opt.Engine == nil { // the caller closes its own engine
-			err = errors.Join(err, db.Eng.Close())
+		if db.Options.Engine == nil { // the caller closes its own engine
+			err = errors.Join(err, db.Engine.Close())
 		}
 		db.FlushLog(context.Background())
 		return nil, savepoint.Outwardf("open %s: %w", path, err)
 	}
-	db.Owner, _ = contract.As[engine.Owner](db.Eng)
+	db.Owner, _ = contract.As[engine.Owner](db.Engine)
 	openServices(db)
 	inherit(ctx, db)
 	db.Start()
@@ -285,7 +285,7 @@ func OpenContext(ctx context.Context, path string, opts *config.Options, doc sav
 	warnIgnoredOptions(ctx, db, opts)
 	startServices(db)
 	abort := func() { _ = Close(db) } // It would only repeat that the backup is behind.
-	if err := db.Backup.AwaitFirstCopy(ctx, &db.Report, abort); err != nil {
+	if err := db.Backup.AwaitFirstCopy(ctx, &db.OpenReport, abort); err != nil {
 		return nil, savepoint.Outwardf("open %s: %w", path, err)
 	}
 	return db, nil

@@ -21,9 +21,9 @@ func warnIgnoredOptions(ctx context.Context, db *core.DB, o *config.Options) {
 		return
 	}
 	_, scrubs := verification.Scrubbed(db)
-	_, vacuums := contract.As[engine.Vacuumer](db.Eng)
-	_, backsUp := contract.As[engine.Backuper](db.Eng)
-	_, reportsCrashes := contract.As[engine.Reporter](db.Eng)
+	_, vacuums := contract.As[engine.Vacuumer](db.Engine)
+	_, backsUp := contract.As[engine.Backuper](db.Engine)
+	_, reportsCrashes := contract.As[engine.Reporter](db.Engine)
 	const (
 		opensFile = "it applies to a file that Open opens; remove it, and see the engine's own options"
 		noScrub   = "corruption is found only when the data is read; use the checks of the engine's storage"
@@ -50,10 +50,10 @@ func warnIgnoredOptions(ctx context.Context, db *core.DB, o *config.Options) {
 			db.Log.Warn("Options." + option.name + " has no effect with this engine: " + option.effect)
 		}
 	}
-	if o.ScrubEvery == 0 && !scrubs && (db.Owner != nil || db.Opt.Shared) {
+	if o.ScrubEvery == 0 && !scrubs && (db.Owner != nil || db.Options.Shared) {
 		db.Log.Info("this engine has no scrubs: " + noScrub)
 	}
-	if db.Opt.Shared && len(o.Hooks) > 0 {
+	if db.Options.Shared && len(o.Hooks) > 0 {
 		db.Log.Warn("with Options.Shared, hooks see only the writes of this process: use package project to see all writes")
 	}
 	if moved, _ := erasure.CameFromFile(ctx, db); moved && !o.OnlyUser { // Purge asks again, and reports an error.
@@ -63,11 +63,11 @@ func warnIgnoredOptions(ctx context.Context, db *core.DB, o *config.Options) {
 
 // warnSharedTimers logs how Options.Shared weakens the timers of a kind.
 func warnSharedTimers(db *core.DB, k *core.Kind) {
-	if !db.Opt.Shared || db.Opt.ReadOnly || k.Untyped() {
+	if !db.Options.Shared || db.Options.ReadOnly || k.Untyped() {
 		return
 	}
 	late := "a minute"
-	if _, feeds := contract.As[engine.Feeder](db.Eng); feeds && savepoint.KeepsEvents(k.Strategy) {
+	if _, feeds := contract.As[engine.Feeder](db.Engine); feeds && savepoint.KeepsEvents(k.Strategy) {
 		late = "a second"
 	}
 	db.Log.Warn("with Options.Shared, DB.Health does not notice if no server runs timers, and the timers that other servers set are seen up to "+late+" late: call RunTimers on every server", "kind", k.Name)

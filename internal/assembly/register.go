@@ -13,21 +13,21 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
 
-// RegisterKind implements Register. It returns the kind's *Store: the result of newStore, unless the
+// Register implements Register. It returns the kind's *Store: the result of newStore, unless the
 // kind has been registered before.
-func RegisterKind(db *core.DB, spec *core.KindSpec, newStore func(*core.Kind) any) (store any, err error) {
+func Register(db *core.DB, spec *core.KindSpec, newStore func(*core.Kind) any) (store any, err error) {
 	if db.Closed.Load() {
 		return nil, savepoint.ErrClosed
 	}
 	k, problems := core.NewKind(spec)
-	return Register(db, k, problems, newStore(k))
+	return register(db, k, problems, newStore(k))
 }
 
-// Register registers the kind k and returns its *Store. That is s, unless the kind has been
+// register registers the kind k and returns its *Store. That is s, unless the kind has been
 // registered before, in which case it is the earlier Store.
-func Register(db *core.DB, k *core.Kind, problems []string, s any) (store any, err error) {
+func register(db *core.DB, k *core.Kind, problems []string, s any) (store any, err error) {
 	defer func() { registration.NoteRejected(db, k.Name, err) }()
-	problems = append(problems, k.SetDefaults(&db.Opt)...)
+	problems = append(problems, k.SetDefaults(&db.Options)...)
 	if len(problems) > 0 {
 		sort.Strings(problems)
 		return nil, &savepoint.KindError{Kind: k.Name, Problems: problems}
@@ -60,8 +60,8 @@ func Register(db *core.DB, k *core.Kind, problems []string, s any) (store any, e
 		_ = db.Uptime.Load(db.Background) // RunTimers tries again.
 		warnSharedTimers(db, k)
 	}
-	if k.Erasable && db.Erasure != nil {
-		db.Erasure.MakeErasable(k.Stored)
+	if k.Erasable && db.Shredding != nil {
+		db.Shredding.MakeErasable(k.StoredName)
 	}
 	db.RegisteredPatched(k, k)
 	addToCatalog(db, k)
@@ -72,7 +72,7 @@ func Register(db *core.DB, k *core.Kind, problems []string, s any) (store any, e
 	if k.IsNew {
 		registration.WarnIfNew(db, k)
 	}
-	jobs := db.Maintainer.Register(k.Catalog, verification.Maintained{DB: db, Kind: k})
+	jobs := db.Maintainer.Register(k.Catalog, verification.Machines{DB: db, Kind: k})
 	mayHaveNewerPhases := k.RolledBack || (k.Fields.Waiver != nil && feed.ListedByState(k))
 	if mayHaveNewerPhases && db.Writable() == nil {
 		if err := jobs.CorrectPhases(db.Background); err != nil {
@@ -81,7 +81,7 @@ func Register(db *core.DB, k *core.Kind, problems []string, s any) (store any, e
 	}
 	migration.NoteRelease(db, k)
 	feed.StartStaleChecks(k)
-	retention.AddToRetention(db, k)
+	retention.Register(db, k)
 	jobs.Start()
 	if k.Tails != nil {
 		k.Tails.Start()

@@ -25,7 +25,7 @@ import (
 
 // Repair executes the repairs of the command-line tool, whether the tool has opened the file or
 // has asked a server through the admin socket.
-func (b Bridged) Repair(ctx context.Context, q repair.Request) (r repair.Result, err error) {
+func (b Bridge) Repair(ctx context.Context, q repair.Request) (r repair.Result, err error) {
 	defer savepoint.Guard("a repair", &err) // An operator's slip must not end the server.
 	switch q.Op {
 	case repair.RecoverAll:
@@ -74,7 +74,7 @@ func repairMachine(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Req
 		}
 		return recovery.SetFields(ctx, db, k, q)
 	case repair.Recover:
-		r.Recover, err = recovery.RecoverMachine(ctx, db, k, q.ID, recovery.RecoverOptions{To: repairPoint(q.Point), Partial: q.Partial,
+		r.Recover, err = recovery.Recover(ctx, db, k, q.ID, recovery.Options{To: repairPoint(q.Point), Partial: q.Partial,
 			TakeBack: q.TakeBack, IfSeq: q.IfSeq, DryRun: q.DryRun, Reason: q.Reason, Actor: q.Actor})
 	case repair.Fork:
 		var h savepoint.Head
@@ -85,9 +85,9 @@ func repairMachine(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Req
 		if err := erasure.CheckGame(ctx, db, k, q.ID, q.Game); err != nil {
 			return r, err
 		}
-		err = erasure.Redact(ctx, db, k, q.ID, erasure.Redaction{Seqs: q.Seqs, Fn: func(rec *savepoint.AnyRecord) error { return clearRecord(rec, &q.Redaction) }})
+		err = erasure.Redact(ctx, db, k, q.ID, erasure.Redaction{Seqs: q.Seqs, Edit: func(rec *savepoint.AnyRecord) error { return clearRecord(rec, &q.Redaction) }})
 	case repair.Purge:
-		err = erasure.PurgeCompletely(ctx, db, k, q.ID, q.Game)
+		err = erasure.Purge(ctx, db, k, q.ID, q.Game)
 	default:
 		err = fmt.Errorf("%w: the server does not know the repair %.60q: upgrade it, or stop it first", savepoint.ErrUnsupported, q.Op)
 	}
@@ -127,7 +127,7 @@ func repairAll(ctx context.Context, db *core.DB, q *repair.Request) (r repair.Re
 		}
 	}
 	if q.Writes() {
-		found, err := recovery.RecoverAll(ctx, db, recovery.RecoverAllOptions{DryRun: true, Workers: 1})
+		found, err := recovery.RecoverAll(ctx, db, recovery.AllOptions{DryRun: true, Workers: 1})
 		if err != nil {
 			return r, err
 		}
@@ -138,7 +138,7 @@ func repairAll(ctx context.Context, db *core.DB, q *repair.Request) (r repair.Re
 		}
 	}
 	// One worker leaves the other processors to the players.
-	rep, err := recovery.RecoverAll(ctx, db, recovery.RecoverAllOptions{Partial: q.Partial, DryRun: q.DryRun, Workers: 1})
+	rep, err := recovery.RecoverAll(ctx, db, recovery.AllOptions{Partial: q.Partial, DryRun: q.DryRun, Workers: 1})
 	if err == nil {
 		r.RecoverAll = *rep
 	}

@@ -16,7 +16,7 @@ import (
 // lookUpSegment answers repair.Segment. It decrypts the segment, as the admin socket does with
 // everything that it serves.
 func lookUpSegment(ctx context.Context, db *core.DB, q *repair.Request) (*archive.Segment, error) {
-	if db.Opt.Archive == nil {
+	if db.Options.Archive == nil {
 		return nil, fmt.Errorf("%w: the server has no archive", savepoint.ErrNotFound)
 	}
 	u := history.Unarchiver{DB: db, Kind: db.Kinds.FindOrStub(q.Kind), ID: q.ID}

@@ -40,14 +40,14 @@ func startServices(db *core.DB) {
 	logCrash(db)
 	db.Tasks.Start(task.Task{Name: "look for unregistered kinds", After: registerWithin, Run: func(ctx context.Context) error { return registration.WarnUnregistered(ctx, db) },
 		Failure: "the kinds in the database cannot be listed, so the check for machines of unregistered kinds was skipped"})
-	if store, ok := verification.Scrubbed(db); ok && db.Opt.ScrubEvery > 0 {
+	if store, ok := verification.Scrubbed(db); ok && db.Options.ScrubEvery > 0 {
 		db.Tasks.Go("scrub the file", func(ctx context.Context) { db.Scrub.Run(ctx, store) })
 	}
-	if db.Opt.VacuumAtOpen > 0 {
+	if db.Options.VacuumAtOpen > 0 {
 		db.Tasks.Start(task.Task{Name: "vacuum", Run: func(ctx context.Context) error { return vacuumAtOpen(ctx, db) }, Failure: "vacuum at open failed; the file is unchanged"})
 	}
 	resumeRekey(db)
-	file, _ := contract.As[engine.Backuper](db.Eng)
+	file, _ := contract.As[engine.Backuper](db.Engine)
 	db.Backup.Start(file)
 	serveAdmin(db)
 	if db.Owner != nil {
@@ -56,13 +56,13 @@ func startServices(db *core.DB) {
 	if site := db.Backup.Site(); site != nil {
 		db.Tasks.Go("watch the backup's lease", func(ctx context.Context) { stopWhenLost(ctx, db, site) })
 	}
-	if l, ok := contract.As[engine.Listener](db.Eng); ok {
+	if l, ok := contract.As[engine.Listener](db.Engine); ok {
 		db.Tasks.Go("listen", func(ctx context.Context) {
 			if lost := db.Notifier.Listen(ctx, l, db.Log.With("path", db.Path)); lost != nil {
 				db.StopAndWakeReaders(lost)
 			}
 		})
-	} else if db.Opt.Shared {
+	} else if db.Options.Shared {
 		db.Tasks.Go("poll", db.Notifier.Poll)
 	}
 }
@@ -73,33 +73,33 @@ const registerWithin = time.Minute
 // openCatalog creates the database's catalog.
 func openCatalog(db *core.DB) {
 	db.Catalog = catalog.New(catalog.Env{
-		Engine: db.Eng, Notes: db.Notes, Commits: &db.Storing,
+		Engine: db.Engine, Notes: db.Notes, Commits: &db.CommitLock,
 		Writable: db.Writable, Closed: db.Closed.Load,
-		Tasks: db.Tasks, Callbacks: db.Callbacks, Log: db.Log, Now: db.Opt.Now,
-		ReadOnly: db.Opt.ReadOnly, OthersWrite: feed.OthersWrite(db),
+		Tasks: db.Tasks, Callbacks: db.Callbacks, Log: db.Log, Now: db.Options.Now,
+		ReadOnly: db.Options.ReadOnly, OthersWrite: feed.OthersWrite(db),
 	})
 }
 
 // addToCatalog gives a kind its catalog.
 func addToCatalog(db *core.DB, k *core.Kind) {
 	k.Catalog = db.Catalog.Register(catalog.Schema{
-		Name: k.Name, Stored: k.Stored, Number: k.Number, Version: k.Packed, Final: k.Final, FinalAsStored: k.AsStored, Upcasts: k.Upcasts,
-		Phases: k.Phases, Labels: k.Labels != nil, KeepsEvents: savepoint.KeepsEvents(k.Strategy), Untyped: k.Untyped(), IsNew: k.IsNew,
-	}, feed.Cataloged{DB: db, Kind: k})
+		Name: k.Name, Stored: k.StoredName, Number: k.Number, Version: k.PackedVersion, Final: k.Final, FinalAsStored: k.FinalAsStored, Upcasts: k.Upcasts,
+		Phases: k.HasPhase, Labels: k.Labels != nil, KeepsEvents: savepoint.KeepsEvents(k.Strategy), Untyped: k.Untyped(), IsNew: k.IsNew,
+	}, feed.Machines{DB: db, Kind: k})
 }
 
 // addToTails gives a kind its tails.Keeper, if it needs one.
 func addToTails(db *core.DB, k *core.Kind) {
-	if db.StoresTails(k) && !db.Opt.ReadOnly {
-		k.Tails = tails.New(tails.Env{Catalog: db.Catalog, Kind: k.Catalog, OpenedAt: db.LastPos, Machines: closing.Closing{DB: db, Kind: k}})
+	if db.StoresTails(k) && !db.Options.ReadOnly {
+		k.Tails = tails.New(tails.Env{Catalog: db.Catalog, Kind: k.Catalog, OpenedAt: db.PosAtOpen, Machines: closing.Machines{DB: db, Kind: k}})
 	}
 }
 
 // openMaintainer sets db.maintainer.
 func openMaintainer(db *core.DB) {
-	o := &db.Opt
+	o := &db.Options
 	db.Maintainer = maintain.New(maintain.Env{
-		Catalog: db.Catalog, OpenedAt: db.LastPos, Crashed: !db.Report.Clean, Repairs: o.RecoverPartial,
+		Catalog: db.Catalog, OpenedAt: db.PosAtOpen, Crashed: !db.OpenReport.Clean, Repairs: o.RecoverPartial,
 		Verify:     !o.NoVerify && !o.ReadOnly,
 		CheckCrash: !o.NoRecoverAll && !o.ReadOnly && db.Owner == nil, // A database server does not crash together with this process.
 	})
@@ -108,10 +108,10 @@ func openMaintainer(db *core.DB) {
 // openRetainer sets db.retainer.
 func openRetainer(db *core.DB) {
 	env := retainer.Env{
-		Catalog: db.Catalog, Projections: db.Projections, Every: db.Opt.RetainEvery, Shared: db.Opt.Shared,
+		Catalog: db.Catalog, Projections: db.Projections, Every: db.Options.RetainEvery, Shared: db.Options.Shared,
 		Gone: func(err error) bool { return errors.Is(err, savepoint.ErrNotFound) },
 
-		Purges: max(1, db.Opt.Queue/4), DeletesKeys: db.Opt.KeyStore != nil || db.Opt.KeyStoreURL != "",
+		Purges: max(1, db.Options.Queue/4), DeletesKeys: db.Options.KeyStore != nil || db.Options.KeyStoreURL != "",
 		// A purge empties the journal while all writes wait, so do most of that in advance.
 		BeforePurges: func(ctx context.Context) {
 			if file := db.FileEngine(); file != nil {
@@ -119,7 +119,7 @@ func openRetainer(db *core.DB) {
 			}
 		},
 	}
-	if db.Opt.VacuumAtPurge {
+	if db.Options.VacuumAtPurge {
 		env.Vacuum = func(ctx context.Context) error { return erasure.VacuumPurged(ctx, db) }
 	}
 	db.Retainer = retainer.New(env)
@@ -127,17 +127,17 @@ func openRetainer(db *core.DB) {
 
 // openUptime sets db.uptime.
 func openUptime(db *core.DB) {
-	records, _ := contract.As[engine.Querier](db.Eng)
+	records, _ := contract.As[engine.Querier](db.Engine)
 	db.Uptime = scheduler.NewUptime(scheduler.UptimeEnv{
-		Records: records, Opened: engine.History{Eras: db.Eras, Last: db.LastPos}, Notes: db.Notes, Tasks: db.Tasks,
-		Now: db.Opt.Now, Writable: db.Writable, ReadOnly: db.Opt.ReadOnly, Shared: db.Opt.Shared, Crashed: !db.Report.Clean,
+		Records: records, Opened: engine.History{Eras: db.Eras, Last: db.PosAtOpen}, Notes: db.Notes, Tasks: db.Tasks,
+		Now: db.Options.Now, Writable: db.Writable, ReadOnly: db.Options.ReadOnly, Shared: db.Options.Shared, Crashed: !db.OpenReport.Clean,
 	})
 }
 
 // openProjections sets db.projections.
 func openProjections(db *core.DB) {
 	db.Projections = projection.New(projection.Env{
-		Notes: db.Notes, Tasks: db.Tasks, Shared: db.Opt.Shared, RetainUnread: db.Opt.RetainUnread,
+		Notes: db.Notes, Tasks: db.Tasks, Shared: db.Options.Shared, RetainUnread: db.Options.RetainUnread,
 		Position: func(ctx context.Context, name string) (uint64, error) {
 			pos, err := feed.StoredPos(ctx, db, name)
 			if _, foreign := errors.AsType[*savepoint.HistoryError](err); foreign || notes.IsCorrupt(err) {
@@ -149,7 +149,7 @@ func openProjections(db *core.DB) {
 			return feed.SavePosWith(ctx, db, name, pos, store)
 		},
 		Last: func(ctx context.Context) (uint64, error) {
-			reader, err := feed.NewFeedReader(db)
+			reader, err := feed.NewReader(db)
 			if err != nil {
 				return 0, nil // Without a feed, there is nothing to read.
 			}
@@ -163,16 +163,16 @@ func openProjections(db *core.DB) {
 // logCrash logs a warning if the previous process did not close the database.
 func logCrash(db *core.DB) {
 	var opened time.Time
-	if db.Opt.WallClock { // The engine does not use Options.Now.
-		opened = db.Report.Identity.Left
+	if db.Options.WallClock { // The engine does not use Options.Now.
+		opened = db.OpenReport.Identity.Left
 	}
 	db.Uptime.LogCrash(db.Background, db.Path, opened)
 }
 
 // vacuumAtOpen runs Vacuum if the free space reaches the threshold in Options.VacuumAtOpen.
 func vacuumAtOpen(ctx context.Context, db *core.DB) error {
-	size, err := db.Eng.Size(ctx)
-	if err != nil || size.FileFree < minVacuumed || float64(size.FileFree) < db.Opt.VacuumAtOpen*float64(size.FileBytes) {
+	size, err := db.Engine.Size(ctx)
+	if err != nil || size.FileFree < minVacuumed || float64(size.FileFree) < db.Options.VacuumAtOpen*float64(size.FileBytes) {
 		return nil
 	}
 	_, err = db.Vacuum(ctx)
@@ -185,7 +185,7 @@ const minVacuumed = 4 << 20
 // encryptedFile returns the database's file if it is encrypted and was opened for writing, and nil
 // otherwise.
 func encryptedFile(db *core.DB) boltbridge.File {
-	if db.Opt.Encryption == nil || db.Opt.ReadOnly || db.Report.ReadOnly != nil {
+	if db.Options.Encryption == nil || db.Options.ReadOnly || db.OpenReport.ReadOnly != nil {
 		return nil
 	}
 	return db.FileEngine()

@@ -40,7 +40,7 @@ func Stage(ctx context.Context, db *core.DB, o config.Options, fn func(staged *c
 		err = errors.Join(err, Shutdown(context.WithoutCancel(ctx), staged))
 	}
 	if err != nil {
-		if size, _ := db.Eng.Size(context.Background()); db.Report.Created && size.Machines == 0 {
+		if size, _ := db.Engine.Size(context.Background()); db.OpenReport.Created && size.Machines == 0 {
 			_ = closeWith(db, func() error { return os.Remove(path) }) // an empty file does no harm
 		}
 		return err
@@ -70,7 +70,7 @@ func openCopy(ctx context.Context, db *core.DB, path string, o config.Options) (
 		return nil, err
 	}
 	o.Admin = false
-	staged, err := OpenContext(bridge.WithScratch(context.Background()), path, &o, db.Doc)
+	staged, err := Open(bridge.WithScratch(context.Background()), path, &o, db.Doc)
 	if err != nil {
 		return nil, err
 	}

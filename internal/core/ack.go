@@ -61,8 +61,8 @@ func resolvedAck(h savepoint.Head) *Ack {
 	return a
 }
 
-// Refused returns an Ack that is resolved with an error.
-func Refused(err error) *Ack {
+// RefusedAck returns an Ack that is resolved with an error.
+func RefusedAck(err error) *Ack {
 	a := &Ack{err: savepoint.Outward(err)}
 	a.done.Store(resolvedDone)
 	return a
@@ -151,7 +151,7 @@ func token(key string, seq uint64, digest record.Digest) string {
 
 // digestAfter returns the value that later proves whether a write was stored: the digest of the
 // machine's records after the write, taken from its head h. It is zero for a write that adds no
-// record. A purge uses purgeDigest instead.
+// record. A purge uses PurgeDigest instead.
 func digestAfter(w *engine.Write, h *record.Head) record.Digest {
 	if w.Expect == w.Seq {
 		return record.Digest{}
@@ -251,7 +251,7 @@ type Ack struct {
 	digest record.Digest // identifies the write in its token; see digestAfter
 	op     Op
 	again  bool       // another process changed the machine, so the write may be retried
-	stage  queueStage // used only with an engineTimeout
+	stage  queueStage // used only with an EngineTimeout
 
 	repeated bool            // the entire result comes from of, an earlier write with the same Key
 	told     atomic.Bool     // a call has returned err, through this Ack or one that shares its outcome

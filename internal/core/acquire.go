@@ -60,7 +60,7 @@ type Address struct {
 // holds the machine's lock, it returns the machine with the lock held. Otherwise it returns nil,
 // and the caller must use acquire. now is a recent clock reading.
 func (db *DB) acquireLive(a Address, now time.Time) *Machine {
-	if db.Owner != nil || db.Opt.Shared || db.Cache.opt.Off {
+	if db.Owner != nil || db.Options.Shared || db.Cache.opt.Off {
 		return nil
 	}
 	var m *Machine
@@ -143,7 +143,7 @@ func (db *DB) Acquire(ctx context.Context, a Address, who *callback.Waiter) (*Ma
 		m.Forget()
 	}
 	// compareHead skips a machine with queued writes, so it may lack another process's writes.
-	mayBeStale := db.Opt.Shared && !m.idle() && m.Known && !m.failed.Load()
+	mayBeStale := db.Options.Shared && !m.idle() && m.Known && !m.failed.Load()
 	m.compared = !mayBeStale
 	if err := db.compareHead(ctx, m); err != nil {
 		db.Release(m)
@@ -239,7 +239,7 @@ func (db *DB) lockMachine(ctx context.Context, a Address, who *callback.Waiter) 
 // process has written to the machine. It does nothing if the machine has queued writes, or if
 // Options.Shared is not set, in which case no other process writes.
 func (db *DB) compareHead(ctx context.Context, m *Machine) error {
-	if !db.Opt.Shared || !m.Known || !m.idle() || m.failed.Load() {
+	if !db.Options.Shared || !m.Known || !m.idle() || m.failed.Load() {
 		return nil
 	}
 	start := db.Timeout.Now()
@@ -303,7 +303,7 @@ func (db *DB) load(ctx context.Context, m *Machine) error {
 		db.Metrics.secondHits.Add(1)
 		if applied, err := m.replayLive(); err == nil {
 			if applied > 0 {
-				db.checkReplay(ctx, m.Kind.At(m.ID), m.Live, &m.H, applied-1, m.Seq)
+				db.checkReplay(ctx, m.Kind.At(m.ID), m.Live, &m.Head, applied-1, m.Seq)
 			}
 			return nil
 		}

@@ -55,7 +55,7 @@ func (k *Kind) ModifiedSince(before []byte, value any) (field string, modified b
 // changedField returns the name of the field that differs between two encoded states, or "" if it
 // cannot be determined.
 func changedField(k *Kind, before, after []byte) string {
-	t := k.State
+	t := k.StateType
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}

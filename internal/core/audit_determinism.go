@@ -62,7 +62,7 @@ func (k *Kind) MarkNondeterministic(t *EventType) bool {
 // NondeterministicEvents returns the events whose Apply this process has found to be
 // nondeterministic.
 func (k *Kind) NondeterministicEvents() (names []string) {
-	for name, t := range k.Types {
+	for name, t := range k.Events {
 		if t.again.unsteady.Load() {
 			names = append(names, name)
 		}
@@ -107,7 +107,7 @@ type appliedEvent struct {
 // needed: for a second run, which tests that Apply is deterministic, or for the outcome of an Apply
 // that is known not to be. Otherwise it returns nil.
 func (d *Draft) stateBefore(t *EventType) []byte {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	if t.again.unsteady.Load() {
 		if !savepoint.KeepsEvents(k.Strategy) {
 			return nil
@@ -118,7 +118,7 @@ func (d *Draft) stateBefore(t *EventType) []byte {
 	if !k.roundTrips(d.Value()) { // A second run would start from a different state.
 		return nil
 	}
-	return k.EncodeOrNil(d.M.Live)
+	return k.EncodeOrNil(d.Machine.Live)
 }
 
 // sampleSecondRun reports whether the next event of type t is to get a second run, and if so counts
@@ -127,8 +127,8 @@ func (d *Draft) sampleSecondRun(t *EventType) bool {
 	if t.again.made.Load() >= sampling.SecondRuns {
 		return false
 	}
-	mayBeReplayed := savepoint.KeepsEvents(d.M.Kind.Strategy) || d.state.unsaved
-	tooLarge := len(d.M.encoded.state) > sampling.MaxSecondRun
+	mayBeReplayed := savepoint.KeepsEvents(d.Machine.Kind.Strategy) || d.state.unsaved
+	tooLarge := len(d.Machine.encoded.state) > sampling.MaxSecondRun
 	if !mayBeReplayed || tooLarge {
 		return false
 	}
@@ -142,7 +142,7 @@ func (d *Draft) sampleSecondRun(t *EventType) bool {
 // first tested event of each type, unless it takes more than maxKeptEventBytes bytes. A later call
 // applies that event once more, when laterRunDelay has passed.
 func (d *Draft) runAgain(t *EventType, before []byte) {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	r := &t.again
 	if kept := r.kept.Load(); kept != nil && time.Since(kept.at) >= laterRunDelay {
 		if r.kept.CompareAndSwap(kept, nil) { // Only one write runs it.
@@ -154,11 +154,11 @@ func (d *Draft) runAgain(t *EventType, before []byte) {
 	}
 	a := &appliedEvent{
 		typ:    t,
-		id:     d.M.ID,
+		id:     d.Machine.ID,
 		seq:    d.Seq,
 		record: bytes.Clone(d.made.records[len(d.made.records)-1]),
 		before: before,
-		after:  k.EncodeOrNil(d.M.Live),
+		after:  k.EncodeOrNil(d.Machine.Live),
 		at:     time.Now(),
 	}
 	first := r.made.Add(1) == 1
@@ -183,7 +183,7 @@ func applyAgain(db *DB, k *Kind, a *appliedEvent) (same bool) {
 			}
 			fails = r.applyTail(1, func(int) []byte { return a.record })
 			if fails == nil {
-				again, err = k.Encode(k.Value(r.St))
+				again, err = k.Encode(k.Value(r.State))
 			}
 			return err
 		})
@@ -213,7 +213,7 @@ func applyAgain(db *DB, k *Kind, a *appliedEvent) (same bool) {
 // for laterRunDelay to pass. It then reports whether an Apply of the kind is known to be
 // nondeterministic.
 func testKeptEvents(db *DB, k *Kind) (unsteady bool) {
-	for _, t := range k.Types {
+	for _, t := range k.Events {
 		if a := t.again.kept.Load(); a != nil {
 			applyAgain(db, k, a)
 		}
@@ -251,7 +251,7 @@ func (db *DB) reportNondeterministic(k *Kind, a *appliedEvent, again []byte, fai
 }
 
 // findNondeterministic looks for the event that makes the replays of a machine differ, by applying
-// each record twice to the same state. d and next are as in encodeProven.
+// each record twice to the same state. d and next are as in EncodeProven.
 func findNondeterministic(db *DB, m *Machine, d *Draft, next *record.Envelope) {
 	k := m.Kind
 	var records [][]byte
@@ -276,12 +276,12 @@ func findNondeterministic(db *DB, m *Machine, d *Draft, next *record.Envelope) {
 			if err := r.applyTail(1, func(int) []byte { return b }); err != nil {
 				return
 			}
-			after[i] = k.EncodeOrNil(r.St)
+			after[i] = k.EncodeOrNil(r.State)
 		}
 		state = after[0]
 		seq++
-		if r.Typ != nil && changed(k, after[0], after[1]) {
-			db.reportNondeterministic(k, &appliedEvent{typ: r.Typ, id: m.ID, seq: seq, after: after[0]}, after[1], nil)
+		if r.EventType != nil && changed(k, after[0], after[1]) {
+			db.reportNondeterministic(k, &appliedEvent{typ: r.EventType, id: m.ID, seq: seq, after: after[0]}, after[1], nil)
 			return
 		}
 	}

@@ -46,9 +46,9 @@ type eventAudit struct {
 func (db *DB) PrepareAudit(k *Kind) error {
 	k.normal.report = func(id, by string, problem error) { db.reportNotNormalized(k, id, by, problem) }
 	k.normal.shared.log = db.Log
-	k.audit.state = codec.AuditorOf(k.State)
-	for _, t := range k.Types {
-		typ := t.Typ
+	k.audit.state = codec.AuditorOf(k.StateType)
+	for _, t := range k.Events {
+		typ := t.GoType
 		if typ.Kind() == reflect.Pointer {
 			typ = typ.Elem()
 		}
@@ -63,7 +63,7 @@ func (db *DB) PrepareAudit(k *Kind) error {
 	var err error
 	db.Callbacks.Run(func() (panicked error) { // The first write reports a New that panics.
 		defer savepoint.Guard("New", &panicked)
-		value := k.Value(k.Fresh())
+		value := k.Value(k.NewState())
 		k.Initial(value)
 		err = db.auditState(k, "", value, k.stateScope())
 		return nil
@@ -81,8 +81,8 @@ func (db *DB) PrepareAudit(k *Kind) error {
 
 // hasMachines reports whether the database may contain machines of a kind.
 func (db *DB) hasMachines(k *Kind) bool {
-	found := len(k.Former) > 0
-	err := db.Eng.Scan(db.Background, k.KeyOf(""), "", 1, func(string, engine.Head) error {
+	found := len(k.FormerNames) > 0
+	err := db.Engine.Scan(db.Background, k.KeyOf(""), "", 1, func(string, engine.Head) error {
 		found = true
 		return nil
 	})
@@ -115,7 +115,7 @@ func sampleInterfaces(writes *sampling.Counter) codec.Scope {
 // would separate them. It also logs the parts of the event that would change when stored and
 // loaded. The returned scope selects what to audit in the state once the event has been applied.
 func (d *Draft) auditEvent(t *EventType, ev any) (after codec.Scope, err error) {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	a := &t.audit
 	if !t.audited {
 		return 0, nil
@@ -133,8 +133,8 @@ func (d *Draft) auditEvent(t *EventType, ev any) (after codec.Scope, err error) 
 	if scope == 0 && a.sharing == nil {
 		return after, nil
 	}
-	if t.Typ.Kind() != reflect.Pointer {
-		p := reflect.New(t.Typ)
+	if t.GoType.Kind() != reflect.Pointer {
+		p := reflect.New(t.GoType)
 		p.Elem().Set(reflect.ValueOf(ev))
 		ev = p.Interface()
 	}
@@ -144,7 +144,7 @@ func (d *Draft) auditEvent(t *EventType, ev any) (after codec.Scope, err error) 
 		}
 	}
 	if scope != 0 {
-		d.DB.reportLosses(k, d.M.ID, t, a.auditor.Audit(ev, scope))
+		d.DB.reportLosses(k, d.Machine.ID, t, a.auditor.Audit(ev, scope))
 	}
 	return after, nil
 }
@@ -153,31 +153,31 @@ func (d *Draft) auditEvent(t *EventType, ev any) (after codec.Scope, err error) 
 // audit must come first because normalizing changes the types of the values that Apply put in
 // interfaces, and clears omitted fields.
 func (d *Draft) normalizeAudited(t *EventType, scope codec.Scope, marks *codec.Marks) (elements int64, err error) {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	if scope == 0 {
-		return k.normalize(d.M.ID, t, d.Value(), marks)
+		return k.normalize(d.Machine.ID, t, d.Value(), marks)
 	}
 	defer savepoint.Guard("a method of the state", &err)
 	found := k.audit.state.Audit(d.Value(), scope)
-	if elements, err = k.normalize(d.M.ID, t, d.Value(), marks); err != nil { // Nothing is stored, so nothing is lost.
+	if elements, err = k.normalize(d.Machine.ID, t, d.Value(), marks); err != nil { // Nothing is stored, so nothing is lost.
 		return 0, err
 	}
-	d.DB.reportLosses(k, d.M.ID, nil, found)
+	d.DB.reportLosses(k, d.Machine.ID, nil, found)
 	return elements, nil
 }
 
 // EncodeAudited encodes a *S that the application has made or changed, and audits it.
 func (d *Draft) EncodeAudited(value any) ([]byte, error) {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	enc, err := k.encodeGiven(value)
 	if scope := k.stateScope(); err == nil && scope != 0 {
 		scope &= codec.Methods | codec.Omissions | sampleInterfaces(&k.audit.saves)
-		err = d.DB.auditState(k, d.M.ID, value, scope)
+		err = d.DB.auditState(k, d.Machine.ID, value, scope)
 	}
 	return enc, err
 }
 
-// encodeSaved is like encodeAudited, for the *S that was passed to Save or returned by Merge.
+// encodeSaved is like EncodeAudited, for the *S that was passed to Save or returned by Merge.
 func (d *Draft) encodeSaved(value any) ([]byte, error) {
 	enc, err := d.EncodeAudited(value)
 	if _, panicked := errors.AsType[*savepoint.PanicError](err); err != nil && !panicked {
@@ -197,7 +197,7 @@ func (e badState) Unwrap() []error { return []error{savepoint.ErrBadEvent, e.err
 // library allowed that, and such a machine may need several events to reach a decodable state
 // again.
 func (d *Draft) auditResult() error {
-	m := d.M
+	m := d.Machine
 	k := m.Kind
 	if !d.state.appended || !k.SelfCoded() {
 		return nil
@@ -208,7 +208,7 @@ func (d *Draft) auditResult() error {
 	}
 	if m.Exists() {
 		before, replayErr := m.Replayed()
-		if replayErr != nil || k.Undecodable(k.Value(before.St)) != nil {
+		if replayErr != nil || k.Undecodable(k.Value(before.State)) != nil {
 			return nil
 		}
 	}
@@ -263,7 +263,7 @@ func (k *Kind) confirmUndecodable(value any, found []codec.Finding) error {
 	}
 	f := found[i]
 	return fmt.Errorf("%s is a %v that does not survive %s and %s: %w; use a value that these methods can encode and decode, or use a nil pointer until the field has such a value",
-		pathIn(k.State, f.Path), f.Type, f.Encode, f.Decode, f.Err)
+		pathIn(k.StateType, f.Path), f.Type, f.Encode, f.Decode, f.Err)
 }
 
 // pathIn returns a path within a value of type t, such as Game.Seats[2].
@@ -333,9 +333,9 @@ func (db *DB) reportLosses(k *Kind, id string, t *EventType, found []codec.Findi
 }
 
 func describeLoss(k *Kind, t *EventType, f codec.Finding) string {
-	root, where := k.State, "the state of "+k.Name
+	root, where := k.StateType, "the state of "+k.Name
 	if t != nil {
-		root, where = t.Typ, "event "+k.Name+"/"+t.Name
+		root, where = t.GoType, "event "+k.Name+"/"+t.Name
 	}
 	path := pathIn(root, f.Path)
 	switch f.Fault {

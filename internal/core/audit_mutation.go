@@ -100,9 +100,9 @@ func (l *mutationLog) snapshot() (report.Mutations, report.Nondeterminism) {
 // rejections, and in the first rejections that involve a given Check method or Update callback.
 // Rejections with small states count toward those too.
 func (d *Draft) sampleRejected() bool {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	s := &d.state
-	size := len(d.M.encoded.state)
+	size := len(d.Machine.encoded.state)
 	sampled := k.mutations.due(sampling.Rejections.For(size), &k.mutations.rejected)
 	newCheck := s.checked != nil && sampling.NewFunctions.First(&s.checked.rejected)
 	newCallback := s.asked && sampling.NewFunctions.FirstOf(&k.mutations.rejecting, s.callback)
@@ -111,13 +111,13 @@ func (d *Draft) sampleRejected() bool {
 }
 
 // revertMutations undoes any change that the functions of a rejected write have made to the live
-// state. If sampleRejected returns false, it only marks the machine as unproven, and encodeProven
+// state. If sampleRejected returns false, it only marks the machine as unproven, and EncodeProven
 // checks the state before it is next stored.
 //
 // A change is found by comparing the live state with a replay. The encoded result of the replay is
 // cached, so that each further rejected write costs only one encoding.
 func (d *Draft) revertMutations() {
-	m := d.M
+	m := d.Machine
 	if m.Live == nil || !m.Known {
 		return
 	}
@@ -185,7 +185,7 @@ func EncodeProven(db *DB, m *Machine, d *Draft, next *record.Envelope) ([]byte, 
 }
 
 // replayedState replays a machine's records and returns the encoded result, for comparison with
-// live, the encoded live state. d and next are as in encodeProven. If the result differs from live,
+// live, the encoded live state. d and next are as in EncodeProven. If the result differs from live,
 // the replay is repeated several times to confirm it. replayedState returns nil if the replay
 // proves nothing, because it fails or an Apply is not deterministic.
 func replayedState(db *DB, m *Machine, d *Draft, next *record.Envelope, live []byte) []byte {
@@ -216,7 +216,7 @@ func replayedState(db *DB, m *Machine, d *Draft, next *record.Envelope, live []b
 	return first
 }
 
-// replayAgain replays the records that encodeProven describes, and returns the resulting *S with
+// replayAgain replays the records that EncodeProven describes, and returns the resulting *S with
 // its encoding.
 func replayAgain(m *Machine, d *Draft, next *record.Envelope) (enc []byte, value any, err error) {
 	r, err := m.Replayed()
@@ -233,7 +233,7 @@ func replayAgain(m *Machine, d *Draft, next *record.Envelope) (enc []byte, value
 			return nil, nil, err
 		}
 	}
-	value = m.Kind.Value(r.St)
+	value = m.Kind.Value(r.State)
 	enc, err = m.Kind.Encode(value)
 	return enc, value, err
 }
@@ -299,7 +299,7 @@ func (l *loan) reclaim(b borrower) {
 // so the compiler keeps it in registers.
 type borrower struct {
 	function string
-	which    any // the *eventType that has the method, the callback itself, or nil
+	which    any // the *EventType that has the method, the callback itself, or nil
 }
 
 // name returns what the function is, such as "Check of event played".
@@ -333,10 +333,10 @@ func (b borrower) String() string {
 }
 
 // lend lends the live state to functions of the kind. Whether that is compared is decided once for
-// each event or full state, by checkEvent or addState.
+// each event or full state, by checkEvent or AddState.
 func (d *Draft) lend() *loan {
 	d.NoteLent()
-	return d.DB.lend(d.M.Kind, d.M.ID, &d.M.Live, d.state.compared)
+	return d.DB.lend(d.Machine.Kind, d.Machine.ID, &d.Machine.Live, d.state.compared)
 }
 
 // NoteLent records that an application function sees the live state, so that draft.rollback checks
@@ -345,7 +345,7 @@ func (d *Draft) NoteLent() { d.state.lent = true }
 
 // checkEvent calls the Check of an event, if it has one.
 func (d *Draft) checkEvent(t *EventType, ev any) (err error) {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	d.state.compared = k.mutations.due(sampling.Events.For(d.stateSize()), &t.writes)
 	if t.checks {
 		d.state.checked = t
@@ -359,8 +359,8 @@ func (d *Draft) checkEvent(t *EventType, ev any) (err error) {
 // reclaimFromCallback ends the loan.
 func (d *Draft) lendToCallback() {
 	s := &d.state
-	k := d.M.Kind
-	if d.H.Deleted || s.loan != nil {
+	k := d.Machine.Kind
+	if d.Head.Deleted || s.loan != nil {
 		return
 	}
 	if !s.asked {
@@ -370,7 +370,7 @@ func (d *Draft) lendToCallback() {
 			s.watched = sampling.NewFunctions.FirstOf(&k.mutations.callbacks, s.callback)
 		}
 	}
-	s.loan = d.DB.lend(k, d.M.ID, &d.M.Live, s.watched)
+	s.loan = d.DB.lend(k, d.Machine.ID, &d.Machine.Live, s.watched)
 	s.lent = true
 }
 
@@ -415,7 +415,7 @@ func (db *DB) lendToDerive(k *Kind, id string, st *any, calls *derivedCalls) *lo
 
 // PhaseOfRebuilt calls Kind.Phase on a replayed state.
 func (db *DB) PhaseOfRebuilt(k *Kind, id string, st *any) (phase string, err error) {
-	if k.Phases {
+	if k.HasPhase {
 		lent := db.lendToDerive(k, id, st, &k.mutations.phases)
 		lent.to(borrower{function: "Phase"}, func() { phase, err = k.PhaseOf(k.Value(*st)) })
 	}
@@ -425,9 +425,9 @@ func (db *DB) PhaseOfRebuilt(k *Kind, id string, st *any) (phase string, err err
 // validRebuilt calls Kind.Validate on a replayed state. Every call is compared, because the state
 // may be stored next.
 func (db *DB) validRebuilt(k *Kind, id string, st *any) (err error) {
-	if k.Validates {
+	if k.HasValidate {
 		lent := db.lend(k, id, st, true)
-		lent.to(borrower{function: "Validate"}, func() { err = k.Valid(k.Value(*st)) })
+		lent.to(borrower{function: "Validate"}, func() { err = k.Validate(k.Value(*st)) })
 	}
 	return err
 }

@@ -34,13 +34,13 @@ const maxOutcomeBytes = 64 << 20
 // event, so that the event never has to be replayed. It never rejects the write: if the state
 // cannot be stored, the event is stored without it. before is the result of stateBefore.
 func (d *Draft) storeOutcome(before []byte) {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	if k.Undecodable(d.Value()) != nil {
 		return
 	}
-	d.M.CheckSkipped() // Later replays start from the encoding.
+	d.Machine.CheckSkipped() // Later replays start from the encoding.
 	enc, err := k.Encode(d.Value())
-	if err != nil || len(enc) > d.DB.Opt.MaxState {
+	if err != nil || len(enc) > d.DB.Options.MaxState {
 		return
 	}
 	d.SetEncoded(enc)
@@ -57,17 +57,17 @@ func (d *Draft) storeOutcome(before []byte) {
 		d.snaps.outcome.Before, _ = SumState(k, before) // The digest is optional.
 	}
 	if err := d.Snapshot(record.TagNondeterministic, tagsFor(record.TagNondeterministic)); err != nil {
-		d.DB.Log.Warn("cannot take a snapshot after a nondeterministic event: only the event is stored, so a replay may produce a different state", "kind", k.Name, "id", d.M.ID, "error", err)
+		d.DB.Log.Warn("cannot take a snapshot after a nondeterministic event: only the event is stored, so a replay may produce a different state", "kind", k.Name, "id", d.Machine.ID, "error", err)
 	}
 }
 
 // storedOutcome returns the Outcome of the stored snapshot at the draft's seq, for a snapshot that
 // replaces it for the given reason. It returns nil if that snapshot is missing or corrupt.
 func (d *Draft) storedOutcome(ctx context.Context, reason string) (*record.Outcome, error) {
-	if err := d.M.AwaitQueued(ctx); err != nil {
+	if err := d.Machine.AwaitQueued(ctx); err != nil {
 		return nil, err
 	}
-	old, err := d.DB.LogOf(d.M.Kind, d.M.ID).Snapshot(ctx, d.Seq)
+	old, err := d.DB.LogOf(d.Machine.Kind, d.Machine.ID).Snapshot(ctx, d.Seq)
 	if errors.Is(err, savepoint.ErrUnavailable) {
 		return nil, err
 	}
@@ -85,8 +85,8 @@ func (d *Draft) outcome(tags []string) record.Outcome {
 	switch {
 	case d.snaps.outcome != nil:
 		return *d.snaps.outcome
-	case d.M.dependsOn == record.TagNondeterministic && IsOutcome(tags): // See machine.rescue.
-		return record.Outcome{Events: d.M.Kind.NondeterministicEvents()}
+	case d.Machine.dependsOn == record.TagNondeterministic && IsOutcome(tags): // See machine.rescue.
+		return record.Outcome{Events: d.Machine.Kind.NondeterministicEvents()}
 	}
 	return record.Outcome{}
 }
@@ -96,7 +96,7 @@ func (d *Draft) outcome(tags []string) record.Outcome {
 // previous snapshot from the write. Each snapshot then replaces the one before it, so that at least
 // the final state is stored.
 func (d *Draft) makeRoomForOutcome(size int) bool {
-	limits := d.DB.Eng.Limits()
+	limits := d.DB.Engine.Limits()
 	most := int64(maxOutcomeBytes)
 	if limits.MaxStep > 0 {
 		most = min(most, int64(limits.MaxStep)/2)
@@ -108,15 +108,15 @@ func (d *Draft) makeRoomForOutcome(size int) bool {
 		return itemsFit && bytesFit
 	}
 	n := len(d.snaps.made)
-	hasPrevious := n > 0 && d.snaps.made[n-1].Seq > d.M.Seq // after one of the draft's own records
+	hasPrevious := n > 0 && d.snaps.made[n-1].Seq > d.Machine.Seq // after one of the draft's own records
 	tooMany := limits.MaxItems > 0 && n > limits.MaxItems/8
 	if hasPrevious && (tooMany || !fits(most)) {
 		last := d.snaps.made[n-1]
 		d.snaps.made = d.snaps.made[:n-1]
 		d.made.size -= int64(len(last.Bytes))
-		d.H.Snapshot = d.M.H.Snapshot
-		if d.M.snaps != nil {
-			d.M.snaps = d.M.snaps.Without(last.Seq)
+		d.Head.Snapshot = d.Machine.Head.Snapshot
+		if d.Machine.snaps != nil {
+			d.Machine.snaps = d.Machine.snaps.Without(last.Seq)
 		}
 	}
 	if limits.MaxStep > 0 {
@@ -136,7 +136,7 @@ func (m *Machine) rescue() {
 		return
 	}
 	m.rescued = known
-	if !m.written || m.Seq == m.H.Snapshot || k.Undecodable(k.Value(m.Live)) != nil {
+	if !m.written || m.Seq == m.Head.Snapshot || k.Undecodable(k.Value(m.Live)) != nil {
 		return
 	}
 	if enc := k.EncodeOrNil(m.Live); enc != nil {

@@ -290,7 +290,7 @@ func (s *eventSharing) warn(k *Kind, t *EventType, id, path string) {
 	s.suspect.Store(true)
 	if log := k.normal.shared.log; log != nil {
 		log.Warn(fmt.Sprintf("Apply of %s/%s sets %s to %s, so from now on that memory is copied after each such event: %s",
-			k.Name, t.Name, pathIn(k.State, path), sharedCause, sharedRemedy), "kind", k.Name, "id", id)
+			k.Name, t.Name, pathIn(k.StateType, path), sharedCause, sharedRemedy), "kind", k.Name, "id", id)
 	}
 }
 
@@ -327,7 +327,7 @@ func (m *Machine) separateFromReplay(db *DB, replayed any, live []byte) bool {
 	if k.normal.shared.missed.Swap(true) {
 		return true
 	}
-	for _, t := range k.Types {
+	for _, t := range k.Events {
 		t.sharing.mu.Lock()
 		t.sharing.probeAlways()
 		t.sharing.mu.Unlock()
@@ -335,7 +335,7 @@ func (m *Machine) separateFromReplay(db *DB, replayed any, live []byte) bool {
 	k.determinism.unsteady.Store(true)
 	k.determinism.types.Add(1)
 	text := fmt.Sprintf("an Apply of %s has set %s to %s, so machines may have changed each other: %s",
-		k.Name, pathIn(k.State, path), sharedCause, sharedRemedy)
+		k.Name, pathIn(k.StateType, path), sharedCause, sharedRemedy)
 	db.Log.Error(text, "kind", k.Name, "id", m.ID)
 	db.Metrics.losses.add(text)
 	return true

@@ -16,10 +16,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
-// cache holds the machines in memory. Its lock guards the cache's bookkeeping. Using a cached
+// Cache holds the machines in memory. Its lock guards the cache's bookkeeping. Using a cached
 // machine does not take that lock, and only sets slot.used. No goroutine waits for a machine's lock
 // while holding the cache's lock.
-type cache struct {
+type Cache struct {
 	opt   config.CacheOptions
 	limit int64 // limit on size: CacheOptions.Bytes minus GC headroom
 	start time.Time
@@ -54,15 +54,15 @@ type slot struct {
 	same  *Machine // the next one with the same hash; guarded by the tablePart
 }
 
-func newCache(o config.CacheOptions, keepSums func([]*Machine, bool)) *cache {
-	return &cache{opt: o, limit: withoutGarbage(o.Bytes), start: time.Now(), keepSums: keepSums,
+func newCache(o config.CacheOptions, keepSums func([]*Machine, bool)) *Cache {
+	return &Cache{opt: o, limit: withoutGarbage(o.Bytes), start: time.Now(), keepSums: keepSums,
 		trimPauses: pace.Backoff{First: firstTrim, Max: lastTrim}}
 }
 
 // Room returns how many bytes the cached machines may use. The state digests that are kept for
 // evicted machines (see lateSums) count against the cache's limit. They count for at most an eighth
 // of the limit, because evicting a machine to make room may add another digest.
-func (c *cache) Room() int64 { return c.limit - min(c.late.Load()*lateBytes, c.limit/8) }
+func (c *Cache) Room() int64 { return c.limit - min(c.late.Load()*lateBytes, c.limit/8) }
 
 // withoutGarbage returns how many bytes of live data fit in a memory budget of the given size. The
 // rest of the budget is needed for garbage, which the garbage collector lets grow in proportion to
@@ -79,7 +79,7 @@ func withoutGarbage(bytes int64) int64 {
 
 // unlock releases c.mu, and then passes the machines in c.left, which were evicted under the lock,
 // to c.keepSums. swept reports whether the caller is sweep.
-func (c *cache) unlock(swept bool) {
+func (c *Cache) unlock(swept bool) {
 	left := c.left
 	c.left = nil
 	if len(left) > 0 {
@@ -94,22 +94,22 @@ func (c *cache) unlock(swept bool) {
 
 // AwaitLeaving waits until c.keepSums has finished with the evicted machines, or ctx is done. Until
 // then, such a machine is neither in the cache nor in lateSums, so Close would miss its digest.
-func (c *cache) AwaitLeaving(ctx context.Context) {
+func (c *Cache) AwaitLeaving(ctx context.Context) {
 	for c.leaving.Load() > 0 && ctx.Err() == nil {
 		_ = pace.Rest(ctx, time.Millisecond)
 	}
 }
 
 // at converts a time to the form used in slot.used.
-func (c *cache) at(t time.Time) int64 { return int64(t.Sub(c.start)) }
+func (c *Cache) at(t time.Time) int64 { return int64(t.Sub(c.start)) }
 
 // outlived reports whether the machine has been unused for longer than the TTL.
-func (c *cache) outlived(m *Machine, now int64) bool {
+func (c *Cache) outlived(m *Machine, now int64) bool {
 	return c.opt.TTL > 0 && now-m.slot.used.Load() > int64(c.opt.TTL)
 }
 
 // get returns the machine, creating an entry if it is not in memory, and marks it as used.
-func (c *cache) get(k *Kind, id string) *Machine {
+func (c *Cache) get(k *Kind, id string) *Machine {
 	now := c.at(time.Now())
 	if m := k.machines.find(id); m != nil && !c.outlived(m, now) {
 		m.use(now)
@@ -141,7 +141,7 @@ func (c *cache) get(k *Kind, id string) *Machine {
 }
 
 // sweep evicts expired machines. It reschedules itself as long as any machines are in memory.
-func (c *cache) sweep() {
+func (c *Cache) sweep() {
 	c.mu.Lock()
 	defer c.unlock(true)
 	c.expire(math.MaxInt)
@@ -152,7 +152,7 @@ func (c *cache) sweep() {
 }
 
 // Close stops the cache's timers.
-func (c *cache) Close() {
+func (c *Cache) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
@@ -168,17 +168,17 @@ func (c *cache) Close() {
 }
 
 // count returns the number of machines. c.mu is held.
-func (c *cache) count() int { return len(c.live.all) + len(c.encoded.all) }
+func (c *Cache) count() int { return len(c.live.all) + len(c.encoded.all) }
 
 // Machines returns all machines in memory, those with a decoded state first.
-func (c *cache) Machines() []*Machine {
+func (c *Cache) Machines() []*Machine {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Concat(c.live.all, c.encoded.all)
 }
 
 // remove removes a machine from the cache. The caller has already set m.gone.
-func (c *cache) remove(m *Machine) {
+func (c *Cache) remove(m *Machine) {
 	c.mu.Lock()
 	c.drop(m)
 	c.mu.Unlock()
@@ -186,7 +186,7 @@ func (c *cache) remove(m *Machine) {
 
 // drop removes m from its level and from its kind's table, and subtracts its size from the totals.
 // c.mu is held.
-func (c *cache) drop(m *Machine) {
+func (c *Cache) drop(m *Machine) {
 	if m.slot.level == nil {
 		return
 	}
@@ -199,7 +199,7 @@ func (c *cache) drop(m *Machine) {
 }
 
 // resize updates the size of a machine after a use, and evicts machines if necessary.
-func (c *cache) resize(m *Machine, size machineSize) {
+func (c *Cache) resize(m *Machine, size machineSize) {
 	c.mu.Lock()
 	defer c.unlock(false)
 	if m.slot.level == nil {
@@ -220,7 +220,7 @@ const (
 // trimLater schedules a call of enforceBounds after a pause, if the cache exceeds its limits now.
 // Machines with queued writes cannot be evicted yet, and without this timer they would stay until
 // the database is used again. c.mu is held.
-func (c *cache) trimLater() {
+func (c *Cache) trimLater() {
 	if c.trimmer != nil || c.closed {
 		return
 	}
@@ -240,7 +240,7 @@ func (c *cache) trimLater() {
 }
 
 // withinBounds reports whether the cache is within the limits of its CacheOptions. c.mu is held.
-func (c *cache) withinBounds() bool {
+func (c *Cache) withinBounds() bool {
 	if c.opt.Off {
 		return c.count() == 0
 	}
@@ -251,7 +251,7 @@ func (c *cache) withinBounds() bool {
 
 // setSize records the new size of m and updates the totals. It moves m to c.live if m has a decoded
 // state, and to c.encoded otherwise. c.mu is held.
-func (c *cache) setSize(m *Machine, size machineSize) {
+func (c *Cache) setSize(m *Machine, size machineSize) {
 	old := m.slot.size
 	if size == old {
 		return
@@ -271,7 +271,7 @@ func (c *cache) setSize(m *Machine, size machineSize) {
 
 // enforceBounds demotes and evicts machines, least recently used first, until the cache is within
 // its limits or no more machines can be removed. c.mu is held.
-func (c *cache) enforceBounds() {
+func (c *Cache) enforceBounds() {
 	c.trimEnded()
 	if c.opt.TTL > 0 {
 		c.expire(16) // A caller is waiting, so leave the rest to sweep.
@@ -289,7 +289,7 @@ func (c *cache) enforceBounds() {
 
 // expire evicts machines that have been unused for longer than the TTL, up to the given number.
 // c.mu is held.
-func (c *cache) expire(most int) {
+func (c *Cache) expire(most int) {
 	now := c.at(time.Now())
 	old := now - int64(c.opt.TTL)
 	for _, l := range []*level{&c.live, &c.encoded} {
@@ -308,7 +308,7 @@ func (c *cache) expire(most int) {
 }
 
 // EvictAll evicts every machine that is not in use.
-func (c *cache) EvictAll() {
+func (c *Cache) EvictAll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	never := func() bool { return false }
@@ -318,7 +318,7 @@ func (c *cache) EvictAll() {
 }
 
 // EvictUnwritten evicts the machines with the given IDs, unless they are in use or have been played.
-func (c *cache) EvictUnwritten(k *Kind, ids []string) {
+func (c *Cache) EvictUnwritten(k *Kind, ids []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, id := range ids {
@@ -340,7 +340,7 @@ var maxBusy = threshold.New("savepoint.maxBusy", 64, 1)
 
 // shrink calls remove for the machines of a level, least recently used first, until done returns
 // true. A machine that cannot be removed is in use, so it is marked as used now.
-func (c *cache) shrink(l *level, remove func(*Machine) bool, done func() bool) {
+func (c *Cache) shrink(l *level, remove func(*Machine) bool, done func() bool) {
 	for busy := 0; busy < maxBusy && !done(); {
 		m := l.oldest()
 		if m == nil {
@@ -355,7 +355,7 @@ func (c *cache) shrink(l *level, remove func(*Machine) bool, done func() bool) {
 }
 
 // evict removes a machine if it is not in use and all its writes are durable. c.mu is held.
-func (c *cache) evict(m *Machine) bool {
+func (c *Cache) evict(m *Machine) bool {
 	if !m.tryAcquire() {
 		return false
 	}
@@ -364,7 +364,7 @@ func (c *cache) evict(m *Machine) bool {
 }
 
 // evictLocked is like evict, for a caller that holds the machine's lock.
-func (c *cache) evictLocked(m *Machine) bool {
+func (c *Cache) evictLocked(m *Machine) bool {
 	if !m.idle() || m.doubt.Load() { // A failed machine can be evicted: it must be reloaded anyway.
 		return false
 	}
@@ -381,7 +381,7 @@ func (c *cache) evictLocked(m *Machine) bool {
 }
 
 // demote drops the decoded state of a machine that is not in use. c.mu is held.
-func (c *cache) demote(m *Machine) bool {
+func (c *Cache) demote(m *Machine) bool {
 	if !m.tryAcquire() {
 		return false
 	}

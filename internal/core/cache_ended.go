@@ -55,7 +55,7 @@ func (s *endedSet) remove(m *Machine) {
 
 // addEnded records that m has ended, and evicts the machines that ended longest ago. justEnded is
 // false if m had already ended when it was loaded.
-func (c *cache) addEnded(m *Machine, justEnded bool) {
+func (c *Cache) addEnded(m *Machine, justEnded bool) {
 	c.mu.Lock()
 	defer c.unlock(false)
 	if m.slot.level == nil {
@@ -71,7 +71,7 @@ func (c *cache) addEnded(m *Machine, justEnded bool) {
 
 // trimEnded reduces c.ended.recent to its last keptEnded machines. Busy machines are left to the
 // next call. c.mu is held.
-func (c *cache) trimEnded() {
+func (c *Cache) trimEnded() {
 	next := c.ended.recent.Front()
 	for busy := 0; busy < maxBusy && c.ended.recent.Len()-busy > keptEnded; {
 		m := next.Value.(*Machine)
@@ -83,7 +83,7 @@ func (c *cache) trimEnded() {
 }
 
 // sweepEndedLater schedules sweepEnded, if it may have something to do. c.mu is held.
-func (c *cache) sweepEndedLater() {
+func (c *Cache) sweepEndedLater() {
 	expires := c.opt.TTL > 0 && len(c.ended.all) > 0
 	if expires && c.ended.sweeper == nil && !c.closed {
 		c.ended.sweeper = time.AfterFunc(endedTTL/4, c.sweepEnded)
@@ -91,7 +91,7 @@ func (c *cache) sweepEndedLater() {
 }
 
 // sweepEnded evicts the ended machines that have been unused for longer than endedTTL.
-func (c *cache) sweepEnded() {
+func (c *Cache) sweepEnded() {
 	c.mu.Lock()
 	defer c.unlock(false)
 	c.ended.sweeper = nil
@@ -110,7 +110,7 @@ func (c *cache) sweepEnded() {
 // displaceEnded calls removeEnded for a machine that others have displaced from c.ended.recent.
 // Bounding their memory matters more than its snapshot at Close. If m is busy, displaceEnded does
 // nothing and returns false. c.mu is held.
-func (c *cache) displaceEnded(m *Machine) bool {
+func (c *Cache) displaceEnded(m *Machine) bool {
 	if !m.tryAcquire() {
 		return false
 	}
@@ -120,7 +120,7 @@ func (c *cache) displaceEnded(m *Machine) bool {
 
 // expireEnded removes a machine that has outlived endedTTL from c.ended, and evicts it unless it
 // has a reason to stay. If m is busy, it does nothing. c.mu is held.
-func (c *cache) expireEnded(m *Machine) {
+func (c *Cache) expireEnded(m *Machine) {
 	if !m.tryAcquire() {
 		return
 	}
@@ -136,8 +136,8 @@ func (c *cache) expireEnded(m *Machine) {
 // removeEnded removes a locked machine from c.ended, and evicts it unless it has a reason to stay.
 // The cache's other limits then apply. If the eviction has to wait for writes to become durable,
 // removeEnded does nothing and returns false. c.mu is held.
-func (c *cache) removeEnded(m *Machine) bool {
-	inPlay := m.Known && !m.Kind.Ended(&m.H)
+func (c *Cache) removeEnded(m *Machine) bool {
+	inPlay := m.Known && !m.Kind.Ended(&m.Head)
 	unstored := m.failed.Load() || m.doubt.Load() // Flush and Close have to report that.
 	if inPlay || unstored {
 		c.ended.remove(m)

@@ -93,18 +93,18 @@ func TestCache_Default(t *testing.T) {
 // latest record, unless the application has set Options.Now.
 func TestDB_TimeOfRecords(t *testing.T) {
 	early := time.Now().Add(-time.Hour)
-	db := &DB{Opt: (*config.Options)(nil).WithDefaults()}
+	db := &DB{Options: (*config.Options)(nil).WithDefaults()}
 	m := &Machine{}
 	now, err := db.timeOfRecords(m, early)
 	require.NoError(t, err)
 	assert.Equal(t, early.UnixMicro(), now, "one reading is used for the entire write")
-	m.H.Updated = early.UnixMicro() + 1
+	m.Head.Updated = early.UnixMicro() + 1
 	now, err = db.timeOfRecords(m, early)
 	require.NoError(t, err)
-	assert.Greater(t, now, m.H.Updated)
+	assert.Greater(t, now, m.Head.Updated)
 
 	fixed := time.Date(2001, 2, 3, 4, 5, 6, 0, time.UTC)
-	db = &DB{Opt: (&config.Options{Now: func() time.Time { return fixed }}).WithDefaults()}
+	db = &DB{Options: (&config.Options{Now: func() time.Time { return fixed }}).WithDefaults()}
 	now, err = db.timeOfRecords(m, time.Now())
 	require.NoError(t, err)
 	assert.Equal(t, fixed.UnixMicro(), now)
@@ -128,7 +128,7 @@ func TestMachine_CommitterHasOneLine(t *testing.T) {
 // TestCache_CountsLateDigests checks that the digests kept for evicted machines count against the
 // cache's limit, but never take most of it.
 func TestCache_CountsLateDigests(t *testing.T) {
-	db := &DB{Cache: &cache{limit: 80 * lateBytes}}
+	db := &DB{Cache: &Cache{limit: 80 * lateBytes}}
 	for n := range int64(20) {
 		db.keepSums(nil, false)
 		assert.Equal(t, max(80-n, 70)*lateBytes, db.Cache.Room())

@@ -27,7 +27,7 @@ func (m *Machine) dueAtClose() bool {
 	if !m.Known || m.failed.Load() || !m.Exists() {
 		return false
 	}
-	if m.Kind.Upcasts(m.H.Version) {
+	if m.Kind.Upcasts(m.Head.Version) {
 		return false
 	}
 	return m.snapshotAtClose() || m.SumAtClose()
@@ -37,8 +37,8 @@ func (m *Machine) dueAtClose() bool {
 func (m *Machine) snapshotAtClose() bool {
 	k := m.Kind
 	wanted := savepoint.ByPolicy(k.Strategy) && k.policy.OnClose == savepoint.On
-	hasNewRecords := m.written && m.Seq > m.H.Snapshot
-	return wanted && hasNewRecords && k.CanSnapshot(&m.H) // An import writes records of other versions too.
+	hasNewRecords := m.written && m.Seq > m.Head.Snapshot
+	return wanted && hasNewRecords && k.CanSnapshot(&m.Head) // An import writes records of other versions too.
 }
 
 // SumAtClose reports whether Close has to store a digest of the machine's state. That includes a
@@ -46,7 +46,7 @@ func (m *Machine) snapshotAtClose() bool {
 // Such a machine is skipped if the application's type lacks some of the stored fields.
 func (m *Machine) SumAtClose() bool {
 	loadedWithLoss := !m.written && m.Kind.Fields.Lossy
-	return !loadedWithLoss && HeadNeedsSum(m.Kind, m.Seq, &m.H)
+	return !loadedWithLoss && HeadNeedsSum(m.Kind, m.Seq, &m.Head)
 }
 
 // EachDueAtClose calls fn for each cached machine that has unsaved writes, or lacks its closing
@@ -78,11 +78,11 @@ func (db *DB) StoreAtClose(ctx context.Context, machines []*Machine) error {
 		}
 		return db.Write(ctx, m.Kind.At(m.ID), OpFlush, savepoint.DefaultWriteOptions, func(d *Draft) error {
 			switch {
-			case !d.M.Exists():
+			case !d.Machine.Exists():
 				return nil
-			case d.M.snapshotAtClose():
+			case d.Machine.snapshotAtClose():
 				return d.ClosingSnapshot(ctx)
-			case d.M.SumAtClose():
+			case d.Machine.SumAtClose():
 				return d.EncodeState()
 			}
 			return nil

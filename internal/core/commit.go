@@ -65,7 +65,7 @@ type commitEnv struct {
 	// machineOf returns the kind and ID of the machine with the given engine key.
 	machineOf func(key string) (kind, id string, ok bool)
 
-	timeout *engineTimeout // may be nil
+	timeout *EngineTimeout // may be nil
 }
 
 // commitState is the part of a machine that the committer updates. Its fields are atomic, because

@@ -12,13 +12,13 @@ import (
 // commitEnv returns the functions through which the committer uses the database.
 func (db *DB) commitEnv() commitEnv {
 	commit := func(steps []engine.Step, results []engine.Result) error {
-		db.Storing.Lock()
-		defer db.Storing.Unlock()
-		ctx := db.Committing
-		if err := db.Kinds.Unnoted.Store(ctx, db.Eng, steps); err != nil {
+		db.CommitLock.Lock()
+		defer db.CommitLock.Unlock()
+		ctx := db.CommitContext
+		if err := db.Kinds.Unnoted.Store(ctx, db.Engine, steps); err != nil {
 			return err
 		}
-		err := db.Eng.Commit(ctx, steps, results)
+		err := db.Engine.Commit(ctx, steps, results)
 		db.Catalog.Committed(steps, results, err)
 		if errors.Is(err, savepoint.ErrDiskFull) && errors.Is(err, engine.ErrNothingStored) {
 			if stopped := db.fileStopped(); stopped != nil { // The disk was full at Open, but is no longer.
@@ -28,10 +28,10 @@ func (db *DB) commitEnv() commitEnv {
 		return err
 	}
 	site := db.Backup.Site()
-	if site != nil && db.Opt.Backup.Strict {
+	if site != nil && db.Options.Backup.Strict {
 		local := commit
 		commit = func(steps []engine.Step, results []engine.Result) error {
-			return site.CommitStrictly(db.Committing, func() error { return local(steps, results) })
+			return site.CommitStrictly(db.CommitContext, func() error { return local(steps, results) })
 		}
 	}
 	return commitEnv{

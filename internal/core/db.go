@@ -37,39 +37,39 @@ import (
 // A DB is an open database. Its exported fields are set while it is being opened. Features read them,
 // and keep data of their own with [Attached].
 type DB struct {
-	Path   string
-	Opt    config.Options
-	Log    *slog.Logger
-	Doc    savepoint.PublicDoc
-	Closed atomic.Bool // Shutdown has begun to reject calls
+	Path    string
+	Options config.Options
+	Log     *slog.Logger
+	Doc     savepoint.PublicDoc
+	Closed  atomic.Bool // Shutdown has begun to reject calls
 
 	// The engine, and what Open has found out about it.
-	Eng       engine.Engine
-	Notes     notes.Store
-	Owner     engine.Owner      // nil if the engine is not an Owner
-	Timeout   *engineTimeout    // nil if the engine has none
-	Erasure   *shredding.Engine // same as Engine if Options.KeyStore is set; otherwise nil
-	File      beside.File       // absolute, as the working directory may change
-	Unmounted []string          // describes what is stored next to a file that is mounted by itself
-	Report    engine.OpenReport
-	Eras      []engine.Era // the periods in which positions were assigned
-	LastPos   uint64       // the last position at Open
+	Engine     engine.Engine
+	Notes      notes.Store
+	Owner      engine.Owner      // nil if the engine is not an Owner
+	Timeout    *EngineTimeout    // nil if the engine has none
+	Shredding  *shredding.Engine // same as Engine if Options.KeyStore is set; otherwise nil
+	File       beside.File       // absolute, as the working directory may change
+	Unmounted  []string          // describes what is stored next to a file that is mounted by itself
+	OpenReport engine.OpenReport
+	Eras       []engine.Era // the periods in which positions were assigned
+	PosAtOpen  uint64       // the last position at Open
 
 	// The data outside the file.
-	Backup  *offsite.Backup
-	Mirrors *mirrors.Set    // nil if there are none
-	Claim   ownership.Owner // marks the data that belongs to this database
-	Outside *sealing.Keys   // for the archive and mirrors; nil without encryption
-	Sources []Source        // where to find data that the file has lost
+	Backup      *offsite.Backup
+	Mirrors     *mirrors.Set    // nil if there are none
+	Claim       ownership.Owner // marks the data that belongs to this database
+	OutsideKeys *sealing.Keys   // for the archive and mirrors; nil without encryption
+	Sources     []Source        // where to find data that the file has lost
 
 	// What loads and writes need.
-	Kinds      KindRegister
-	Cache      *cache
-	Callbacks  *callback.Marks
-	Metrics    *metrics
-	Storing    pace.Mutex      // held during the engine's Commit, SetNote and SwapNote
-	Committing context.Context // for Commit; canceled after Shutdown, or a while after its ctx is done
-	EndCommits context.CancelFunc
+	Kinds         KindRegister
+	Cache         *Cache
+	Callbacks     *callback.Marks
+	Metrics       *Metrics
+	CommitLock    pace.Mutex      // held during the engine's Commit, SetNote and SwapNote
+	CommitContext context.Context // for Commit; canceled after Shutdown, or a while after its ctx is done
+	EndCommits    context.CancelFunc
 
 	// The services, which work beside the core. They cannot see DB, and get the little that they
 	// need in an Env. If one needs a machine's state, a feature implements an interface for it.

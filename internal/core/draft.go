@@ -17,15 +17,15 @@ import (
 )
 
 // A Draft is one machine's part of a write that is under construction. All checking, applying and
-// encoding happens here, in the caller's goroutine, with the machine's lock held from newDraft
+// encoding happens here, in the caller's goroutine, with the machine's lock held from NewDraft
 // until publish or rollback. The committer only stores the result.
 //
 // Only the core changes the fields of a draft or a machine. Features read them, and call methods.
 type Draft struct {
-	DB  *DB
-	M   *Machine
-	Opt *savepoint.WriteOptions
-	Now int64 // time of its records, in microseconds since 1970
+	DB      *DB
+	Machine *Machine
+	Options *savepoint.WriteOptions
+	Now     int64 // time of its records, in microseconds since 1970
 
 	badNow error // set if Options.Now returned a time that is out of range
 
@@ -34,7 +34,7 @@ type Draft struct {
 	olderPhase string   // for a rollback's records, the phase in the older version; "" if unknown
 
 	Seq   uint64           // seq of the latest record, including the draft's
-	H     record.Head      // the head after that record
+	Head  record.Head      // the head after that record
 	Newer *record.Newer    // of that record
 	meta  savepoint.Meta   // the Meta of the event being appended
 	draws *savepoint.Draws // the random numbers for its Apply
@@ -104,17 +104,17 @@ func NewDraft(db *DB, m *Machine, opt *savepoint.WriteOptions, read time.Time) *
 	m.trim(db)
 	d := draftPool.Get().(*Draft)
 	d.DB = db
-	d.M = m
-	d.Opt = opt
+	d.Machine = m
+	d.Options = opt
 	d.Seq = m.Seq
-	d.H = m.H
+	d.Head = m.Head
 	d.Newer = m.Newer
 	d.Now, d.badNow = db.timeOfRecords(m, read)
 	d.snaps.before = m.snaps
 	d.back = m.Kind.Rollback()
 	d.made.step = stepPool.Get().(*step)
 	d.made.events = d.made.step.events
-	d.H.Gaps = slices.Clip(m.H.Gaps) // An append must not write to the machine's array.
+	d.Head.Gaps = slices.Clip(m.Head.Gaps) // An append must not write to the machine's array.
 	return d
 }
 
@@ -144,65 +144,65 @@ func (d *Draft) free() {
 }
 
 // Value returns the live *S.
-func (d *Draft) Value() any { return d.M.Kind.Value(d.M.Live) }
+func (d *Draft) Value() any { return d.Machine.Kind.Value(d.Machine.Live) }
 
 // Record returns the encoding of a record that the draft has added. The draft owns the bytes.
-func (d *Draft) Record(seq uint64) []byte { return d.made.records[seq-d.M.Seq-1] }
+func (d *Draft) Record(seq uint64) []byte { return d.made.records[seq-d.Machine.Seq-1] }
 
 // valueForCallback returns the *S that a callback sees. For a deleted machine, that is the state
 // that the next event starts from.
 func (d *Draft) valueForCallback() any {
-	if !d.H.Deleted {
+	if !d.Head.Deleted {
 		return d.Value()
 	}
 	if d.state.blank == nil {
-		k := d.M.Kind
-		enc, err := k.First()
+		k := d.Machine.Kind
+		enc, err := k.EncodeInitial()
 		if err == nil {
 			d.state.blank, err = k.Decode(enc)
 		}
 		if err != nil { // The next event will fail with this error.
-			d.state.blank = k.Fresh()
+			d.state.blank = k.NewState()
 		}
 	}
-	return d.M.Kind.Value(d.state.blank)
+	return d.Machine.Kind.Value(d.state.blank)
 }
 
-// Head returns the machine's public head, including the draft's records.
-func (d *Draft) Head() savepoint.Head {
-	h := PublicHead(d.M.Kind, d.M.ID, d.Seq, &d.H)
+// PublicHead returns the machine's public head, including the draft's records.
+func (d *Draft) PublicHead() savepoint.Head {
+	h := PublicHead(d.Machine.Kind, d.Machine.ID, d.Seq, &d.Head)
 	if h.Upcast {
-		d.M.Kind.setUpcastPhase(&h, d.valueForCallback())
+		d.Machine.Kind.setUpcastPhase(&h, d.valueForCallback())
 	}
 	return h
 }
 
 // errorf wraps err with the operation and the machine.
 func (d *Draft) errorf(what string, err error) error {
-	return fmt.Errorf("%s %s %q: %w", what, d.M.Kind.Name, d.M.ID, err)
+	return fmt.Errorf("%s %s %q: %w", what, d.Machine.Kind.Name, d.Machine.ID, err)
 }
 
 // SetOptions sets the actor, the cause and the other options of the draft's next records, and
 // returns the previous options.
 func (d *Draft) SetOptions(o *savepoint.WriteOptions) (previous *savepoint.WriteOptions) {
-	previous = d.Opt
-	d.Opt = o
+	previous = d.Options
+	d.Options = o
 	return previous
 }
 
 // Empty reports whether the draft changes nothing.
 func (d *Draft) Empty() bool {
-	if d.Seq != d.M.Seq {
+	if d.Seq != d.Machine.Seq {
 		return false
 	}
 	sameSnapshots := len(d.snaps.made) == 0 && len(d.snaps.drop) == 0
-	sameDigest := d.H.StateSeq == d.M.H.StateSeq
+	sameDigest := d.Head.StateSeq == d.Machine.Head.StateSeq
 	return sameSnapshots && sameDigest
 }
 
 // Replace adds a record that contains the full encoded state enc, with the given reason.
 func (d *Draft) Replace(reason string, enc []byte) error {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	enc, err := k.Adopt(enc)
 	if err == nil {
 		err = d.CheckStateSize(enc)
@@ -211,8 +211,8 @@ func (d *Draft) Replace(reason string, enc []byte) error {
 		return err
 	}
 	saved := reason == record.Saved
-	recreates := d.H.Deleted && (saved || reason == record.Created)
-	if recreates && k.Upcasts(d.H.Version) {
+	recreates := d.Head.Deleted && (saved || reason == record.Created)
+	if recreates && k.Upcasts(d.Head.Version) {
 		d.KeepOlder() // A rollback has to find the machine deleted, even after a compaction.
 	}
 	if saved {
@@ -229,15 +229,15 @@ func (d *Draft) Replace(reason string, enc []byte) error {
 	env.Payload = enc
 	env.Joint = env.Joint && reason != record.Migrated // A migration is stored in a step of its own.
 	if saved && k.Strategy == savepoint.Versioned {
-		if env.RevisionName, err = revisionName(k, d.H.RevisionName, d.Now, d.Value(), enc); err != nil {
+		if env.RevisionName, err = revisionName(k, d.Head.RevisionName, d.Now, d.Value(), enc); err != nil {
 			return err
 		}
-		d.H.Revision++
-		env.Revision = d.H.Revision
-		d.H.RevisionName = env.RevisionName
+		d.Head.Revision++
+		env.Revision = d.Head.Revision
+		d.Head.RevisionName = env.RevisionName
 		d.snaps.revised = true
 	}
-	if !saved || !d.H.Deleted {
+	if !saved || !d.Head.Deleted {
 		return d.AddState(&env, st, enc, saved)
 	}
 	first, err := k.PhaseOf(d.valueForCallback()) // A recreated machine starts from New.
@@ -253,7 +253,7 @@ func (d *Draft) Replace(reason string, enc []byte) error {
 // checkLegal returns a *RefusedError if Kind.Legal does not allow the transition between the phases
 // from and to.
 func (d *Draft) checkLegal(event, from, to string) error {
-	if d.M.Kind.Allowed(from, to) {
+	if d.Machine.Kind.Allowed(from, to) {
 		return nil
 	}
 	return d.refusal(event, errors.New(savepoint.NotPossible), fmt.Errorf("%w: %q changes the phase from %q to %q, which Legal does not list", savepoint.ErrIllegal, event, from, to))
@@ -264,10 +264,10 @@ func (d *Draft) checkLegal(event, from, to string) error {
 func (d *Draft) AddState(env *record.Envelope, st any, enc []byte, legal bool) error {
 	d.state.loan = nil
 	d.state.appended = false
-	d.state.compared = d.M.Kind.mutations.due(sampling.FullStates, &d.M.Kind.mutations.updates)
+	d.state.compared = d.Machine.Kind.mutations.due(sampling.FullStates, &d.Machine.Kind.mutations.updates)
 	d.SetLive(st)
 	d.noteFullState(len(enc))
-	d.H.FollowLife(env)
+	d.Head.FollowLife(env)
 	if err := d.AddRecord(env, legal); err != nil {
 		return err
 	}
@@ -278,7 +278,7 @@ func (d *Draft) AddState(env *record.Envelope, st any, enc []byte, legal bool) e
 // SetLive replaces the live state, until the draft is rolled back.
 func (d *Draft) SetLive(st any) {
 	d.state.touched = true
-	d.M.Live = st
+	d.Machine.Live = st
 }
 
 // SetEncoded records the encoded state after the draft's latest record. Replays in memory then
@@ -302,7 +302,7 @@ const growthFactor = 8
 //   - Judging by growthFactor, the records since the last encoding may have both pushed the state
 //     past the limit and enlarged it by more than 1/64.
 func (d *Draft) checkGrowth() error {
-	m := d.M
+	m := d.Machine
 	s := &d.state
 	s.grows = true
 	size := len(s.encoded)
@@ -312,7 +312,7 @@ func (d *Draft) checkGrowth() error {
 		later += len(m.encoded.tail.bytes)
 	}
 	if s.encodedUpTo != len(d.made.records) {
-		room := d.DB.Opt.MaxState - size
+		room := d.DB.Options.MaxState - size
 		mayHaveOutgrown := growthFactor*later > max(room, size/64)
 		if !mayHaveOutgrown && !d.sizeCheckDue() && !d.elementCheckDue(size+later) {
 			return nil
@@ -331,8 +331,8 @@ func (d *Draft) checkGrowth() error {
 }
 
 func (d *Draft) CheckStateSize(enc []byte) error {
-	if len(enc) > d.DB.Opt.MaxState {
-		return fmt.Errorf("%w: the state has %d bytes, more than Options.MaxState %d", savepoint.ErrTooLarge, len(enc), d.DB.Opt.MaxState)
+	if len(enc) > d.DB.Options.MaxState {
+		return fmt.Errorf("%w: the state has %d bytes, more than Options.MaxState %d", savepoint.ErrTooLarge, len(enc), d.DB.Options.MaxState)
 	}
 	return nil
 }
@@ -340,12 +340,12 @@ func (d *Draft) CheckStateSize(enc []byte) error {
 // delete deletes the machine. It returns an error if the machine does not exist, taking the draft's
 // records into account.
 func (d *Draft) delete() error {
-	d.M.Kind.TellKeepRemoving(d.M.ID)
+	d.Machine.Kind.TellKeepRemoving(d.Machine.ID)
 	switch {
-	case d.H.Deleted:
-		return fmt.Errorf("%w: %s %q", savepoint.ErrDeleted, d.M.Kind.Name, d.M.ID)
+	case d.Head.Deleted:
+		return fmt.Errorf("%w: %s %q", savepoint.ErrDeleted, d.Machine.Kind.Name, d.Machine.ID)
 	case d.Seq == 0:
-		return NotFoundError(d.M)
+		return NotFoundError(d.Machine)
 	}
 	if err := d.storeResultBeforeDeletion(); err != nil {
 		return err
@@ -359,7 +359,7 @@ func (d *Draft) remove() error {
 	if err := d.Migrate(); err != nil {
 		return err
 	}
-	return d.Tombstone(d.M.Kind.Packed, nil)
+	return d.Tombstone(d.Machine.Kind.PackedVersion, nil)
 }
 
 // Tombstone adds the record that marks the machine as deleted, and labels it with the given version
@@ -368,7 +368,7 @@ func (d *Draft) Tombstone(version uint64, newer *record.Newer) error {
 	env := d.Envelope(record.Deleted)
 	env.Version = version
 	env.Newer = newer
-	d.H.FollowLife(&env)
+	d.Head.FollowLife(&env)
 	return d.AddRecord(&env, false)
 }
 
@@ -385,7 +385,7 @@ func (d *Draft) Mark(seq uint64, problem string) error {
 }
 
 // SetErrorMark makes record seq the one that [BeforeError] refers to.
-func (d *Draft) SetErrorMark(seq uint64) { d.H.Mark = seq }
+func (d *Draft) SetErrorMark(seq uint64) { d.Head.Mark = seq }
 
 // BeginRestore is called before a restored record is added. It returns the seq of the first such
 // record in the draft.
@@ -402,12 +402,12 @@ func (d *Draft) BeginRestore() (first uint64) {
 // write's step, so that the machine is never stored in this version. The same record stores the loss
 // of fields that this release lacks.
 func (d *Draft) Migrate() error {
-	if d.H.Deleted {
+	if d.Head.Deleted {
 		return nil
 	}
-	k := d.M.Kind
-	needsUpcast := d.H.Version != k.Packed && k.Upcasts(d.H.Version)
-	if !needsUpcast && !k.restates(&d.H) {
+	k := d.Machine.Kind
+	needsUpcast := d.Head.Version != k.PackedVersion && k.Upcasts(d.Head.Version)
+	if !needsUpcast && !k.restates(&d.Head) {
 		return d.checkUntypedWrite()
 	}
 	if err := d.MigrateHere(); err != nil {
@@ -417,7 +417,7 @@ func (d *Draft) Migrate() error {
 		return nil
 	}
 	var first engine.Write
-	d.H.Labels = nil // They were computed by the older version.
+	d.Head.Labels = nil // They were computed by the older version.
 	d.engineWrite(&first)
 	if err := d.DB.Fits(&first, d.made.size); err != nil {
 		return err
@@ -434,15 +434,15 @@ func (d *Draft) Migrate() error {
 // MigrateHere adds a record with the full state in the kind's version to the current step. opts
 // specify who requested the migration and why.
 func (d *Draft) MigrateHere(opts ...savepoint.WriteOption) error {
-	k := d.M.Kind
-	if d.back == nil || d.H.Version < d.back.Target() { // Otherwise the write ends with a later state of that version.
+	k := d.Machine.Kind
+	if d.back == nil || d.Head.Version < d.back.Target() { // Otherwise the write ends with a later state of that version.
 		d.KeepOlder()
 	}
-	enc, err := EncodeProven(d.DB, d.M, d, nil)
+	enc, err := EncodeProven(d.DB, d.Machine, d, nil)
 	if err != nil {
 		return err
 	}
-	cause := fmt.Sprintf(record.CauseMigrated, savepoint.UnpackVersion(d.H.Version), k.Version)
+	cause := fmt.Sprintf(record.CauseMigrated, savepoint.UnpackVersion(d.Head.Version), k.Version)
 	opts = append(opts, savepoint.OriginSystem, savepoint.Cause(cause))
 	previous := d.SetOptions(savepoint.NewWriteOptions(opts))
 	defer d.SetOptions(previous)
@@ -460,14 +460,14 @@ func (d *Draft) MigrateHere(opts ...savepoint.WriteOption) error {
 
 // Envelope returns the envelope of a new record, without a payload.
 func (d *Draft) Envelope(name string) record.Envelope {
-	o := d.Opt
-	followsOtherWrite := d.Seq == d.M.Seq && d.Seq > 0
+	o := d.Options
+	followsOtherWrite := d.Seq == d.Machine.Seq && d.Seq > 0
 	return record.Envelope{
 		Time:        d.Now,
-		Version:     d.M.Kind.Packed,
+		Version:     d.Machine.Kind.PackedVersion,
 		Name:        name,
-		From:        d.H.Phase,
-		To:          d.H.Phase,
+		From:        d.Head.Phase,
+		To:          d.Head.Phase,
 		Actor:       o.Actor,
 		Origin:      uint8(o.Origin),
 		Because:     o.Because,
@@ -477,7 +477,7 @@ func (d *Draft) Envelope(name string) record.Envelope {
 		Key:         o.Key,
 		Joint:       d.joint,
 		Assigned:    o.Assigned,
-		Separate:    followsOtherWrite && d.Now == d.H.Updated,
+		Separate:    followsOtherWrite && d.Now == d.Head.Updated,
 	}
 }
 
@@ -485,7 +485,7 @@ func (d *Draft) Envelope(name string) record.Envelope {
 // encodes the record and adds it to the write. If legal is set, it also checks the phase transition
 // against Kind.Legal.
 func (d *Draft) AddRecord(env *record.Envelope, legal bool) error {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	if d.badNow != nil {
 		return d.badNow
 	}
@@ -500,11 +500,11 @@ func (d *Draft) AddRecord(env *record.Envelope, legal bool) error {
 		return err
 	}
 	if legal {
-		if err := d.checkLegal(env.Name, d.H.Phase, phase); err != nil {
+		if err := d.checkLegal(env.Name, d.Head.Phase, phase); err != nil {
 			return err
 		}
 	}
-	state.to(borrower{function: "Validate"}, func() { err = k.Valid(d.Value()) })
+	state.to(borrower{function: "Validate"}, func() { err = k.Validate(d.Value()) })
 	if err != nil && env.Name != record.Deleted && env.Name != record.Marked {
 		invalid := fmt.Errorf("the state after %q is not valid: %w", env.Name, err)
 		if env.Reason != "" && env.Reason != record.Saved { // The library created this state, so it is not a refusal.
@@ -518,7 +518,7 @@ func (d *Draft) AddRecord(env *record.Envelope, legal bool) error {
 
 // EncodeRecord adds a record to the write as it is, without calling the kind's functions.
 func (d *Draft) EncodeRecord(env *record.Envelope) error {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	if env.Key != "" {
 		d.key.stamp(env)
 	}
@@ -543,15 +543,15 @@ func (d *Draft) EncodeRecord(env *record.Envelope) error {
 	d.Newer = env.Newer
 	d.snaps.current = false // These two belonged to the previous record.
 	d.snaps.encoded = nil
-	d.H.Digest = d.H.Digest.Next(b)
-	d.H.FollowTime(env)
-	d.H.Phase = env.To
-	d.H.Version = env.Version
-	d.H.HandedBack = env.HandsBack()
-	if d.H.Created == 0 {
-		d.H.Created = env.Time
+	d.Head.Digest = d.Head.Digest.Next(b)
+	d.Head.FollowTime(env)
+	d.Head.Phase = env.To
+	d.Head.Version = env.Version
+	d.Head.HandedBack = env.HandsBack()
+	if d.Head.Created == 0 {
+		d.Head.Created = env.Time
 	}
-	d.H.Bytes += uint64(len(b))
+	d.Head.Bytes += uint64(len(b))
 	d.made.records = append(d.made.records, b)
 	if d.state.encodedUpTo < len(d.made.records) {
 		d.state.later += len(b)
@@ -572,7 +572,7 @@ func (d *Draft) appendScratch(fn func(dst []byte) []byte) []byte {
 
 // Append checks, encodes and applies one event.
 func (d *Draft) Append(ev any) error {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	t, err := k.TypeOf(ev)
 	if err != nil {
 		return err
@@ -606,8 +606,8 @@ func (d *Draft) Append(ev any) error {
 
 // setMeta sets the Meta that Check and Apply get for env, the draft's next record.
 func (d *Draft) setMeta(env *record.Envelope) {
-	k := d.M.Kind
-	setMeta(&d.meta, k.Name, d.M.ID, d.Seq+1, env)
+	k := d.Machine.Kind
+	setMeta(&d.meta, k.Name, d.Machine.ID, d.Seq+1, env)
 	d.meta.Upcast = k.Upcasts(env.Version)
 	d.meta.Tags = slices.Clone(env.Tags) // The event may keep them in the state.
 	savepoint.SetDraws(&d.meta, nil)     // Check gets different random numbers.
@@ -666,7 +666,7 @@ func (d *Draft) addExamined(t *EventType, ev any, env *record.Envelope) (before 
 // or a plain copy is known to be equivalent. scope selects what to audit in the resulting state;
 // see core_audit_encoding.go.
 func (d *Draft) apply(t *EventType, ev any, payload []byte, scope codec.Scope) error {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	if t.direct {
 		return d.applyLive(t, ev, len(payload), scope)
 	}
@@ -693,7 +693,7 @@ func (d *Draft) apply(t *EventType, ev any, payload []byte, scope codec.Scope) e
 // flatCopies is the memory in which draft.copyFlat copies events.
 type flatCopies struct {
 	recent codec.RecentStrings
-	events [32]struct { // by eventType.place
+	events [32]struct { // by EventType.place
 		copier *codec.FlatCopier
 		target any
 	}
@@ -718,7 +718,7 @@ func (d *Draft) copyFlat(t *EventType, ev any) any {
 	e := &d.copies.events[uint(t.place)%uint(len(d.copies.events))]
 	if e.copier != t.copier {
 		e.copier = t.copier
-		e.target = reflect.New(t.Typ).Interface()
+		e.target = reflect.New(t.GoType).Interface()
 	}
 	t.copier.Copy(e.target, ev, &d.copies.recent)
 	return e.target
@@ -735,8 +735,8 @@ func (d *Draft) EncodeEvent(t *EventType, ev any) (b []byte, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: encode event %q: %w", savepoint.ErrBadEvent, t.Name, err)
 	}
-	if n := len(d.made.payload); n > d.DB.Opt.MaxEvent {
-		return nil, fmt.Errorf("%w: event %q has %d bytes, more than Options.MaxEvent %d", savepoint.ErrTooLarge, t.Name, n, d.DB.Opt.MaxEvent)
+	if n := len(d.made.payload); n > d.DB.Options.MaxEvent {
+		return nil, fmt.Errorf("%w: event %q has %d bytes, more than Options.MaxEvent %d", savepoint.ErrTooLarge, t.Name, n, d.DB.Options.MaxEvent)
 	}
 	return d.made.payload, nil
 }
@@ -747,10 +747,10 @@ func (d *Draft) prepareForEvent() error {
 	if err := d.Migrate(); err != nil {
 		return err
 	}
-	if !d.H.Deleted {
+	if !d.Head.Deleted {
 		return nil
 	}
-	enc, err := d.M.Kind.First()
+	enc, err := d.Machine.Kind.EncodeInitial()
 	if err != nil {
 		return err
 	}
@@ -762,12 +762,12 @@ func (d *Draft) prepareForEvent() error {
 // recent clock reading. It does not use read if the machine already has a record with a later time,
 // because the machine's timestamps would go backward.
 func (db *DB) timeOfRecords(m *Machine, read time.Time) (int64, error) {
-	if db.Opt.WallClock && !read.IsZero() {
-		if now, err := storedNow(read); err == nil && now >= m.H.Updated {
+	if db.Options.WallClock && !read.IsZero() {
+		if now, err := storedNow(read); err == nil && now >= m.Head.Updated {
 			return now, nil
 		}
 	}
-	return storedNow(db.Opt.Now())
+	return storedNow(db.Options.Now())
 }
 
 // storedNow converts a result of Options.Now to its stored form. It returns an error if the time is

@@ -24,14 +24,14 @@ func (d *Draft) SetKeySum(sum uint64) { d.key.sum = sum }
 // StartLogAt makes the machine's log start after record h.Base, at which its head is h.
 func (d *Draft) StartLogAt(h record.Head) {
 	d.Seq = h.Base
-	d.H = h
+	d.Head = h
 }
 
 // SetBaseState sets the state from which the draft's records start, and the idempotency keys that
 // the machine remembers there. enc is the encoding of st. draft.rollback does not undo this, so the
 // caller must make the machine reload if the write fails.
 func (d *Draft) SetBaseState(st any, enc []byte, keys []record.Key) {
-	m := d.M
+	m := d.Machine
 	d.SetLive(st)
 	m.encoded = encodedState{state: enc, seq: d.Seq}
 	m.Keys = nil
@@ -45,9 +45,9 @@ func (d *Draft) SetBaseState(st any, enc []byte, keys []record.Key) {
 func (d *Draft) SetSnapshotState(st any, enc []byte) {
 	d.SetLive(st)
 	d.snaps.encoded = enc
-	if d.H.StateSeq == d.Seq {
-		d.H.State = record.StateSum{}
-		d.H.StateSeq = 0
+	if d.Head.StateSeq == d.Seq {
+		d.Head.State = record.StateSum{}
+		d.Head.StateSeq = 0
 	}
 }
 
@@ -59,7 +59,7 @@ func (d *Draft) DropSnapshotsBetween(ctx context.Context, after, before uint64) 
 	}
 	var drop []uint64
 	var latest uint64
-	for _, e := range d.M.snaps.All {
+	for _, e := range d.Machine.snaps.All {
 		if e.Seq > after && e.Seq < before && len(e.Tags) == 0 {
 			drop = append(drop, e.Seq)
 		} else {
@@ -68,22 +68,22 @@ func (d *Draft) DropSnapshotsBetween(ctx context.Context, after, before uint64) 
 	}
 	d.SetLatestSnapshot(latest)
 	d.DropSnapshots(drop...)
-	d.M.snaps = d.M.snaps.Without(drop...)
+	d.Machine.snaps = d.Machine.snaps.Without(drop...)
 	return nil
 }
 
 // SetLatestState replaces the machine's state with r, which was rebuilt at the draft's seq. The
 // draft must have no records yet.
 func (d *Draft) SetLatestState(r *RebuiltState) {
-	m := d.M
-	m.Live = r.St
+	m := d.Machine
+	m.Live = r.State
 	m.encoded = encodedState{state: r.enc, seq: r.encSeq, tail: r.tail}
 	m.Newer = r.newer
 	d.Newer = r.newer
 }
 
 // SetPhase sets the phase in the draft's head, without a record.
-func (d *Draft) SetPhase(phase string) { d.H.Phase = phase }
+func (d *Draft) SetPhase(phase string) { d.Head.Phase = phase }
 
 // SkipTo leaves a gap, so that the draft's next record has the given seq. If recreated is set, the
 // machine exists after the gap even if it was deleted before it.
@@ -91,20 +91,20 @@ func (d *Draft) SkipTo(seq uint64, recreated bool) {
 	d.AddGap(d.Seq+1, seq-1)
 	d.Seq = seq - 1
 	if recreated {
-		d.H.Deleted = false
+		d.Head.Deleted = false
 	}
 }
 
 // AddGap declares the records in [from, to] lost.
 func (d *Draft) AddGap(from, to uint64) {
-	d.H.Gaps = append(d.H.Gaps, record.Gap{From: from, To: to})
+	d.Head.Gaps = append(d.Head.Gaps, record.Gap{From: from, To: to})
 }
 
 // NarrowGaps is called after a replay has read and applied the records in (from, to]. If the last
 // of them lies in a gap, it removes them from that gap.
 func (d *Draft) NarrowGaps(from, to uint64) {
 	var gaps []record.Gap
-	for _, g := range d.H.Gaps {
+	for _, g := range d.Head.Gaps {
 		if to < g.From || to > g.To {
 			gaps = append(gaps, g)
 			continue
@@ -116,7 +116,7 @@ func (d *Draft) NarrowGaps(from, to uint64) {
 			gaps = append(gaps, record.Gap{From: to + 1, To: g.To})
 		}
 	}
-	d.H.Gaps = gaps
+	d.Head.Gaps = gaps
 }
 
 // AppendPast is like append, for an event that has already happened, and whose record env is
@@ -143,11 +143,11 @@ func (d *Draft) AppendPast(t *EventType, ev any, env *record.Envelope, accepted 
 // ReplayEvent applies the event in env, the draft's next record, as a load would. The event may
 // belong to another version. The caller adds the record.
 func (d *Draft) ReplayEvent(env *record.Envelope) error {
-	m := d.M
-	r := Replay{kind: m.Kind, id: m.ID, St: m.Live, Seq: d.Seq, unwalked: m.unwalked}
+	m := d.Machine
+	r := Replay{kind: m.Kind, id: m.ID, State: m.Live, Seq: d.Seq, unwalked: m.unwalked}
 	d.state.touched = true
 	err := r.Apply(d.Seq+1, env)
-	m.Live = r.St
+	m.Live = r.State
 	m.unwalked = r.unwalked
 	m.walked = true
 	return err
@@ -156,27 +156,27 @@ func (d *Draft) ReplayEvent(env *record.Envelope) error {
 // Follow updates the draft with what env, its next record, implies for the head, the idempotency
 // keys and the next snapshot. An ordinary write decides these first, and derives the record.
 func (d *Draft) Follow(env *record.Envelope) {
-	d.H.Follow(env, 0)
+	d.Head.Follow(env, 0)
 	d.key.ends = env.Name == record.Replaced && EndsWrite(env)
-	d.snaps.revised = env.Revision != 0 && d.M.Kind.Strategy == savepoint.Versioned
+	d.snaps.revised = env.Revision != 0 && d.Machine.Kind.Strategy == savepoint.Versioned
 	d.followUnwalked(env)
 }
 
 // followUnwalked makes the policy's snapshot optional if the state was not normalized after the
 // event in env. A snapshot would normalize it, and later events could then replay differently.
 func (d *Draft) followUnwalked(env *record.Envelope) {
-	d.snaps.optional = env.Unwalked && savepoint.KeepsEvents(d.M.Kind.Strategy)
+	d.snaps.optional = env.Unwalked && savepoint.KeepsEvents(d.Machine.Kind.Strategy)
 }
 
 // HasSnapshot reports whether the draft has a snapshot of its current state.
 func (d *Draft) HasSnapshot() bool { return d.snaps.current }
 
 // SkipInReplays keeps the draft's records from being replayed onto the machine's state in memory.
-func (d *Draft) SkipInReplays() { d.SetEncoded(d.M.encoded.state) }
+func (d *Draft) SkipInReplays() { d.SetEncoded(d.Machine.encoded.state) }
 
 // MayLeaveUnwalked reports whether all replays agree if the state is not normalized after the next
 // event. They do not if one starts from an encoding of a state that violates Kind.Normalized.
 func (d *Draft) MayLeaveUnwalked() bool {
-	encoded := d.H.Snapshot == d.Seq || d.M.encoded.current(d.Seq)
-	return !encoded || d.M.walked || d.M.CheckSkipped()
+	encoded := d.Head.Snapshot == d.Seq || d.Machine.encoded.current(d.Seq)
+	return !encoded || d.Machine.walked || d.Machine.CheckSkipped()
 }

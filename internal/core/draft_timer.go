@@ -26,8 +26,8 @@ const (
 // askTimer calls Kind.Timer on the draft's new state, and saves the result in d.timer for
 // noteTimer.
 func (d *Draft) askTimer() {
-	k := d.M.Kind
-	if k.Timer == nil || !k.Timers.Running() || d.Seq == d.M.Seq {
+	k := d.Machine.Kind
+	if k.Timer == nil || !k.Timers.Running() || d.Seq == d.Machine.Seq {
 		return
 	}
 	d.timer.Timer, d.timer.outcome = d.DB.above.NextTimer(d)
@@ -36,13 +36,13 @@ func (d *Draft) askTimer() {
 // noteTimer passes the result of askTimer to the kind's timer queue. It is called once the draft is
 // accepted.
 func (d *Draft) noteTimer() {
-	switch q := &d.M.Kind.Timers; d.timer.outcome {
+	switch q := &d.Machine.Kind.Timers; d.timer.outcome {
 	case TimerUnknown:
-		q.Recheck(d.M.ID)
+		q.Recheck(d.Machine.ID)
 	case TimerNone:
-		q.Clear(d.M.ID, d.timer.State)
+		q.Clear(d.Machine.ID, d.timer.State)
 	case TimerSet:
-		q.Set(d.M.ID, d.timer.Timer)
+		q.Set(d.Machine.ID, d.timer.Timer)
 	}
 }
 

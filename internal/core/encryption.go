@@ -29,24 +29,24 @@ func (db *DB) SealSnapshot(ctx context.Context, machine string, b []byte) ([]byt
 	if secret != nil {
 		b = secret.SealSnapshot(machine, b)
 	}
-	return db.Outside.SealSnapshot(machine, b), nil
+	return db.OutsideKeys.SealSnapshot(machine, b), nil
 }
 
 // SecretOf returns the key of an erasable machine, or nil if the machine has none.
 func (db *DB) SecretOf(ctx context.Context, machine string) (*record.Secret, error) {
-	if db.Erasure == nil {
+	if db.Shredding == nil {
 		return nil, nil
 	}
-	return db.Erasure.Secret(ctx, machine)
+	return db.Shredding.Secret(ctx, machine)
 }
 
-// OpenSnapshot reverses sealSnapshot.
+// OpenSnapshot reverses SealSnapshot.
 func (db *DB) OpenSnapshot(ctx context.Context, machine string, b []byte) ([]byte, error) {
-	b, err := db.Outside.OpenSnapshot(machine, b)
-	if err != nil || db.Erasure == nil {
+	b, err := db.OutsideKeys.OpenSnapshot(machine, b)
+	if err != nil || db.Shredding == nil {
 		return b, err
 	}
-	return db.Erasure.OpenSnapshot(ctx, machine, b)
+	return db.Shredding.OpenSnapshot(ctx, machine, b)
 }
 
 // SealSegment encrypts a segment, as configured, for the archive.
@@ -58,10 +58,10 @@ func (db *DB) SealSegment(ctx context.Context, s *archive.Segment) (*archive.Seg
 	if secret != nil {
 		s = sealRecords(s, secret)
 	}
-	if db.Opt.PlainArchive {
+	if db.Options.PlainArchive {
 		return s, nil
 	}
-	return db.Outside.SealSegment(s), nil
+	return db.OutsideKeys.SealSegment(s), nil
 }
 
 // sealRecords encrypts the records of an erasable machine.
@@ -79,20 +79,20 @@ func sealRecords(s *archive.Segment, secret *record.Secret) *archive.Segment {
 
 // OpenSegment decrypts a segment from the archive.
 func (db *DB) OpenSegment(ctx context.Context, s *archive.Segment) (err error) {
-	if err := db.Outside.OpenSegment(s); err != nil {
+	if err := db.OutsideKeys.OpenSegment(s); err != nil {
 		return err
 	}
-	if db.Erasure == nil {
+	if db.Shredding == nil {
 		return nil
 	}
 	key := KeyOf(s.Kind, s.ID)
-	s.Base, err = db.Erasure.OpenSnapshot(ctx, key, s.Base)
+	s.Base, err = db.Shredding.OpenSnapshot(ctx, key, s.Base)
 	if err != nil {
 		return err
 	}
 	for i := range s.Records {
 		r := &s.Records[i]
-		r.Bytes, err = db.Erasure.OpenEvent(ctx, key, r.Seq, r.Bytes)
+		r.Bytes, err = db.Shredding.OpenEvent(ctx, key, r.Seq, r.Bytes)
 		if err != nil {
 			return err
 		}

@@ -45,7 +45,7 @@ func WrapEngineError(k *Kind, id string, err error) error {
 
 // NotFoundError returns the error for a machine that does not exist or is deleted.
 func NotFoundError(m *Machine) error {
-	if m.Seq > 0 && m.H.Deleted {
+	if m.Seq > 0 && m.Head.Deleted {
 		return fmt.Errorf("%w: %s %q", savepoint.ErrDeleted, m.Kind.Name, m.ID)
 	}
 	return fmt.Errorf("%w: %s %q", savepoint.ErrNotFound, m.Kind.Name, m.ID)

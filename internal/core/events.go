@@ -14,10 +14,10 @@ import (
 
 // EventType describes one of the event types that a kind lists in Kind.Events.
 type EventType struct {
-	Name string
-	Typ  reflect.Type // the prototype's type: a struct or a pointer to one
+	Name   string
+	GoType reflect.Type // the prototype's type: a struct or a pointer to one
 
-	// These are set by planWrites.
+	// These are set by PlanWrites.
 	direct  bool              // Apply may get the event itself, instead of a decoded copy
 	copier  *codec.FlatCopier // copies the event faster than decoding it; or nil
 	audited bool              // the event or the state has parts that auditEvent examines
@@ -60,13 +60,13 @@ func (k *Kind) addEvent(name string, proto any, problem func(string, ...any)) {
 		problem("type %s has two names, %q and %q: list it once, and use a Migration with Rename for a former name", t, min(first.Name, name), max(first.Name, name))
 		return
 	}
-	if p := ignoredCheck(t, k.State); p != "" {
+	if p := ignoredCheck(t, k.StateType); p != "" {
 		problem("event %q: %s", name, p)
 	}
 	_, checks := t.MethodByName("Check")
-	k.Types[name] = &EventType{Name: name, Typ: t, checks: checks, place: len(k.Types),
+	k.Events[name] = &EventType{Name: name, GoType: t, checks: checks, place: len(k.Events),
 		encoding: "the encoding of event " + name, settled: codec.KeepSettled[t]}
-	k.byType[t] = k.Types[name]
+	k.byType[t] = k.Events[name]
 }
 
 var errNilEvent = errors.New("the event is nil")
@@ -97,7 +97,7 @@ func (k *Kind) TypeOf(ev any) (*EventType, error) {
 // Decode decodes a stored event. The result is a pointer if the prototype in Kind.Events is a
 // pointer, and a value otherwise.
 func (t *EventType) Decode(payload []byte) (any, error) {
-	elem := t.Typ
+	elem := t.GoType
 	if elem.Kind() == reflect.Pointer {
 		elem = elem.Elem()
 	}
@@ -106,7 +106,7 @@ func (t *EventType) Decode(payload []byte) (any, error) {
 	if err := d.Unmarshal(payload, p.Interface()); err != nil {
 		return nil, fmt.Errorf("decode event %q: %w", t.Name, err)
 	}
-	if t.Typ.Kind() == reflect.Pointer {
+	if t.GoType.Kind() == reflect.Pointer {
 		return p.Interface(), nil
 	}
 	return p.Elem().Interface(), nil

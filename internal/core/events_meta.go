@@ -57,7 +57,7 @@ func setMeta(m *savepoint.Meta, kind, id string, seq uint64, e *record.Envelope)
 		m.Tags = e.Tags
 	}
 	m.Seq = seq
-	m.Time = Stored(e.Time)
+	m.Time = TimeOf(e.Time)
 	m.Version = savepoint.UnpackVersion(e.Version)
 	m.Origin = savepoint.Origin(e.Origin)
 	m.Revision = e.Revision
@@ -80,5 +80,5 @@ func (s *fixedSeed) get() *uint64 {
 // is clamped.
 func Micros(t time.Time) int64 { return record.Micros(t) }
 
-// Stored converts stored microseconds to a time in UTC.
-func Stored(us int64) time.Time { return time.UnixMicro(us).UTC() }
+// TimeOf converts stored microseconds to a time in UTC.
+func TimeOf(us int64) time.Time { return time.UnixMicro(us).UTC() }

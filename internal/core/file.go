@@ -42,7 +42,7 @@ func openReleased(path string, o *bolt.Options) (*bolt.Engine, error) {
 	return e.(*bolt.Engine), nil
 }
 
-// openFileBy is like openFile, but calls open in place of bolt.Open.
+// openFileBy is like OpenFile, but calls open in place of bolt.Open.
 func openFileBy(open boltOpener, path string, o *config.Options, s engine.Subscriber) (engine.Engine, error) {
 	e, err := open(path, &bolt.Options{
 		Subscriber:      s,
@@ -72,11 +72,11 @@ func openFileBy(open boltOpener, path string, o *config.Options, s engine.Subscr
 	return hidden, nil
 }
 
-// lockSlice is how long openFileWithin waits for the file lock at a time, between checks of its
+// lockSlice is how long OpenFileWithin waits for the file lock at a time, between checks of its
 // context.
 const lockSlice = 200 * time.Millisecond
 
-// OpenFileWithin is like openFile, but stops waiting for the file lock when ctx is done. If this
+// OpenFileWithin is like OpenFile, but stops waiting for the file lock when ctx is done. If this
 // process is taking over from another server (package handover), it postpones the checks that would
 // read the entire file.
 func OpenFileWithin(ctx context.Context, path string, o config.Options, s engine.Subscriber) (engine.Engine, error) {
@@ -104,15 +104,15 @@ func OpenFileWithin(ctx context.Context, path string, o config.Options, s engine
 // FileEngine returns the file engine's interface for closing and handover, or nil if the database
 // is not in a file.
 func (db *DB) FileEngine() boltbridge.File {
-	innermost, _ := contract.As[engine.Pauser](db.Eng)
+	innermost, _ := contract.As[engine.Pauser](db.Engine)
 	return boltbridge.FileOf(innermost)
 }
 
 // HasFile reports whether the database opens the file at its path itself.
-func (db *DB) HasFile() bool { return db.Opt.Engine == nil && db.Path != savepoint.Memory }
+func (db *DB) HasFile() bool { return db.Options.Engine == nil && db.Path != savepoint.Memory }
 
 // ClaimNewFile is called after a vacuum has replaced the database's file. After an automatic
-// vacuum, the engine holds up backups and its own Close until claimNewFile returns. Waiting for a
+// vacuum, the engine holds up backups and its own Close until ClaimNewFile returns. Waiting for a
 // commit is safe, because commits wait for neither.
 func (db *DB) ClaimNewFile() {
 	if err := db.Claim.ClaimNewFile(context.Background(), db.Notes); err != nil {
@@ -125,7 +125,7 @@ func (db *DB) backuper() (engine.Backuper, error) {
 	if db.Closed.Load() {
 		return nil, savepoint.ErrClosed
 	}
-	b, ok := contract.As[engine.Backuper](db.Eng)
+	b, ok := contract.As[engine.Backuper](db.Engine)
 	if !ok {
 		return nil, fmt.Errorf("%w: backup: the database is not in a file", savepoint.ErrUnsupported)
 	}
@@ -160,7 +160,7 @@ func (db *DB) Buckets(ctx context.Context) (engine.Usage, error) {
 	if db.Closed.Load() {
 		return engine.Usage{}, savepoint.ErrClosed
 	}
-	b, ok := contract.As[engine.Bucketer](db.Eng)
+	b, ok := contract.As[engine.Bucketer](db.Engine)
 	if !ok {
 		return engine.Usage{}, savepoint.Outwardf("buckets of %s: %w: the engine does not report its space usage", db.Path, savepoint.ErrUnsupported)
 	}
@@ -190,7 +190,7 @@ func (db *DB) BackupFile(ctx context.Context, path string) (engine.BackupReport,
 	}
 	ctx, cancel := db.Tasks.Bind(ctx)
 	defer cancel(nil)
-	report, err := b.Backup(ctx, path, engine.BackupOptions{Rate: db.Opt.BackupRate})
+	report, err := b.Backup(ctx, path, engine.BackupOptions{Rate: db.Options.BackupRate})
 	if err == nil {
 		db.Metrics.backup.Store(report.Time.UnixMicro())
 	} else if ctx.Err() != nil {
@@ -225,7 +225,7 @@ func (db *DB) Pause(ctx context.Context, fn func() error) error {
 	if err := db.Callbacks.Check(); err != nil {
 		return savepoint.Outwardf("pause: %w", err)
 	}
-	p, ok := contract.As[engine.Pauser](db.Eng)
+	p, ok := contract.As[engine.Pauser](db.Engine)
 	if !ok {
 		return fmt.Errorf("%w: pause: the database is not in a file", savepoint.ErrUnsupported)
 	}
@@ -251,16 +251,16 @@ func (db *DB) Vacuum(ctx context.Context) (engine.VacuumReport, error) {
 	if err := db.Callbacks.CheckAlone(); err != nil {
 		return engine.VacuumReport{}, savepoint.Outwardf("vacuum: %w", err)
 	}
-	v, ok := contract.As[engine.Vacuumer](db.Eng)
+	v, ok := contract.As[engine.Vacuumer](db.Engine)
 	if !ok {
 		return engine.VacuumReport{}, fmt.Errorf("%w: vacuum: the database is not in a file", savepoint.ErrUnsupported)
 	}
-	if err := db.File.CheckReplaceable(); err != nil && db.HasFile() && !db.Opt.ReadOnly {
+	if err := db.File.CheckReplaceable(); err != nil && db.HasFile() && !db.Options.ReadOnly {
 		return engine.VacuumReport{}, savepoint.Outwardf("vacuum: %w", err)
 	}
 	ctx, cancel := db.Tasks.Bind(ctx)
 	defer cancel(nil)
-	report, err := v.Vacuum(ctx, db.Opt.BackupRate)
+	report, err := v.Vacuum(ctx, db.Options.BackupRate)
 	if err == nil {
 		db.ClaimNewFile()
 	}
@@ -270,14 +270,14 @@ func (db *DB) Vacuum(ctx context.Context) (engine.VacuumReport, error) {
 // readEras reads the file's eras (see [engine.Era]) and its last position. The eras do not change
 // while the file is open, unless the engine is an [engine.Witness].
 func (db *DB) readEras() error {
-	f, ok := contract.As[engine.Feeder](db.Eng)
+	f, ok := contract.As[engine.Feeder](db.Engine)
 	if !ok {
 		return nil
 	}
 	h, err := f.History(context.Background())
-	db.Eras, db.LastPos = h.Eras, h.Last
+	db.Eras, db.PosAtOpen = h.Eras, h.Last
 	db.Metrics.recorded.Store(h.Last)
-	if c, ok := db.Eng.(*contract.Checked); ok {
+	if c, ok := db.Engine.(*contract.Checked); ok {
 		c.Begin(h.Last)
 	}
 	if err != nil {

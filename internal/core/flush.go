@@ -145,7 +145,7 @@ func (db *DB) save(ctx context.Context, k *Kind, id string, last *Ack) error {
 // goSave queues a step that stores the unsaved writes of a machine.
 func (db *DB) goSave(ctx context.Context, k *Kind, id string) *Ack {
 	return db.Write(ctx, k.At(id), OpFlush, savepoint.DefaultWriteOptions, func(d *Draft) error {
-		if d.M.unsaved == nil {
+		if d.Machine.unsaved == nil {
 			return nil
 		}
 		return d.Snapshot(record.SnapshotInterval, nil)

@@ -29,14 +29,14 @@ type KnownKey struct {
 
 // draftKey is what a draft knows about the write's idempotency key.
 type draftKey struct {
-	sum     uint64 // hash of the write's content; 0 for a callback, deletionSum for a Delete
+	sum     uint64 // hash of the write's content; 0 for a callback, DeletionSum for a Delete
 	earlier *Ack   // the Ack of an earlier write with the same key; or nil
 
 	actor    string // of the call, which a repeat has too; its records may have others
 	actorSum uint64 // see record.Key.Actor
 	player   uint64 // see record.Key.Player
 
-	final *record.Key // the key to remember, if a record follows that is not the caller's; see goBack
+	final *record.Key // the key to remember, if a record follows that is not the caller's; see GoBack
 	ends  bool        // the draft imports such a record, whose write is already stored
 }
 
@@ -72,9 +72,9 @@ func (m *Machine) findKey(name, actor string, sum uint64) (ack *Ack, found bool,
 		return k.ack.repeat(), true, nil
 	}
 	h := PublicHead(m.Kind, m.ID, k.Seq, &record.Head{Version: k.Version, Phase: k.Phase,
-		Created: m.H.Created, Updated: k.Time})
+		Created: m.Head.Created, Updated: k.Time})
 	if k.Seq == m.Seq {
-		h = m.head()
+		h = m.publicHead()
 	}
 	h.Repeated = true
 	if k.ack != nil {
@@ -89,7 +89,7 @@ func (k *KnownKey) resultWith(a *Ack) savepoint.Head {
 	h.Seq = k.Seq
 	h.Pos = k.pos
 	h.Phase = k.Phase
-	h.Updated = Stored(k.Time)
+	h.Updated = TimeOf(k.Time)
 	return h
 }
 
@@ -150,7 +150,7 @@ func (m *Machine) rememberedKey(name string, sum uint64) *KnownKey {
 		if len(k.Name) != len(name) || k.Name[end] != name[end] {
 			continue
 		}
-		if k.Name == name && k.appliesTo(sum, m.H.Life) {
+		if k.Name == name && k.appliesTo(sum, m.Head.Life) {
 			return k
 		}
 	}
@@ -190,7 +190,7 @@ func (k *KnownKey) appliesTo(sum, life uint64) bool {
 }
 
 // KeySum hashes a write's event name and content, independently of the order in which maps were
-// encoded. The hash is stored with the idempotency key. The result is never 0 or deletionSum: those
+// encoded. The hash is stored with the idempotency key. The result is never 0 or DeletionSum: those
 // values are reserved for a write with a callback, such as Update, and for a Delete.
 func KeySum(name string, payload []byte) (uint64, error) {
 	doc, err := codec.Document(payload)
@@ -204,26 +204,26 @@ func KeySum(name string, payload []byte) (uint64, error) {
 }
 
 // newKey returns the draft's idempotency key as the machine will remember it. The key's Life is the
-// number of times that the machine has been deleted; see knownKey.appliesTo. For a Delete, that is
+// number of times that the machine has been deleted; see KnownKey.appliesTo. For a Delete, that is
 // the number before the write. For any other write it is the number after the write, which differs
 // if an Update also deletes the machine.
 func (d *Draft) newKey(ack *Ack) KnownKey {
 	if d.key.final != nil {
 		return KnownKey{Key: *d.key.final, ack: ack}
 	}
-	life := d.H.Life
+	life := d.Head.Life
 	if d.key.sum == DeletionSum {
-		life = d.M.H.Life
+		life = d.Machine.Head.Life
 	}
 	return KnownKey{ack: ack, Key: record.Key{
-		Name:    d.Opt.Key,
+		Name:    d.Options.Key,
 		Sum:     d.key.sum,
 		Actor:   d.key.actorSum,
 		Player:  d.key.player,
 		Seq:     d.Seq,
-		Version: d.H.Version,
-		Phase:   d.H.Phase,
-		Time:    d.H.Active(),
+		Version: d.Head.Version,
+		Phase:   d.Head.Phase,
+		Time:    d.Head.Active(),
 		Life:    life,
 	}}
 }
@@ -263,7 +263,7 @@ func appendKey(keys []KnownKey, k KnownKey) []KnownKey {
 	return keys
 }
 
-// extendKey makes a repeat of the write that record seq ends (see endsWrite) return that seq, as
+// extendKey makes a repeat of the write that record seq ends (see EndsWrite) return that seq, as
 // the write did. The record itself has no key, or readers would count the move twice.
 func extendKey(keys []KnownKey, seq uint64) {
 	if n := len(keys); n > 0 && keys[n-1].Seq+1 == seq {
@@ -286,7 +286,7 @@ func trimKeys(keys []KnownKey) []KnownKey {
 		if playerKnown && k.Player == latest.Player {
 			continue
 		}
-		obsolete := k.Life < latest.Life && k.Sum != DeletionSum // See knownKey.appliesTo.
+		obsolete := k.Life < latest.Life && k.Sum != DeletionSum // See KnownKey.appliesTo.
 		if obsolete {
 			continue
 		}
@@ -334,8 +334,8 @@ func claimKeys(keys []KnownKey, actor string) {
 
 // keysAfter returns the keys that the machine remembers after the draft's write.
 func (d *Draft) keysAfter() []record.Key {
-	keys := d.M.Keys
-	if d.Opt.Key != "" && d.Seq > d.M.Seq {
+	keys := d.Machine.Keys
+	if d.Options.Key != "" && d.Seq > d.Machine.Seq {
 		keys = appendKey(slices.Clone(keys), d.newKey(nil))
 	} else if d.key.ends {
 		keys = slices.Clone(keys)

@@ -25,20 +25,20 @@ import (
 // beginRecord is like begin for a write of one record. payload is an encoded event of type t, or an
 // encoded state if t is nil.
 func (d *Draft) beginRecord(ctx context.Context, t *EventType, payload []byte) (done bool, err error) {
-	if d.Opt.Key == "" {
+	if d.Options.Key == "" {
 		return d.begin(0)
 	}
-	c := keyedContent{Upcaster{Kind: d.M.Kind, ID: d.M.ID}, t, payload}
+	c := keyedContent{Upcaster{Kind: d.Machine.Kind, ID: d.Machine.ID}, t, payload}
 	sum, err := KeySum(c.name(), payload)
 	if err != nil {
 		return false, err
 	}
-	k := d.M.rememberedKey(d.Opt.Key, sum)
+	k := d.Machine.rememberedKey(d.Options.Key, sum)
 	if k == nil || k.Sum == sum {
 		return d.begin(sum)
 	}
 	hadContent := k.Sum > DeletionSum // The earlier write was neither a callback nor a Delete.
-	if !hadContent || k.ofOtherActor(d.Opt.Actor) {
+	if !hadContent || k.ofOtherActor(d.Options.Actor) {
 		return d.begin(sum)
 	}
 	if c.repeatsHash(k) {
@@ -55,7 +55,7 @@ func (d *Draft) beginRecord(ctx context.Context, t *EventType, payload []byte) (
 	case c.rolledBack(k) && name == c.name() && c.narrowsTo(sum, k, stored):
 		return d.begin(k.Sum)
 	case c.rolledBack(k) || name == "":
-		return true, fmt.Errorf("%w%s", d.M.keyReusedError(k), caveat)
+		return true, fmt.Errorf("%w%s", d.Machine.keyReusedError(k), caveat)
 	}
 	if up, ok := c.upcast(k, name, stored); ok && c.equals(up) {
 		return d.begin(k.Sum)
@@ -80,9 +80,9 @@ func (c *keyedContent) name() string {
 
 func (c *keyedContent) goType() reflect.Type {
 	if c.typ == nil {
-		return c.Kind.State
+		return c.Kind.StateType
 	}
-	return c.typ.Typ
+	return c.typ.GoType
 }
 
 // form returns the name and shape under which the content is stored.
@@ -97,7 +97,7 @@ func (c *keyedContent) forms(version uint64) (forms []kindnote.Shape) {
 	if err != nil {
 		return nil
 	}
-	if version == c.Kind.Packed {
+	if version == c.Kind.PackedVersion {
 		forms = append(forms, c.form())
 	}
 	for _, s := range c.Kind.Fields.Stored {
@@ -190,7 +190,7 @@ func (c *keyedContent) caveat(k *KnownKey) string {
 	if c.rolledBack(k) {
 		return fmt.Sprintf(" (or for the same write in version %s, which was rolled back and cannot be compared: check the machine's state)", savepoint.UnpackVersion(k.Version))
 	}
-	if k.Version != c.Kind.Packed || slices.ContainsFunc(c.forms(k.Version), c.isEarlier) {
+	if k.Version != c.Kind.PackedVersion || slices.ContainsFunc(c.forms(k.Version), c.isEarlier) {
 		return " (or for the same write in another release, whose record is no longer stored for comparison: check the machine's state)"
 	}
 	auditor := c.Kind.audit.state
@@ -245,11 +245,11 @@ func (c *keyedContent) reencode(b []byte) []byte {
 // empty if the record is no longer stored. If the caller is looking for a state, the machine's
 // latest state can stand in for the record.
 func (d *Draft) storedContent(ctx context.Context, key *KnownKey, state bool) (name string, payload []byte, err error) {
-	m := d.M
+	m := d.Machine
 	k := m.Kind
 	seq := key.Seq
 	if !savepoint.KeepsEvents(k.Strategy) {
-		wroteLatest := key.Version == k.Packed && m.Seq == seq
+		wroteLatest := key.Version == k.PackedVersion && m.Seq == seq
 		if state && wroteLatest && m.encoded.current(seq) {
 			return record.Replaced, m.encoded.state, nil
 		}

@@ -82,7 +82,7 @@ func (r *Replay) applyOlderPatch(seq uint64, e *record.Envelope) error {
 	o := &r.older
 	doc := o.doc
 	if doc == nil {
-		enc, err := r.kind.Encode(r.kind.Value(r.St))
+		enc, err := r.kind.Encode(r.kind.Value(r.State))
 		if err != nil {
 			return err
 		}
@@ -115,13 +115,13 @@ func (r *Replay) upcastOlder() error {
 	if doc == nil {
 		return nil
 	}
-	enc, err := r.UpcasterFor().State(o.seq, o.version, doc)
+	enc, err := r.Upcaster().State(o.seq, o.version, doc)
 	if err != nil {
 		return err
 	}
 	st, err := r.kind.Decode(enc)
 	if err == nil {
-		r.St = st
+		r.State = st
 	}
 	return err
 }
@@ -133,10 +133,10 @@ func (a *attempt) catchUp() error {
 		return nil
 	}
 	if err := a.replay.upcastOlder(); err != nil {
-		a.out.St = nil
+		a.out.State = nil
 		return a.corrupt("event", a.replay.older.seq, err)
 	}
-	a.out.St = a.replay.St
+	a.out.State = a.replay.State
 	return nil
 }
 
@@ -253,8 +253,8 @@ func savedBy(doc []byte) (version string, saved bool) {
 
 // checkUntypedWrite rejects a record for a game whose phase cannot be computed without its types.
 func (d *Draft) checkUntypedWrite() error {
-	k := d.M.Kind
-	if !k.Untyped() || d.H.Deleted {
+	k := d.Machine.Kind
+	if !k.Untyped() || d.Head.Deleted {
 		return nil
 	}
 	enc, err := k.Encode(d.Value())
@@ -267,7 +267,7 @@ func (d *Draft) checkUntypedWrite() error {
 // ChangeIfFits calls change, and fails if that adds something to a game of package keep that could
 // not be loaded. What was wrong before may stay, so that faults can be repaired one at a time.
 func (d *Draft) ChangeIfFits(change func() error) error {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	if k.Patched == nil {
 		return change()
 	}
@@ -275,7 +275,7 @@ func (d *Draft) ChangeIfFits(change func() error) error {
 	if err == nil {
 		err = change()
 	}
-	if err != nil || d.H.Deleted {
+	if err != nil || d.Head.Deleted {
 		return err
 	}
 	after, err := k.Encode(d.Value())
@@ -417,22 +417,22 @@ func (b *Borrowed) ForKeep() keepWrite {
 	return keepWrite{b}
 }
 
-func (w keepWrite) Stamp() bridge.Stamp { return StampOf(w.Draft.Seq, &w.Draft.H) }
+func (w keepWrite) Stamp() bridge.Stamp { return StampOf(w.Draft.Seq, &w.Draft.Head) }
 
 func (w keepWrite) LeavesNewerPhase(from, to string) bool {
-	return w.Draft.M.Kind.leavesNewerPhase(from, to)
+	return w.Draft.Machine.Kind.leavesNewerPhase(from, to)
 }
 
 func (w keepWrite) TagNewGame() {
-	if o := *w.Draft.Opt; !slices.Contains(o.Tags, record.TagNewGame) {
+	if o := *w.Draft.Options; !slices.Contains(o.Tags, record.TagNewGame) {
 		o.Tags = append(slices.Clip(o.Tags), record.TagNewGame)
-		w.Draft.Opt = &o
+		w.Draft.Options = &o
 	}
 }
 
 func (w keepWrite) OriginsOf(id string) (record.Origins, error) {
 	db := w.Draft.DB
-	k := w.Draft.M.Kind
+	k := w.Draft.Machine.Kind
 	stored, h, err := db.LogOf(k, id).ReadHead(w.Ctx)
 	if errors.Is(err, savepoint.ErrNotFound) {
 		return 0, nil
@@ -450,8 +450,8 @@ func (w keepWrite) OnlyMaintainedSince(then bridge.Stamp) (bool, error) {
 // OnlyMaintainedSince reports whether the machine has had no move since it had the stamp then, and
 // has not been returned to an earlier state. It returns ErrCompacted if those records are gone.
 func (d *Draft) OnlyMaintainedSince(ctx context.Context, then bridge.Stamp) (bool, error) {
-	m := d.M
-	now := StampOf(m.Seq, &m.H)
+	m := d.Machine
+	now := StampOf(m.Seq, &m.Head)
 	if !isLaterInSameLife(now, then) {
 		return now == then, nil
 	}
@@ -459,10 +459,10 @@ func (d *Draft) OnlyMaintainedSince(ctx context.Context, then bridge.Stamp) (boo
 		if now.Active != then.Active {
 			return false, nil
 		}
-		lastWasMaintenance := m.H.Updated != now.Active
-		return lastWasMaintenance || m.Kind.Upcasts(m.H.Version), nil
+		lastWasMaintenance := m.Head.Updated != now.Active
+		return lastWasMaintenance || m.Kind.Upcasts(m.Head.Version), nil
 	}
-	if then.Seq < m.H.Base {
+	if then.Seq < m.Head.Base {
 		return false, savepoint.ErrCompacted
 	}
 	if err := m.AwaitQueued(ctx); err != nil {

@@ -33,12 +33,12 @@ type Kind struct {
 	given map[string]any // the Kind's fields by name, for comparing two registrations
 
 	// Its version, and the data of other versions.
-	Version    savepoint.Version
-	Packed     uint64 // version in its stored form
-	Migrations *upcast.Graph
-	Fields     kindnote.Fields
-	IsNew      bool // the database had no note of the kind when it was registered
-	RolledBack bool // a newer version has written to the database, and may have named phases differently
+	Version       savepoint.Version
+	PackedVersion uint64 // version in its stored form
+	Migrations    *upcast.Graph
+	Fields        kindnote.Fields
+	IsNew         bool // the database had no note of the kind when it was registered
+	RolledBack    bool // a newer version has written to the database, and may have named phases differently
 
 	RollbackTime int64 // records up to this time may follow the rules of a release that was rolled back
 
@@ -46,23 +46,23 @@ type Kind struct {
 
 	// The application's types and functions.
 	KindFuncs
-	State    reflect.Type
-	byType   map[reflect.Type]*EventType
-	Types    map[string]*EventType
-	decoders sync.Pool       // of *eventDecoder
-	Patched  *bridge.Patched // nil unless the kind belongs to package keep
-	schemas  sync.Map        // such a kind's *graph.Schema by version; see schemaFor
-	Warnings []graph.Loss    // what Register has found about such a kind, short of a problem
+	StateType reflect.Type
+	byType    map[reflect.Type]*EventType
+	Events    map[string]*EventType
+	decoders  sync.Pool       // of *eventDecoder
+	Patched   *bridge.Patched // nil unless the kind belongs to package keep
+	schemas   sync.Map        // such a kind's *graph.Schema by version; see schemaFor
+	Warnings  []graph.Loss    // what Register has found about such a kind, short of a problem
 	// settler normalizes a state that the application built to the form that it has after encoding
 	// and decoding. It is nil if every state already has that form.
 	settler *codec.Settler
 	cloner  *codec.Copier // nil if only a round trip can copy a state
 
 	// Its phases.
-	Final    map[string]bool
-	AsStored bool                       // see Kind.FinalAsStored
-	Legal    map[string]map[string]bool // nil allows all
-	inPhases sync.Map                   // keys: the phases that machines may be in, if legal is not nil
+	Final         map[string]bool
+	FinalAsStored bool                       // see Kind.FinalAsStored
+	Legal         map[string]map[string]bool // nil allows all
+	inPhases      sync.Map                   // keys: the phases that machines may be in, if legal is not nil
 
 	// What is stored, and for how long.
 	Strategy   savepoint.Strategy
@@ -73,7 +73,7 @@ type Kind struct {
 	onConflict savepoint.ConflictPolicy
 	Retention  config.RetentionPolicy
 	Erasable   bool
-	derive     []func(*Draft) error // what each write computes from its new state; see planWrites
+	derive     []func(*Draft) error // what each write computes from its new state; see PlanWrites
 
 	// The checks of the application's code.
 	normal      normalization
@@ -86,7 +86,7 @@ type Kind struct {
 
 	// Its part of the database that it is registered with.
 	callbacks *callback.Marks
-	timeout   *engineTimeout
+	timeout   *EngineTimeout
 	seed      *fixedSeed
 	machines  *machineTable
 	prepared  *sync.Map     // by ID, the preparedState that no load has used yet; nil without a warm start
@@ -101,9 +101,9 @@ type Kind struct {
 
 // kindNames holds the current and former names of a kind.
 type kindNames struct {
-	Name   string
-	Stored string   // the name used in the file and the archive: name, or a former one
-	Former []string // see Kind.FormerNames
+	Name        string
+	StoredName  string   // the name used in the file and the archive: name, or a former one
+	FormerNames []string // see Kind.FormerNames
 }
 
 // kindNumbers holds the numbers that the file stores in place of names. Register sets them.
@@ -113,7 +113,7 @@ type kindNumbers struct {
 }
 
 // KeyOf returns the engine key of the machine with the given ID.
-func (k *kindNames) KeyOf(id string) string { return record.MachineKey(k.Stored, id) }
+func (k *kindNames) KeyOf(id string) string { return record.MachineKey(k.StoredName, id) }
 
 // At returns the address of a machine of the kind.
 func (k *Kind) At(id string) Address { return Address{Kind: k, ID: id} }
@@ -126,7 +126,7 @@ func (k *Kind) Ref(id string) Address {
 }
 
 // Value returns the *S of a state.
-func (k *Kind) Value(st any) any { return k.KindFuncs.Value(st) }
+func (k *Kind) Value(st any) any { return k.KindFuncs.ValueOf(st) }
 
 // KindNamed returns a kind that has only a name, for reporting an error.
 func KindNamed(name string) *Kind { return &Kind{kindNames: kindNames{Name: name}} }
@@ -140,22 +140,22 @@ func (k *Kind) ReplaysApply() bool { return k.Patched == nil && savepoint.KeepsE
 // KindFuncs holds the functions of a kind that depend on its type parameter. Those that return an
 // error convert a panic in the application's function to an error.
 type KindFuncs struct {
-	Fresh    func() any                                           // a new *State[S] with the zero value
-	Value    func(st any) any                                     // the *S of a state
-	SetHead  func(st any, h *savepoint.Head)                      // sets the public head of a state
-	Head     func(st any) *savepoint.Head                         // the public head of a state
-	Initial  func(value any)                                      // sets *S to what New returns
-	Phase    func(value any) string                               // may panic: see phaseOf
-	Valid    func(value any) error                                // returns nil if there is no Validate
-	Snapshot func(value any) bool                                 // nil if there is no SnapshotWhen; may panic: see wantsSnapshot
-	Rules    func(ev, value any, m *savepoint.Meta) error         // calls Check: see check
-	Change   func(ev, value any, m *savepoint.Meta) error         // calls Apply: see apply
-	Merge    func(base, mine, theirs any) (merged any, err error) // nil if there is no Merge
-	Timer    func(st any) (at time.Time, ev any, err error)       // nil if there is no Timer
-	Actor    func(value any) (string, error)                      // nil if there is no TimerActor
-	Resume   func(value any, paused time.Duration) error          // nil if there is no Resume
-	Labels   func(st any) (texts []string, err error)             // nil if there is no Labels
-	Plain    func(value any) any                                  // the S of a *S
+	NewState     func() any                                           // a new *State[S] with the zero value
+	ValueOf      func(st any) any                                     // the *S of a state
+	SetHead      func(st any, h *savepoint.Head)                      // sets the public head of a state
+	Head         func(st any) *savepoint.Head                         // the public head of a state
+	Initial      func(value any)                                      // sets *S to what New returns
+	Phase        func(value any) string                               // may panic: see PhaseOf
+	Validate     func(value any) error                                // returns nil if there is no Validate
+	SnapshotWhen func(value any) bool                                 // nil if there is no SnapshotWhen; may panic: see wantsSnapshot
+	Check        func(ev, value any, m *savepoint.Meta) error         // calls Check: see check
+	Apply        func(ev, value any, m *savepoint.Meta) error         // calls Apply: see apply
+	Merge        func(base, mine, theirs any) (merged any, err error) // nil if there is no Merge
+	Timer        func(st any) (at time.Time, ev any, err error)       // nil if there is no Timer
+	TimerActor   func(value any) (string, error)                      // nil if there is no TimerActor
+	Resume       func(value any, paused time.Duration) error          // nil if there is no Resume
+	Labels       func(st any) (texts []string, err error)             // nil if there is no Labels
+	Plain        func(value any) any                                  // the S of a *S
 
 	// the callbacks of Store.Update and Store.View
 	Update func(fn any, b Borrowed) error // calls a func(*Machine[S]) error through b.Run
@@ -166,8 +166,8 @@ type KindFuncs struct {
 	Unchanged func() any                         // *Unchanged[S]
 	ContentOf func(ev any) (value any, own bool) // the *S of a *Replaced[S], or nil for an *Unchanged[S]
 
-	Phases, Validates bool // whether the Kind has a Phase and a Validate
-	StateIsDoc        bool // whether S is the root package's Doc
+	HasPhase, HasValidate bool // whether the Kind has a Phase and a Validate
+	StateIsDoc            bool // whether S is the root package's Doc
 }
 
 // check calls the event's Check method, if it has one.
@@ -177,7 +177,7 @@ func (k *Kind) check(ev, value any, m *savepoint.Meta) error {
 		savepoint.DrawsOf(m).Again(savepoint.DeriveSeed(*fixed, "Check", m))
 		defer savepoint.DrawsOf(m).State.Store(savepoint.DrawsEnded)
 	}
-	return k.Rules(ev, value, m)
+	return k.Check(ev, value, m)
 }
 
 // apply calls Apply, both when an event is appended and when it is replayed. The caller normalizes
@@ -186,13 +186,13 @@ func (k *Kind) apply(ev, value any, m *savepoint.Meta) error {
 	if savepoint.DrawsOf(m) != nil {
 		savepoint.DrawsOf(m).Fixed = k.seed.get()
 	}
-	return k.Change(ev, value, m)
+	return k.Apply(ev, value, m)
 }
 
-// First returns the encoded state that New returns.
-func (k *Kind) First() (b []byte, err error) {
+// EncodeInitial returns the encoded state that New returns.
+func (k *Kind) EncodeInitial() (b []byte, err error) {
 	defer savepoint.Guard("New", &err)
-	st := k.Fresh()
+	st := k.NewState()
 	k.Initial(k.Value(st))
 	return k.encodeGiven(k.Value(st))
 }
@@ -200,7 +200,7 @@ func (k *Kind) First() (b []byte, err error) {
 // wantsSnapshot calls SnapshotWhen, which must not be nil.
 func (k *Kind) wantsSnapshot(value any) (b bool, err error) {
 	defer savepoint.Guard("SnapshotWhen", &err)
-	return k.Snapshot(value), nil
+	return k.SnapshotWhen(value), nil
 }
 
 // InOrder returns the versions that were counted, oldest first.

@@ -37,19 +37,19 @@ type KindSpec struct {
 // NewKind also returns any reasons why the kind cannot be registered.
 func NewKind(k *KindSpec) (u *Kind, problems []string) {
 	u = &Kind{
-		kindNames:  kindNames{Name: k.Name, Stored: k.Name, Former: k.FormerNames},
-		Version:    k.Version,
-		Strategy:   k.Strategy,
-		policy:     k.Snapshot,
-		Retention:  k.Retention,
-		revisions:  k.Revisions,
-		onConflict: k.OnConflict,
-		Erasable:   k.Erasable,
-		Final:      setOf(k.Final),
-		AsStored:   k.FinalAsStored,
-		State:      k.State,
-		KindFuncs:  k.Funcs,
-		Patched:    k.Patched,
+		kindNames:     kindNames{Name: k.Name, StoredName: k.Name, FormerNames: k.FormerNames},
+		Version:       k.Version,
+		Strategy:      k.Strategy,
+		policy:        k.Snapshot,
+		Retention:     k.Retention,
+		revisions:     k.Revisions,
+		onConflict:    k.OnConflict,
+		Erasable:      k.Erasable,
+		Final:         setOf(k.Final),
+		FinalAsStored: k.FinalAsStored,
+		StateType:     k.State,
+		KindFuncs:     k.Funcs,
+		Patched:       k.Patched,
 	}
 	u.normal.declared = k.Normalized
 	u.Fields.Without = setOf(k.Without)
@@ -68,12 +68,12 @@ func setOf(texts []string) map[string]bool {
 // registered.
 func (k *Kind) deriveFields(given reflect.Value, legal map[string][]string, migrations []upcast.Migration) (problems []string) {
 	k.byType = map[reflect.Type]*EventType{}
-	k.Types = map[string]*EventType{}
+	k.Events = map[string]*EventType{}
 	k.given = fieldsOf(given)
 	if k.Version == (savepoint.Version{}) {
 		k.Version = savepoint.V(1, 0, 0)
 	}
-	k.Packed = savepoint.PackVersion(k.Version)
+	k.PackedVersion = savepoint.PackVersion(k.Version)
 	if legal != nil {
 		k.Legal = map[string]map[string]bool{}
 		for from, tos := range legal {
@@ -88,7 +88,7 @@ func (k *Kind) deriveFields(given reflect.Value, legal map[string][]string, migr
 	}
 	problems = append(problems, k.examineTypes()...)
 	k.Migrations = upcast.NewGraph(migrations, problem)
-	k.Migrations.Check(k.Version, func(event string) bool { return k.Types[event] != nil }, problem)
+	k.Migrations.Check(k.Version, func(event string) bool { return k.Events[event] != nil }, problem)
 	return problems
 }
 
@@ -117,7 +117,7 @@ func (k *Kind) validate(problem func(string, ...any)) {
 	if err := checkName(k.Name); err != nil {
 		problem("kind name %q: %v: %s", k.Name, err, nameRule)
 	}
-	for _, name := range k.Former {
+	for _, name := range k.FormerNames {
 		if err := checkName(name); err != nil {
 			problem("FormerNames: %q: %v: %s", name, err, nameRule)
 		}
@@ -125,7 +125,7 @@ func (k *Kind) validate(problem func(string, ...any)) {
 	if err := savepoint.ValidateStrategy(k.Strategy); err != nil {
 		problem("%v", err)
 	}
-	if !k.Phases && len(k.Final) > 0 {
+	if !k.HasPhase && len(k.Final) > 0 {
 		problem("Final lists phases, but the kind has no Phase function: set Kind.Phase, or remove Final")
 	}
 	if err := validateConflictPolicy(k.onConflict, k.Merge != nil); err != nil {
@@ -146,17 +146,17 @@ func (k *Kind) examineTypes() []string {
 			found = append(found, p)
 		}
 	}
-	examine("state", k.State)
-	for _, name := range slices.Sorted(maps.Keys(k.Types)) {
-		t := k.Types[name].Typ
+	examine("state", k.StateType)
+	for _, name := range slices.Sorted(maps.Keys(k.Events)) {
+		t := k.Events[name].GoType
 		if t.Kind() == reflect.Pointer {
 			t = t.Elem()
 		}
 		examine(fmt.Sprintf("event %q:", name), t)
 	}
 	if len(found) == 0 {
-		k.settler = codec.SettlerOf(k.State)
-		k.cloner = codec.CopierOf(k.State)
+		k.settler = codec.SettlerOf(k.StateType)
+		k.cloner = codec.CopierOf(k.StateType)
 	}
 	return codec.Describe(found)
 }
@@ -189,8 +189,8 @@ func (k *Kind) SetDefaults(o *config.Options) (problems []string) {
 // registration, k. Functions are compared only by their code, because the variables that a closure
 // captures cannot be inspected.
 func (k *Kind) Mismatches(u *Kind) []string {
-	if k.State != u.State {
-		return []string{fmt.Sprintf("it is already registered with state type %s, not %s", k.State, u.State)}
+	if k.StateType != u.StateType {
+		return []string{fmt.Sprintf("it is already registered with state type %s, not %s", k.StateType, u.StateType)}
 	}
 	if k.Patched != nil && u.Patched != nil && k.Patched.Shape != u.Patched.Shape {
 		return []string{"it is already registered with a different game type, or with different fields skipped"}
@@ -199,12 +199,12 @@ func (k *Kind) Mismatches(u *Kind) []string {
 		return []string{fmt.Sprintf("it is already registered with version %s, not %s", k.Version, u.Version)}
 	}
 	var problems []string
-	for name, t := range u.Types {
-		if old := k.Types[name]; old == nil || old.Typ != t.Typ {
+	for name, t := range u.Events {
+		if old := k.Events[name]; old == nil || old.GoType != t.GoType {
 			problems = append(problems, fmt.Sprintf("it is already registered with a different type, or none, for event %q", name))
 		}
 	}
-	if len(problems) == 0 && len(k.Types) != len(u.Types) {
+	if len(problems) == 0 && len(k.Events) != len(u.Events) {
 		problems = append(problems, "it is already registered with more events")
 	}
 	for _, field := range slices.Sorted(maps.Keys(k.given)) {
@@ -226,7 +226,7 @@ func (k *Kind) Bind(db *DB) {
 // SetDroppers configures which fields may be skipped when states and events are decoded.
 func (k *Kind) SetDroppers() {
 	k.Fields.Drop = k.Fields.Dropper(k.Name, "")
-	for name, t := range k.Types {
+	for name, t := range k.Events {
 		t.drop = k.Fields.Dropper(k.Name, name)
 	}
 }
@@ -234,16 +234,16 @@ func (k *Kind) SetDroppers() {
 // PlanWrites decides what the writes of a kind need, so that each write does not have to ask.
 // Register calls it once the kind's settings and audits are known.
 func (k *Kind) PlanWrites() {
-	surface := codec.SurfaceOf(k.State)
-	for _, t := range k.Types {
+	surface := codec.SurfaceOf(k.StateType)
+	for _, t := range k.Events {
 		switch {
 		case k.Patched != nil:
 			t.direct = true // A patch is immutable.
-		case flat(t.Typ):
-			t.copier = codec.FlatCopierOf(t.Typ) // The caller may reuse the memory of its strings.
+		case flat(t.GoType):
+			t.copier = codec.FlatCopierOf(t.GoType) // The caller may reuse the memory of its strings.
 			t.direct = t.copier == nil
 		default:
-			t.copier = codec.SliceCopierOf(t.Typ)
+			t.copier = codec.SliceCopierOf(t.GoType)
 		}
 		if k.Patched == nil && !t.settled {
 			t.sharing.surface = surface

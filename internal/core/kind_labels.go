@@ -35,17 +35,17 @@ func CheckLabels(labels []string) ([]string, error) {
 //   - Labels fails on a state that this write did not change. The write is not at fault, so it is
 //     not rejected.
 func (d *Draft) setLabels() error {
-	k := d.M.Kind
-	if d.Seq == d.M.Seq && k.Catalog.TrustsOlder(&d.H) {
-		d.H.Labels = d.M.H.Labels
+	k := d.Machine.Kind
+	if d.Seq == d.Machine.Seq && k.Catalog.TrustsOlder(&d.Head) {
+		d.Head.Labels = d.Machine.Head.Labels
 		return nil
 	}
-	if d.M.Live == nil || d.H.Version != k.Packed {
+	if d.Machine.Live == nil || d.Head.Version != k.PackedVersion {
 		return nil
 	}
 	var err error
-	d.H.Labels, err = d.DB.LabelsOfState(k, d.M.ID, &d.M.Live)
-	if !d.state.touched || d.H.Deleted {
+	d.Head.Labels, err = d.DB.LabelsOfState(k, d.Machine.ID, &d.Machine.Live)
+	if !d.state.touched || d.Head.Deleted {
 		return nil
 	}
 	return err

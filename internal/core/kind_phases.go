@@ -30,7 +30,7 @@ func (k *Kind) LearnPhases() {
 // firstPhase returns the phase of the state that New returns.
 func (k *Kind) firstPhase() (phase string, err error) {
 	err = k.callbacks.Run(func() error {
-		enc, err := k.First()
+		enc, err := k.EncodeInitial()
 		if err != nil {
 			return err
 		}

@@ -40,9 +40,9 @@ type registered struct {
 }
 
 func (r *KindRegister) init(db *DB) {
-	r.Engine = db.Eng
-	if db.Opt.ReadOnly {
-		r.Engine = extract.WithSourceCounts(db.Eng)
+	r.Engine = db.Engine
+	if db.Options.ReadOnly {
+		r.Engine = extract.WithSourceCounts(db.Engine)
 	}
 	r.catalog = db.Catalog
 	r.byName = map[string]*registered{}
@@ -54,7 +54,7 @@ func (r *KindRegister) Add(k *Kind, store any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.byName[k.Name] = &registered{k, store}
-	r.byKey[k.Stored] = k
+	r.byKey[k.StoredName] = k
 }
 
 // Find returns the registered kind of a name, or nil.
@@ -89,7 +89,7 @@ func (r *KindRegister) FindOrStub(name string) *Kind {
 	if k := r.byKey[name]; k != nil {
 		return k
 	}
-	return &Kind{kindNames: kindNames{Name: name, Stored: name}, Migrations: new(upcast.Graph), machines: noMachines,
+	return &Kind{kindNames: kindNames{Name: name, StoredName: name}, Migrations: new(upcast.Graph), machines: noMachines,
 		Catalog: r.catalog.Unregistered(name)}
 }
 
@@ -153,7 +153,7 @@ func (db *DB) kindNames(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	counts, err := db.Eng.Counts(ctx)
+	counts, err := db.Engine.Counts(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -161,13 +161,13 @@ func (db *DB) kindNames(ctx context.Context) ([]string, error) {
 		return !slices.ContainsFunc(known, func(k *Kind) bool { return k.Number == c.Kind })
 	}
 	var names []string
-	if db.Opt.ReadOnly || slices.ContainsFunc(counts, unknown) { // A scan is costly under heavy writes, but a read-only database may have guessed its numbers.
+	if db.Options.ReadOnly || slices.ContainsFunc(counts, unknown) { // A scan is costly under heavy writes, but a read-only database may have guessed its numbers.
 		if names, err = db.Kinds.StoredNames(ctx); err != nil {
 			return nil, err
 		}
 	}
 	for _, k := range known {
-		names = slices.DeleteFunc(names, func(name string) bool { return name == k.Stored })
+		names = slices.DeleteFunc(names, func(name string) bool { return name == k.StoredName })
 		names = append(names, k.Name)
 	}
 	slices.Sort(names)
@@ -220,7 +220,7 @@ func (db *DB) KindInfos(ctx context.Context) ([]savepoint.KindInfo, error) {
 	if err != nil {
 		return nil, savepoint.Outwardf("list the kinds: %w", err)
 	}
-	counts, err := db.Eng.Counts(ctx)
+	counts, err := db.Engine.Counts(ctx)
 	if err != nil {
 		return nil, savepoint.Outwardf("list the kinds: %w", err)
 	}
@@ -232,12 +232,12 @@ func (db *DB) KindInfos(ctx context.Context) ([]savepoint.KindInfo, error) {
 			number = k.Number
 			info.Registered = true
 			info.Ignored = k.Fields.Left()
-			info.Events = slices.Sorted(maps.Keys(k.Types))
-			if k.Stored != name {
-				info.StoredAs = k.Stored
+			info.Events = slices.Sorted(maps.Keys(k.Events))
+			if k.StoredName != name {
+				info.StoredAs = k.StoredName
 			}
 		} else {
-			note, _, err := kindnote.Read(ctx, db.Eng, name)
+			note, _, err := kindnote.Read(ctx, db.Engine, name)
 			if err != nil && !errors.Is(err, savepoint.ErrNewer) {
 				return nil, savepoint.Outwardf("list the kinds: %q: %w", name, err)
 			}

@@ -38,14 +38,14 @@ type RebuiltState struct {
 	migrated bool          // a migration or a rollback wrote record seq, or its snapshot
 	newer    *record.Newer // of record seq
 
-	Applied  uint64      // as in replay
-	TailEnd  uint64      // the last event of the record.StateTail that it started from, or 0; applied does not count those
-	unwalked bool        // as in replay
-	branch   OlderBranch // as in replay
+	FirstApplied uint64      // as in replay
+	TailEnd      uint64      // the last event of the record.StateTail that it started from, or 0; applied does not count those
+	unwalked     bool        // as in replay
+	branch       OlderBranch // as in replay
 
 	standIn bool // the machine is deleted, and st is the result of New because its state is unreadable
 
-	St     any    // *State[S]; nil until there is a state to start at
+	State  any    // *State[S]; nil until there is a state to start at
 	enc    []byte // the encoded state at encSeq
 	encSeq uint64
 	tail   Tail // the records after encSeq
@@ -78,7 +78,7 @@ func (r *RebuiltState) ExternalSource() string {
 
 // Continue returns a replay that applies further records of the machine to r's state.
 func (r *RebuiltState) Continue(k *Kind, id string) Replay {
-	return Replay{kind: k, id: id, St: r.St, unwalked: r.unwalked, OlderBranch: r.branch}
+	return Replay{kind: k, id: id, State: r.State, unwalked: r.unwalked, OlderBranch: r.branch}
 }
 
 // Storable reports whether a replay may start from an encoding of r's state. It may not if the state
@@ -87,7 +87,7 @@ func (r *RebuiltState) Storable(k *Kind, id string) bool {
 	if r.standIn {
 		return false
 	}
-	return !r.unwalked || k.checkDeclaration(id, nil, k.Value(r.St))
+	return !r.unwalked || k.checkDeclaration(id, nil, k.Value(r.State))
 }
 
 // rebuildResult is the combined result of all attempts to rebuild one state; see attempt.
@@ -170,11 +170,11 @@ func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResul
 		if err == nil {
 			return res.withState(state), nil
 		}
-		if !Rebuildable(err) {
+		if !IsRebuildable(err) {
 			return res, err
 		}
 		res.addFailure(a, err)
-		if fault == nil && !Damaged(err) {
+		if fault == nil && !IsDamaged(err) {
 			fault = err
 		}
 		if first == nil {
@@ -221,7 +221,7 @@ func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResul
 // nothing about the machine that was being read.
 func IsOutage(err error) bool {
 	noResponse := errors.Is(err, savepoint.ErrUnavailable) || KeyStoreFailed(err)
-	return noResponse && !Rebuildable(err)
+	return noResponse && !IsRebuildable(err)
 }
 
 // fromSnapshotOf makes an attempt from the latest snapshot at or before snapTo. If the application
@@ -252,7 +252,7 @@ func (a *attempt) fromSnapshotOf(ctx context.Context, snapTo uint64) (*RebuiltSt
 // none does, or an outage if one interrupts it. Sources are consulted only for corruption; if the
 // application cannot apply a record, the application must be fixed.
 func (db *DB) fromSources(ctx context.Context, t rebuildTarget, res *rebuildResult, err error) (*RebuiltState, error) {
-	sourceMayHelp := len(db.Sources) > 0 && Damaged(err) && !DamagedHead(err)
+	sourceMayHelp := len(db.Sources) > 0 && IsDamaged(err) && !DamagedHead(err)
 	if !sourceMayHelp || ctx.Err() != nil {
 		return nil, err
 	}
@@ -288,7 +288,7 @@ func fromSource(ctx context.Context, a *attempt, s Source) (*RebuiltState, error
 	if err != nil {
 		return nil, err
 	}
-	c, err := s.Find(ctx, a.kind.Stored, a.id, a.lastSeq())
+	c, err := s.Find(ctx, a.kind.StoredName, a.id, a.lastSeq())
 	if errors.Is(err, fs.ErrNotExist) {
 		err = errors.New("it has no snapshot of the machine")
 	}
@@ -341,7 +341,7 @@ func proveChain(ctx context.Context, a *attempt) error {
 	r.ChainFrom(a.out.Seq, a.out.Head.Digest)
 	err := r.Run(ctx, a.log, r.UpTo(a.stored.Seq).Raw(), r.Pass)
 	switch {
-	case Damaged(err):
+	case IsDamaged(err):
 		return fmt.Errorf("%w: because of this corruption, the snapshot from the mirror or backup cannot be verified to belong to this machine", err)
 	case err == nil && r.chain.At() != a.out.Latest.Digest:
 		return a.corrupt("chain", r.Seq, errors.New("the snapshot belongs to a different machine, or to an earlier one with the same ID"))
@@ -368,7 +368,7 @@ func (r *rebuildResult) addFailure(a *attempt, err error) {
 // Furthest returns whichever of a and b has the greater seq. It ignores a nil argument, and b if it
 // has no state.
 func Furthest(a, b *RebuiltState) *RebuiltState {
-	if b == nil || b.St == nil {
+	if b == nil || b.State == nil {
 		return a
 	}
 	if a != nil && a.Seq >= b.Seq {

@@ -146,7 +146,7 @@ func (a *attempt) read(ctx context.Context, log StoredLog, want machinelog.Range
 		a.tail.reset()
 	}
 	a.reading = reading{attemptOptions: o}
-	started := a.out.St != nil || a.replay.chained
+	started := a.out.State != nil || a.replay.chained
 	if !started {
 		a.reading.stop = stopNoSnapshot
 	}
@@ -223,7 +223,7 @@ func HeadOf(s *record.Snapshot) record.Head {
 // startAtSnapshot starts the replay at the snapshot's state, upcast if need be.
 func (a *attempt) startAtSnapshot() (err error) {
 	s := &a.snap
-	a.out.enc, err = a.replay.UpcasterFor().State(s.Seq, s.Version, a.out.enc)
+	a.out.enc, err = a.replay.Upcaster().State(s.Seq, s.Version, a.out.enc)
 	if err == nil {
 		err = a.replay.Begin(s.Seq, a.out.enc)
 	}
@@ -233,7 +233,7 @@ func (a *attempt) startAtSnapshot() (err error) {
 	if err != nil {
 		return a.corrupt("snapshot", s.Seq, err)
 	}
-	a.out.St = a.replay.St
+	a.out.State = a.replay.State
 	a.out.encSeq = s.Seq
 	a.prefix.extend(a, s.Seq)
 	return nil
@@ -283,7 +283,7 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 	if e.Seq <= fullSeq {
 		return nil
 	}
-	out.St = a.replay.St
+	out.State = a.replay.State
 	out.unwalked = a.replay.unwalked
 	out.Replayed++
 	tailTooLong := len(a.tail.bytes) > max(maxTail, longestTail(out.enc))
@@ -296,11 +296,11 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 // startAtFullState makes the full state in record seq, which the replay has just applied, the
 // attempt's starting point.
 func (a *attempt) startAtFullState(seq uint64, e *record.Envelope) error {
-	enc, err := a.replay.UpcasterFor().State(seq, e.Version, e.Payload)
+	enc, err := a.replay.Upcaster().State(seq, e.Version, e.Payload)
 	if err != nil {
 		return err
 	}
-	a.out.St = a.replay.St
+	a.out.State = a.replay.State
 	a.out.encSeq = seq
 	a.out.enc = append([]byte(nil), enc...)
 	a.tail.reset()
@@ -337,7 +337,7 @@ func (a *attempt) shortenTail() error {
 	if err := a.catchUp(); err != nil {
 		return err
 	}
-	value := a.kind.Value(a.out.St)
+	value := a.kind.Value(a.out.State)
 	normalized := true
 	if a.out.unwalked {
 		normalized = a.kind.checkDeclaration(a.id, nil, value)
@@ -441,21 +441,21 @@ func (a *attempt) readKeys(ctx context.Context) error {
 
 // absentState returns the state of a machine that does not exist yet.
 func (a *attempt) absentState() (*RebuiltState, error) {
-	enc, err := a.kind.First()
+	enc, err := a.kind.EncodeInitial()
 	if err != nil {
 		return nil, err
 	}
 	if err := a.replay.Begin(0, enc); err != nil {
 		return nil, err
 	}
-	phase, err := a.db.PhaseOfRebuilt(a.kind, a.id, &a.replay.St)
+	phase, err := a.db.PhaseOfRebuilt(a.kind, a.id, &a.replay.State)
 	if err != nil {
 		return nil, err
 	}
 	a.out.Source = record.SourceNew
 	a.out.enc = enc
-	a.out.St = a.replay.St
-	a.out.Head = record.Head{Phase: phase, Version: a.kind.Packed}
+	a.out.State = a.replay.State
+	a.out.Head = record.Head{Phase: phase, Version: a.kind.PackedVersion}
 	return a.out, nil
 }
 
@@ -536,11 +536,11 @@ func (a *attempt) result() (*RebuiltState, error) {
 		return out, nil
 	}
 	out.branch = a.replay.OlderBranch
-	out.Applied = a.replay.Applied
+	out.FirstApplied = a.replay.FirstApplied
 	usesNewerState := out.branch.Converted != nil
 	mayHaveDroppedFields := a.kind.LacksFields() && out.encSeq == out.Seq
 	if usesNewerState || mayHaveDroppedFields { // The state may differ from its stored form.
-		enc, err := a.kind.Encode(a.kind.Value(out.St))
+		enc, err := a.kind.Encode(a.kind.Value(out.State))
 		if err != nil {
 			return nil, a.corrupt("state", out.Seq, ProgramFault{err})
 		}
@@ -549,18 +549,18 @@ func (a *attempt) result() (*RebuiltState, error) {
 		out.tail = Tail{}
 	}
 	upcast := a.kind.Upcasts(out.Head.Version)
-	err := a.db.validRebuilt(a.kind, a.id, &out.St)
+	err := a.db.validRebuilt(a.kind, a.id, &out.State)
 	if err != nil {
 		err = fmt.Errorf("the state is not valid: %w", err)
 	} else if upcast && end == a.stored.Seq { // A past state may be in a phase that cannot be left.
-		err = a.kind.checkUpcastPhase(a.kind.Value(out.St))
+		err = a.kind.checkUpcastPhase(a.kind.Value(out.State))
 	}
 	switch {
 	case err == nil:
 		// A rollback may have stored the newer version's name for the phase.
 		mayHaveNewerPhase := out.migrated || a.kind.RolledBack
 		if mayHaveNewerPhase && !upcast {
-			if phase, err := a.db.PhaseOfRebuilt(a.kind, a.id, &out.St); err == nil {
+			if phase, err := a.db.PhaseOfRebuilt(a.kind, a.id, &out.State); err == nil {
 				out.Head.Phase = phase
 			}
 		}
@@ -569,7 +569,7 @@ func (a *attempt) result() (*RebuiltState, error) {
 		}
 		return out, nil
 	case upcast:
-		return nil, a.replay.UpcasterFor().Failed(out.Seq, out.Head.Version, "", err)
+		return nil, a.replay.Upcaster().Failed(out.Seq, out.Head.Version, "", err)
 	}
 	return nil, a.corrupt("state", out.Seq, ProgramFault{err})
 }
@@ -597,7 +597,7 @@ type replacedRecord struct {
 
 	revision     uint64 // the latest revision saved before the record, or 0
 	revisionName string
-	ends         []uint64 // the earlier records for which endsWrite is true
+	ends         []uint64 // the earlier records for which EndsWrite is true
 }
 
 // latestReplaced starts a new attempt, and finds the latest readable record up to the target that
@@ -721,11 +721,11 @@ func (a *attempt) fromNew(ctx context.Context) (*RebuiltState, error) {
 func (a *attempt) replayFromNew(ctx context.Context) (*RebuiltState, error) {
 	a.start(record.SourceNew)
 	k := a.kind
-	enc, err := k.First()
+	enc, err := k.EncodeInitial()
 	if err != nil {
 		return nil, a.corrupt("state", 0, err)
 	}
-	again, err := k.First()
+	again, err := k.EncodeInitial()
 	if err != nil {
 		return nil, a.corrupt("state", 0, err)
 	}
@@ -735,13 +735,13 @@ func (a *attempt) replayFromNew(ctx context.Context) (*RebuiltState, error) {
 	if err := a.replay.Begin(0, enc); err != nil {
 		return nil, err
 	}
-	phase, err := a.db.PhaseOfRebuilt(k, a.id, &a.replay.St)
+	phase, err := a.db.PhaseOfRebuilt(k, a.id, &a.replay.State)
 	if err != nil {
 		return nil, a.corrupt("state", 0, err)
 	}
 	a.out.enc = enc
-	a.out.St = a.replay.St
-	a.out.Head = record.Head{Phase: phase, Version: k.Packed}
+	a.out.State = a.replay.State
+	a.out.Head = record.Head{Phase: phase, Version: k.PackedVersion}
 	a.prefix.extend(a, 0)
 	a.replay.ChainFrom(0, record.Digest{})
 	got, err := a.read(ctx, a.log, machinelog.Records(0, a.to), attemptOptions{compare: true})
@@ -779,7 +779,7 @@ func (a *attempt) compareRecord(e *record.Envelope, before string) error {
 	if a.kind.Upcasts(e.Version) {
 		return fmt.Errorf("the record was written by version %s of the kind, so there is no way to verify that New still returns the same initial state as in that version", savepoint.UnpackVersion(e.Version))
 	}
-	after, err := a.db.PhaseOfRebuilt(a.kind, a.id, &a.replay.St)
+	after, err := a.db.PhaseOfRebuilt(a.kind, a.id, &a.replay.State)
 	if err != nil {
 		return err
 	}
@@ -795,7 +795,7 @@ func (a *attempt) compareState(stored record.StateSum) error {
 	if stored == (record.StateSum{}) || stored.Shape != a.kind.Shape {
 		return nil
 	}
-	enc, err := a.kind.Encode(a.kind.Value(a.replay.St))
+	enc, err := a.kind.Encode(a.kind.Value(a.replay.State))
 	if err != nil {
 		return err
 	}

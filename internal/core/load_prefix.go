@@ -25,11 +25,11 @@ func (p *validPrefix) extend(a *attempt, seq uint64) {
 	if covered || a.replay.Name == record.Deleted {
 		return
 	}
-	if a.db.validRebuilt(a.kind, a.id, &a.replay.St) == nil {
+	if a.db.validRebuilt(a.kind, a.id, &a.replay.State) == nil {
 		p.found = true
 		p.seq = seq
 	}
-	a.out.St = a.replay.St
+	a.out.State = a.replay.State
 }
 
 // RebuildFromFile tries to rebuild a machine's latest state without the mirrors. It returns the
@@ -45,10 +45,10 @@ func (db *DB) RebuildFromFile(ctx context.Context, k *Kind, id string) (best *Re
 func (db *DB) RebuildWithoutHead(ctx context.Context, k *Kind, id string, top uint64, limit int) (best *RebuiltState, tried []report.Attempt, err error) {
 	t := rebuildTarget{kind: k, id: id, to: top, limit: limit, assumedSeq: top}
 	res, err := db.tryInOrder(ctx, t)
-	if err != nil && !Damaged(err) {
+	if err != nil && !IsDamaged(err) {
 		return nil, nil, err
 	}
-	if res.replacedErr != nil && !Damaged(res.replacedErr) {
+	if res.replacedErr != nil && !IsDamaged(res.replacedErr) {
 		return nil, nil, res.replacedErr
 	}
 	best, err = db.longestValid(ctx, t, res.best)
@@ -64,7 +64,7 @@ func (db *DB) LongestValid(ctx context.Context, k *Kind, id string, limit int, b
 }
 
 func (db *DB) longestValid(ctx context.Context, t rebuildTarget, best *RebuiltState) (*RebuiltState, error) {
-	if best == nil || best.St == nil {
+	if best == nil || best.State == nil {
 		return nil, nil
 	}
 	var p validPrefix
@@ -91,7 +91,7 @@ func (db *DB) rebuildUnverified(ctx context.Context, t rebuildTarget) (*RebuiltS
 	if err == nil || IsOutage(err) || !reachedTarget {
 		return res.state, err
 	}
-	if best.Head.Deleted || db.validRebuilt(t.kind, t.id, &best.St) == nil {
+	if best.Head.Deleted || db.validRebuilt(t.kind, t.id, &best.State) == nil {
 		return best, nil
 	}
 	return res.state, err

@@ -23,7 +23,7 @@ type preparedState struct {
 // reduces *room. It reports whether another database may adopt the states. That is not so if the
 // audits have found something, which that database has to find itself by loading the machines.
 func (db *DB) PrepareStates(ctx context.Context, k *Kind, ids []string, room *int64) (adoptable bool) {
-	if most := db.Opt.Cache.Machines; most > 0 {
+	if most := db.Options.Cache.Machines; most > 0 {
 		ids = ids[:min(len(ids), most)]
 	}
 	k.prepared = new(sync.Map)
@@ -35,7 +35,7 @@ func (db *DB) PrepareStates(ctx context.Context, k *Kind, ids []string, room *in
 			p, err := db.prepareState(ctx, k, id)
 			if err == nil && p.Head.Digest != (record.Digest{}) {
 				k.prepared.Store(id, p)
-				*room -= machineBytes + codec.MemoryOf(k.Value(p.St)) + int64(cap(p.enc)) + p.tail.size() + sizeOfKeys(p.Keys)
+				*room -= machineBytes + codec.MemoryOf(k.Value(p.State)) + int64(cap(p.enc)) + p.tail.size() + sizeOfKeys(p.Keys)
 			}
 			return err
 		})
@@ -55,7 +55,7 @@ func (db *DB) prepareState(ctx context.Context, k *Kind, id string) (p preparedS
 	if p.RebuiltState, err = a.fromSnapshotOf(ctx, max(h.Snapshot, h.Base)); err != nil {
 		return p, err
 	}
-	enc, err := k.Encode(k.Value(p.St))
+	enc, err := k.Encode(k.Value(p.State))
 	if err == nil {
 		p.sum, err = SumState(k, enc)
 	}
@@ -122,9 +122,9 @@ func (db *DB) fromPrepared(ctx context.Context, k *Kind, id string) *RebuiltStat
 	p.Stored = a.out.Stored
 	p.Latest = a.out.Latest
 	a.out = p.RebuiltState
-	a.replay.St = p.St
+	a.replay.State = p.State
 	a.replay.unwalked = p.unwalked
-	a.replay.Applied = p.Applied
+	a.replay.FirstApplied = p.FirstApplied
 	a.replay.ChainFrom(p.Seq, p.Head.Digest)
 	if p.Seq < head.Seq {
 		a.tail = p.tail
@@ -145,7 +145,7 @@ func (p preparedState) canStartLoad(k *Kind, now *RebuiltState) bool {
 	rewritten := p.Version().Rewrites != now.Version().Rewrites
 	otherMachine := p.Latest.Created != h.Created || p.Seq > now.Stored.Seq // with the same ID
 	hasLaterRecords := p.Seq < now.Stored.Seq
-	otherVersion := h.Version != k.Packed || p.Head.Version != k.Packed
+	otherVersion := h.Version != k.PackedVersion || p.Head.Version != k.PackedVersion
 	switch {
 	case rewritten || otherMachine:
 		return false
@@ -158,6 +158,6 @@ func (p preparedState) canStartLoad(k *Kind, now *RebuiltState) bool {
 	}
 	// A load would start at another snapshot, which holds what the old release has computed. The
 	// rehearsal does not prove that p is the same, because it cannot compare every move.
-	sameDigest := h.StateSeq == p.Seq && h.Version == k.Packed && h.State == p.sum
+	sameDigest := h.StateSeq == p.Seq && h.Version == k.PackedVersion && h.State == p.sum
 	return h.Snapshot == p.Seq && sameDigest
 }

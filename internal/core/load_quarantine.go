@@ -19,7 +19,7 @@ func (db *DB) CannotRebuild(k *Kind, id string, err error) error {
 		}
 	}()
 	switch {
-	case Damaged(err):
+	case IsDamaged(err):
 		err = db.quarantine.Add(k.Name, id, err)
 		db.Log.Error("machine quarantined: its stored data is corrupt, so it cannot be used until Store.Recover repairs it; other machines keep working", "kind", k.Name, "id", id, "error", err)
 	case errors.Is(err, savepoint.ErrProgram) && !outdated.Is(err):

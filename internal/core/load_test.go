@@ -31,7 +31,7 @@ func TestFromSource_Tail(t *testing.T) {
 	ctx := t.Context()
 	kind := purseKind(t)
 	db := new(DB)
-	db.Eng = storePurse(t, "p", moves)
+	db.Engine = storePurse(t, "p", moves)
 
 	normal := maxTail
 	defer func() { maxTail = normal }()
@@ -51,7 +51,7 @@ func TestFromSource_Tail(t *testing.T) {
 			r, err := m.Replayed()
 			require.NoError(t, err)
 			require.EqualValues(t, moves, r.Seq, "%d records in the copy", copied)
-			require.Equal(t, &purse{moves}, r.St)
+			require.Equal(t, &purse{moves}, r.State)
 		}
 	}
 }
@@ -67,9 +67,9 @@ func purseKind(t *testing.T) *Kind {
 		Given: reflect.ValueOf(struct{ Events map[string]any }{map[string]any{"earn": earn{}}}),
 		State: reflect.TypeFor[purse](),
 		Funcs: KindFuncs{
-			Fresh: func() any { return new(purse) },
-			Value: func(st any) any { return st },
-			Change: func(ev, value any, _ *savepoint.Meta) error {
+			NewState: func() any { return new(purse) },
+			ValueOf:  func(st any) any { return st },
+			Apply: func(ev, value any, _ *savepoint.Meta) error {
 				value.(*purse).Coins += reflect.Indirect(reflect.ValueOf(ev)).Interface().(earn).Coins
 				return nil
 			},

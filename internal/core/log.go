@@ -26,10 +26,10 @@ type StoredLog struct {
 // journal.
 func (db *DB) LogOf(k *Kind, id string) StoredLog { return StoredLog{db.LogAt(k.KeyOf(id)), k, id} }
 
-// LogAt is like logOf, but takes the machine's engine key.
-func (db *DB) LogAt(key string) machinelog.Log { return machinelog.Log{Source: db.Eng, Key: key} }
+// LogAt is like LogOf, but takes the machine's engine key.
+func (db *DB) LogAt(key string) machinelog.Log { return machinelog.Log{Source: db.Engine, Key: key} }
 
-// In returns a storedLog for the same machine that reads from c instead of the engine.
+// In returns a StoredLog for the same machine that reads from c instead of the engine.
 func (l StoredLog) In(c *machinelog.Copy) StoredLog {
 	l.Source = c
 	return l
@@ -106,22 +106,22 @@ func (l StoredLog) Restorable(ctx context.Context, records []archive.Record) (ev
 	return events, size, err
 }
 
-// Rebuildable reports whether a rebuild that failed with err may succeed from a different starting
+// IsRebuildable reports whether a rebuild that failed with err may succeed from a different starting
 // point. That is the case if stored bytes were corrupt or missing, or if the application cannot use
 // them.
-func Rebuildable(err error) bool {
+func IsRebuildable(err error) bool {
 	var p *savepoint.ProgramError
-	return Damaged(err) || errors.As(err, &p)
+	return IsDamaged(err) || errors.As(err, &p)
 }
 
-// Unreadable reports whether err means that one machine cannot be read, although the database
+// IsUnreadable reports whether err means that one machine cannot be read, although the database
 // works. A pass over all machines continues after such an error.
-func Unreadable(err error) bool {
-	return Damaged(err) || IsProgramError(err) || errors.Is(err, savepoint.ErrQuarantined) || errors.Is(err, keystore.ErrNoKey)
+func IsUnreadable(err error) bool {
+	return IsDamaged(err) || IsProgramError(err) || errors.Is(err, savepoint.ErrQuarantined) || errors.Is(err, keystore.ErrNoKey)
 }
 
-// Damaged reports whether err means that stored bytes are corrupt or missing.
-func Damaged(err error) bool {
+// IsDamaged reports whether err means that stored bytes are corrupt or missing.
+func IsDamaged(err error) bool {
 	var c *savepoint.CorruptError
 	return errors.As(err, &c)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
-// The limits on the number and the total size of the records in one page of a logPages.
+// The limits on the number and the total size of the records in one page of a LogPages.
 var (
 	eventsPage  = threshold.New("savepoint.eventsPage", 512, 1)
 	eventsBytes = threshold.New("savepoint.eventsBytes", 256<<10, 64)
@@ -44,11 +44,11 @@ type LogPages struct {
 	Previous   *LogEntry   // the record returned last; nil after a gap
 }
 
-// LogEntry is one item that logPages returns: a record or, if gap is not nil, a range of records
+// LogEntry is one item that LogPages returns: a record or, if gap is not nil, a range of records
 // that are unreadable or were discarded.
 type LogEntry struct {
 	Seq, Pos      uint64
-	Env           record.Envelope
+	Envelope      record.Envelope
 	sincePrevious time.Duration
 	Gap           *savepoint.GapError
 }
@@ -222,18 +222,18 @@ func (p *LogPages) add(out []LogEntry, it *machinelog.Entry) []LogEntry {
 	if it.Err != nil {
 		return p.addGap(out, from, last, it.Err)
 	}
-	e := LogEntry{Seq: it.Seq, Pos: it.Pos, Env: it.KeepRecord()}
+	e := LogEntry{Seq: it.Seq, Pos: it.Pos, Envelope: it.KeepRecord()}
 	if p.want.Newest {
 		if len(out) > 0 {
 			later := &out[len(out)-1]
 			if later.Gap == nil && later.Seq == it.Seq+1 {
-				later.sincePrevious = MicrosBetween(e.Env.Time, later.Env.Time)
+				later.sincePrevious = MicrosBetween(e.Envelope.Time, later.Envelope.Time)
 			}
 		}
 	} else if p.Previous != nil && p.Previous.Seq+1 == it.Seq {
-		e.sincePrevious = MicrosBetween(p.Previous.Env.Time, e.Env.Time)
+		e.sincePrevious = MicrosBetween(p.Previous.Envelope.Time, e.Envelope.Time)
 	}
-	p.Previous = &LogEntry{Seq: e.Seq, Env: record.Envelope{Time: e.Env.Time}}
+	p.Previous = &LogEntry{Seq: e.Seq, Envelope: record.Envelope{Time: e.Envelope.Time}}
 	p.returned++
 	return append(out, e)
 }
@@ -288,7 +288,7 @@ func (p *LogPages) setOldestInterval(ctx context.Context, page []LogEntry) {
 		e = &page[len(page)-1]
 	}
 	if e.Gap == nil {
-		e.sincePrevious = p.db.SincePrevious(ctx, p.Key, e.Seq, e.Env.Time)
+		e.sincePrevious = p.db.SincePrevious(ctx, p.Key, e.Seq, e.Envelope.Time)
 	}
 }
 

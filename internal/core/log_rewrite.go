@@ -78,14 +78,14 @@ func (db *DB) acquireIfSaved(ctx context.Context, k *Kind, id string) (*Machine,
 // Rewriting describes one change to a machine's history by Recover, Rebuild, Redact, Compact,
 // Unarchive or Purge.
 type Rewriting struct {
-	// Queue reads the log and queues one write with pushDraft or pushHead. It returns a nil Ack if
+	// Queue reads the log and queues one write with PushDraft or PushHead. It returns a nil Ack if
 	// there is nothing to write.
 	Queue func(context.Context, *Machine) (*Ack, error)
 	// Durable, if not nil, is called once the write is durable, while the machine is still locked.
 	Durable func(*Machine)
 
 	DryRun bool // queue writes nothing, so no queue slot is reserved
-	NoWait bool // release the machine once the write is queued; the caller waits and calls dropUnused
+	NoWait bool // release the machine once the write is queued; the caller waits and calls DropUnused
 }
 
 // Rewrite changes a machine's history as r describes. For the duration, it holds a queue slot and
@@ -128,12 +128,12 @@ func (db *DB) PushDraft(ctx context.Context, d *Draft, ack *Ack) (*Ack, error) {
 	}
 	migrated := d.first
 	d.publish(ack)
-	db.addWriteReport(ack, d.M, withFirst(migrated, d.made.events))
-	d.M.setQueued(&w, ack)
-	ack.head = d.M.head()
-	ack.kind = d.M.Kind
-	ack.digest = digestAfter(&w, &d.M.H)
-	db.pushWrite(ack, d.M, w, d.made.size)
+	db.addWriteReport(ack, d.Machine, withFirst(migrated, d.made.events))
+	d.Machine.setQueued(&w, ack)
+	ack.head = d.Machine.publicHead()
+	ack.kind = d.Machine.Kind
+	ack.digest = digestAfter(&w, &d.Machine.Head)
+	db.pushWrite(ack, d.Machine, w, d.made.size)
 	return ack, nil
 }
 
@@ -145,7 +145,7 @@ func (db *DB) PushHead(m *Machine, h *record.Head, w engine.Write, ack *Ack) *Ac
 		m.Forget()
 	}
 	if m.Known {
-		h.Phase = m.H.Phase // The stored one may be named by a version that was rolled back.
+		h.Phase = m.Head.Phase // The stored one may be named by a version that was rolled back.
 	}
 	w.Machine = m.Key
 	w.Kind = m.Kind.Number
@@ -154,7 +154,7 @@ func (db *DB) PushHead(m *Machine, h *record.Head, w engine.Write, ack *Ack) *Ac
 	w.Phase = h.Phase
 	w.Deleted = h.Deleted
 	if m.Known {
-		m.H = *h
+		m.Head = *h
 		m.snaps = nil
 		m.unindexed = true
 		m.token.Set(w.Token, h.Digest)
@@ -180,10 +180,10 @@ func (db *DB) PushPurge(m *Machine, head *engine.Head, start time.Time) *Ack {
 	return ack
 }
 
-// AmendHead calls amend with a machine's stored head. If amend returns true, amendHead queues a
+// AmendHead calls amend with a machine's stored head. If amend returns true, AmendHead queues a
 // write that stores the amended head and changes nothing else. The Ack is nil if nothing was
 // queued, which also happens if the machine is missing or has unsaved writes. If there is an Ack,
-// the caller must wait for it and then call dropUnused.
+// the caller must wait for it and then call DropUnused.
 func (db *DB) AmendHead(ctx context.Context, at Address, amend func(h *record.Head, seq uint64) bool) (*Machine, *Ack, error) {
 	for {
 		m, err := db.lockMachine(ctx, at, callback.Library)
@@ -201,7 +201,7 @@ func (db *DB) AmendHead(ctx context.Context, at Address, amend func(h *record.He
 	}
 }
 
-// amendLockedHead is one attempt of amendHead, for a locked machine. It returns ErrBusy if the
+// amendLockedHead is one attempt of AmendHead, for a locked machine. It returns ErrBusy if the
 // queue is full.
 func (db *DB) amendLockedHead(ctx context.Context, m *Machine, amend func(h *record.Head, seq uint64) bool) (*Ack, error) {
 	if err := m.AwaitQueued(ctx); err != nil {
@@ -236,7 +236,7 @@ func writeInPlace(head *engine.Head, h *record.Head) engine.Write {
 }
 
 // WriteRewritten returns a write that removes or replaces records, and so changes the machine's
-// [logVersion]. before and after are the digests of the records before and after the write.
+// [LogVersion]. before and after are the digests of the records before and after the write.
 func WriteRewritten(head *engine.Head, before, after record.Digest) engine.Write {
 	var t record.HeadToken
 	t.Set(head.Token, before)

@@ -47,7 +47,7 @@ func (rewriteError) Is(target error) bool {
 // new machine has taken its ID.
 var ErrPurged = fmt.Errorf("%w: it was purged", savepoint.ErrNotFound)
 
-// Check returns errRewritten unless the head belongs to version v of the log.
+// Check returns ErrRewritten unless the head belongs to version v of the log.
 func (v LogVersion) Check(head *engine.Head, h *record.Head) error {
 	if VersionOf(head, h) != v {
 		return ErrRewritten
@@ -57,7 +57,7 @@ func (v LogVersion) Check(head *engine.Head, h *record.Head) error {
 
 // Explain returns the error to report for a read that began at version seen of the log and failed
 // with err. If the log has been rewritten since, the failure may be due to the rewrite, so explain
-// returns errRewritten. Otherwise it returns err.
+// returns ErrRewritten. Otherwise it returns err.
 func (l StoredLog) Explain(ctx context.Context, seen LogVersion, err error) error {
 	if errors.Is(err, engine.ErrChanged) {
 		return ErrRewritten
@@ -71,7 +71,7 @@ func (l StoredLog) Explain(ctx context.Context, seen LogVersion, err error) erro
 	return err
 }
 
-// Unchanged returns nil if the log is still at version seen, and errRewritten if it is not.
+// Unchanged returns nil if the log is still at version seen, and ErrRewritten if it is not.
 func (l StoredLog) Unchanged(ctx context.Context, seen LogVersion) error {
 	head, h, err := l.ReadHead(ctx)
 	if errors.Is(err, savepoint.ErrNotFound) {
@@ -83,8 +83,8 @@ func (l StoredLog) Unchanged(ctx context.Context, seen LogVersion) error {
 	return seen.Check(&head, &h)
 }
 
-// RetryRewritten calls op until it returns something other than errRewritten, at most
-// maxConflicts times. Errors of op must have passed through [storedLog.explain].
+// RetryRewritten calls op until it returns something other than ErrRewritten, at most
+// MaxConflicts times. Errors of op must have passed through [StoredLog.explain].
 func RetryRewritten(ctx context.Context, op func() error) error {
 	for n := 1; ; n++ {
 		err := op()

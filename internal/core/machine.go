@@ -34,7 +34,7 @@ type Machine struct {
 	machineFlags
 	decodedState
 	Seq     uint64
-	H       record.Head
+	Head    record.Head
 	encoded encodedState // the second level of the cache
 	Keys    []KnownKey
 
@@ -47,9 +47,9 @@ type Machine struct {
 	// write then stores a snapshot.
 	dependsOn string
 
-	// Loaded is the seq at which the machine was loaded. This process applied the later records
+	// LoadedAt is the seq at which the machine was loaded. This process applied the later records
 	// when it wrote them.
-	Loaded uint64
+	LoadedAt uint64
 
 	closedAt uint64 // the seq of the snapshot that a round of Shutdown has stored, or 0
 
@@ -139,7 +139,7 @@ func (m *Machine) tryAcquire() bool { return m.lock.TryAcquire() }
 func (m *Machine) Release() { m.lock.Release() }
 
 // Exists reports whether the machine exists in the sense of IfSeq and Load.
-func (m *Machine) Exists() bool { return m.Seq > 0 && !m.H.Deleted }
+func (m *Machine) Exists() bool { return m.Seq > 0 && !m.Head.Deleted }
 
 // idle reports whether none of the machine's writes is queued or unsaved.
 func (m *Machine) idle() bool { return m.pending.Load() == 0 && m.unsaved == nil }
@@ -155,9 +155,9 @@ func (m *Machine) IsDurable() bool { return m.durable.Load() >= m.Seq }
 // record queued.
 func (m *Machine) UnsavedAfter() (queued uint64, unsaved bool) { return m.queued, m.unsaved != nil }
 
-// head returns the public head at the latest record.
-func (m *Machine) head() savepoint.Head {
-	h := PublicHead(m.Kind, m.ID, m.Seq, &m.H)
+// publicHead returns the public head at the latest record.
+func (m *Machine) publicHead() savepoint.Head {
+	h := PublicHead(m.Kind, m.ID, m.Seq, &m.Head)
 	if m.durable.Load() == m.Seq {
 		h.Pos = m.pos.Load()
 	}
@@ -171,8 +171,8 @@ func PublicHead(k *Kind, id string, seq uint64, h *record.Head) savepoint.Head {
 	p := savepoint.Head{Kind: k.Name, ID: id, Seq: seq, Phase: h.Phase, Version: savepoint.UnpackVersion(h.Version), Upcast: k.Upcasts(h.Version),
 		Revision: h.Revision, RevisionName: h.RevisionName, Deleted: h.Deleted}
 	if seq > 0 {
-		p.Created = Stored(h.Created)
-		p.Updated = Stored(h.Active())
+		p.Created = TimeOf(h.Created)
+		p.Updated = TimeOf(h.Active())
 	}
 	return p
 }
@@ -195,7 +195,7 @@ func (m *Machine) awaited() *Ack {
 // machine's write in that step, and ack is the step's Ack.
 func (m *Machine) setQueued(w *engine.Write, ack *Ack) {
 	m.queued = m.Seq
-	m.token.Set(w.Token, m.H.Digest)
+	m.token.Set(w.Token, m.Head.Digest)
 	m.latest.Store(ack)
 }
 
@@ -226,7 +226,7 @@ func (m *Machine) Forget() {
 	m.noteTail()
 	m.Known = false
 	m.Seq = 0
-	m.H = record.Head{}
+	m.Head = record.Head{}
 	m.closedAt = 0
 	m.Live = nil
 	m.encoded = encodedState{}
@@ -247,11 +247,11 @@ func (m *Machine) SetRebuilt(db *DB, r *RebuiltState) {
 	m.confirmed = false
 	m.Origin = origins.Add(1)
 	m.Seq = r.Seq
-	m.H = r.Head
+	m.Head = r.Head
 	m.queued = r.Seq
-	m.Loaded = r.Seq
+	m.LoadedAt = r.Seq
 	m.token.Set(r.Stored.Token, r.Latest.Digest)
-	m.setLive(r.St, r.unwalked)
+	m.setLive(r.State, r.unwalked)
 	m.encoded = encodedState{state: r.enc, seq: r.encSeq, tail: r.tail}
 	m.Keys = r.Keys
 	m.damaged = r.damaged
@@ -259,12 +259,12 @@ func (m *Machine) SetRebuilt(db *DB, r *RebuiltState) {
 	m.Newer = r.newer
 	m.pos.Store(r.Pos)
 	m.durable.Store(r.Seq)
-	if r.Head.Version == m.Kind.Packed && !r.Head.Deleted && m.Seq > 0 {
+	if r.Head.Version == m.Kind.PackedVersion && !r.Head.Deleted && m.Seq > 0 {
 		if phase, err := db.PhaseOfRebuilt(m.Kind, m.ID, &m.Live); err == nil {
-			m.H.Phase = phase // The stored name may come from a newer version that was rolled back.
+			m.Head.Phase = phase // The stored name may come from a newer version that was rolled back.
 		}
 	}
-	m.foundEnded = m.Kind.Ended(&m.H)
+	m.foundEnded = m.Kind.Ended(&m.Head)
 }
 
 // SetRecovering gives the machine its stored head, but the state s, which may be an earlier one.
@@ -273,17 +273,17 @@ func (m *Machine) SetRecovering(s *RebuiltState) {
 	m.Forget()
 	m.Known = true
 	m.Seq = s.Stored.Seq
-	m.H = s.Latest
+	m.Head = s.Latest
 	m.queued = s.Stored.Seq
-	m.Loaded = s.Stored.Seq
+	m.LoadedAt = s.Stored.Seq
 	m.token.Set(s.Stored.Token, s.Latest.Digest)
-	m.Live = s.St
+	m.Live = s.State
 	m.encoded = encodedState{state: s.enc, seq: s.encSeq}
 	m.Keys = s.Keys
 	m.damaged = s.damaged
 	m.pos.Store(s.Stored.Pos)
 	m.durable.Store(s.Stored.Seq)
-	m.foundEnded = m.Kind.Ended(&m.H)
+	m.foundEnded = m.Kind.Ended(&m.Head)
 }
 
 // ForgetSnapshots discards the machine's snapshot index, so that its next use reads it again.
@@ -304,9 +304,9 @@ func (m *Machine) replayLive() (applied uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	m.setLive(r.St, r.unwalked)
+	m.setLive(r.State, r.unwalked)
 	m.replayedTail = true
-	return r.Applied, nil
+	return r.FirstApplied, nil
 }
 
 // setLive sets the live state to the result of a replay.

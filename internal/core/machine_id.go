@@ -13,7 +13,7 @@ import (
 // KeyOf returns the engine key of a machine.
 func KeyOf(kind, id string) string { return record.MachineKey(kind, id) }
 
-// SplitKey is the inverse of keyOf.
+// SplitKey is the inverse of KeyOf.
 func SplitKey(key string) (kind, id string, ok bool) { return record.SplitMachineKey(key) }
 
 // maxID is the maximum length of an ID or a kind name, in bytes.
@@ -32,7 +32,7 @@ func CheckID(id string) error {
 	return nil
 }
 
-// checkIDSlowly is the slow path of checkID.
+// checkIDSlowly is the slow path of CheckID.
 func checkIDSlowly(id string) error {
 	if err := checkName(id); err != nil {
 		return fmt.Errorf("%w: %.60q: %w", savepoint.ErrBadID, id, err)

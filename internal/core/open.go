@@ -26,12 +26,12 @@ import (
 
 // New returns a database that has no engine yet. opt must have its defaults.
 func New(path string, opt config.Options, above Upcalls, doc savepoint.PublicDoc) *DB {
-	db := &DB{Path: path, Opt: opt, above: above, Doc: doc}
+	db := &DB{Path: path, Options: opt, above: above, Doc: doc}
 	db.quarantine = quarantine.New()
 	db.File = beside.Locate(atomicfile.Abs(path))
 	db.dir = filepath.Dir(db.File.Home())
 	db.logs, db.Log = async.NewLog(opt.Logger)
-	db.Opt.Logger = db.Log // also for the engine
+	db.Options.Logger = db.Log // also for the engine
 	db.Tasks = task.NewGroup(db.Log)
 	db.Background = db.Tasks.Context()
 	return db
@@ -39,21 +39,21 @@ func New(path string, opt config.Options, above Upcalls, doc savepoint.PublicDoc
 
 // UseEngine reads what the engine has found on opening, and makes the notes available.
 func (db *DB) UseEngine() error {
-	db.Callbacks = callback.NewMarks(db.Opt.Waiting)
+	db.Callbacks = callback.NewMarks(db.Options.Waiting)
 	db.openNotes()
-	db.Report.Clean = true
-	if r, ok := contract.As[engine.Reporter](db.Eng); ok {
-		db.Report = r.OpenReport()
+	db.OpenReport.Clean = true
+	if r, ok := contract.As[engine.Reporter](db.Engine); ok {
+		db.OpenReport = r.OpenReport()
 	}
 	db.Metrics = newMetrics()
-	db.Metrics.size.Local = db.Opt.Engine == nil
+	db.Metrics.size.Local = db.Options.Engine == nil
 	return db.readEras()
 }
 
 // openNotes sets db.Notes.
 func (db *DB) openNotes() {
 	db.Notes = notes.Store{Log: db.Log, Engine: notes.BetweenCommits{
-		Engine: db.Eng, Commits: &db.Storing, MayWait: db.Callbacks.CheckAlone,
+		Engine: db.Engine, Commits: &db.CommitLock, MayWait: db.Callbacks.CheckAlone,
 		Checkpoint: func() (await func()) {
 			if file := db.FileEngine(); file != nil {
 				return file.RunningCheckpoint()
@@ -65,14 +65,14 @@ func (db *DB) openNotes() {
 
 // Start starts the cache and the committer. The services must exist by then.
 func (db *DB) Start() {
-	db.Committing, db.EndCommits = context.WithCancel(context.Background())
-	db.Timeout = newEngineTimeout(db.Eng)
+	db.CommitContext, db.EndCommits = context.WithCancel(context.Background())
+	db.Timeout = newEngineTimeout(db.Engine)
 	db.outdated = outdated.NewTracker(db.Tasks, db.Log)
-	db.Health = health.New(db.Opt.Health, db.Metrics.start)
+	db.Health = health.New(db.Options.Health, db.Metrics.start)
 	db.Kinds.init(db)
-	db.Cache = newCache(db.Opt.Cache, db.keepSums)
-	db.Hooks = hooks.New(db.Opt.Hooks, db.Log)
+	db.Cache = newCache(db.Options.Cache, db.keepSums)
+	db.Hooks = hooks.New(db.Options.Hooks, db.Log)
 	db.committer.env = db.commitEnv()
 	db.committer.began = db.Metrics.start
-	db.queue = queue.New(db.Opt.Queue, db.Opt.QueueBytes, db.committer.commitGroup)
+	db.queue = queue.New(db.Options.Queue, db.Options.QueueBytes, db.committer.commitGroup)
 }

@@ -69,14 +69,14 @@ func (db *DB) ReadDurable(ctx context.Context, at Address, take func(*Machine) e
 	return nil
 }
 
-// takeDurable is one attempt of readDurable.
+// takeDurable is one attempt of ReadDurable.
 func (db *DB) takeDurable(ctx context.Context, at Address, start time.Time, take func(*Machine) error) (m *Machine, head savepoint.Head, err error) {
 	if m, err = db.acquireExisting(ctx, at, start); err != nil {
 		return nil, head, err
 	}
 	ack := m.latest.Load() // Before m.head: the committer drops it once the machine has the position.
 	if err := db.runOrRelease(m, func() error {
-		head = m.head()
+		head = m.publicHead()
 		return take(m)
 	}); err != nil {
 		return nil, head, err
@@ -103,7 +103,7 @@ func (db *DB) HeadOf(ctx context.Context, kind, id string) (out savepoint.Head, 
 	return db.DurableHead(ctx, k, id)
 }
 
-// DurableHead is like headOf, but does not wait for queued writes.
+// DurableHead is like HeadOf, but does not wait for queued writes.
 func (db *DB) DurableHead(ctx context.Context, k *Kind, id string) (out savepoint.Head, base uint64, err error) {
 	if err := CheckID(id); err != nil {
 		return out, 0, err
@@ -161,12 +161,12 @@ func (db *DB) viewOnce(ctx context.Context, at Address, fn any, start time.Time)
 		st := m.Kind.Head(live)
 		headOutdated := st.Seq != m.Seq || st.Pos == 0 || st.Kind == ""
 		if headOutdated {
-			*st = m.head()
+			*st = m.publicHead()
 		}
 		head := *st
 		db.lendToView(m, !start.IsZero()).to(borrower{function: "the callback of a View", which: fn}, func() { err = m.Kind.View(fn, live) })
 		*st = head
-		if err != nil && db.Opt.Shared && m.unsaved != nil { // Nothing else compares this state with the stored one.
+		if err != nil && db.Options.Shared && m.unsaved != nil { // Nothing else compares this state with the stored one.
 			if stale := db.recheck(ctx, m); stale != nil {
 				return stale
 			}

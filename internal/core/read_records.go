@@ -50,15 +50,15 @@ func (p *LogPages) Records(ctx context.Context, decode func(*LogPages, *LogEntry
 
 // Entry decodes a record with the types of its kind.
 func (p *LogPages) Entry(e *LogEntry) (savepoint.AnyRecord, error) {
-	return p.upcaster.Record(e.Seq, e.Pos, &e.Env)
+	return p.upcaster.Record(e.Seq, e.Pos, &e.Envelope)
 }
 
-// anyEntry is like entry, but also works for a kind that is not registered; see DB.decodeRecord.
+// anyEntry is like entry, but also works for a kind that is not registered; see DB.DecodeRecord.
 func (p *LogPages) anyEntry(e *LogEntry) (savepoint.AnyRecord, error) {
 	if p.asked != nil {
-		p.asked.Record = e.Env
+		p.asked.Record = e.Envelope
 	}
-	return p.db.DecodeRecord(p.Kind.Name, p.ID, e.Seq, e.Pos, &e.Env)
+	return p.db.DecodeRecord(p.Kind.Name, p.ID, e.Seq, e.Pos, &e.Envelope)
 }
 
 // Record decodes an envelope into a record whose event has the kind's type, upcasting it if
@@ -90,7 +90,7 @@ func (u *Upcaster) Record(seq, pos uint64, env *record.Envelope) (rec savepoint.
 			return rec, nil
 		}
 		rec.Name = name
-		t := k.Types[name]
+		t := k.Events[name]
 		if err := k.NewerEvent(name); err != nil {
 			return rec, err
 		}
@@ -119,7 +119,7 @@ func (db *DB) DecodeRecord(name, id string, seq, pos uint64, env *record.Envelop
 
 // DocumentRecord returns the record in an envelope, with the stored document as its event.
 func (db *DB) DocumentRecord(name, id string, seq, pos uint64, env *record.Envelope) (out savepoint.AnyRecord, err error) {
-	k := &Kind{kindNames: kindNames{Name: name}, Packed: env.Version}
+	k := &Kind{kindNames: kindNames{Name: name}, PackedVersion: env.Version}
 	out.Meta = MetaOf(k, id, seq, pos, env)
 	if len(env.Payload) == 0 {
 		return out, nil

@@ -37,7 +37,7 @@ func (m *Machine) RecentRecords(seq uint64) (records Tail, oldest uint64) {
 // AdvanceReplica applies the next n records of a machine to a replica. at(i) returns the i-th of
 // them. After an error, the replica is unusable.
 func (k *Kind) AdvanceReplica(id string, r *bridge.Replica, n int, at func(int) []byte) error {
-	p := Replay{kind: k, id: id, St: r.State, Seq: r.Seq, unwalked: r.Unwalked}
+	p := Replay{kind: k, id: id, State: r.State, Seq: r.Seq, unwalked: r.Unwalked}
 	marks, _ := r.Marks.(*WalkMarks) // Without them, each event would cost two walks.
 	if marks == nil {
 		marks = new(WalkMarks)
@@ -47,7 +47,7 @@ func (k *Kind) AdvanceReplica(id string, r *bridge.Replica, n int, at func(int) 
 		return err
 	}
 	*marks, r.Marks = p.marks, marks
-	r.State = p.St
+	r.State = p.State
 	r.Seq = p.Seq
 	r.Unwalked = p.unwalked
 	return nil

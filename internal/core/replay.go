@@ -18,12 +18,12 @@ type Replay struct {
 	kind *Kind
 	id   string
 
-	St   any            // *State[S], after record seq
-	Seq  uint64         // the latest record that was applied or passed
-	Name string         // of that record
-	meta savepoint.Meta // the Meta that its Apply received
+	State any            // *State[S], after record seq
+	Seq   uint64         // the latest record that was applied or passed
+	Name  string         // of that record
+	meta  savepoint.Meta // the Meta that its Apply received
 
-	Applied uint64 // the first event that was applied since the latest full state, or 0
+	FirstApplied uint64 // the first event that was applied since the latest full state, or 0
 
 	OlderBranch
 
@@ -33,10 +33,10 @@ type Replay struct {
 	chain   record.Chain // the digest of the records up to seq, if chained
 	chained bool
 
-	events   eventDecoder
-	Typ      *EventType // of the latest event
-	upcaster Upcaster
-	older    olderState // of a kind of package keep
+	events    eventDecoder
+	EventType *EventType // of the latest event
+	upcaster  Upcaster
+	older     olderState // of a kind of package keep
 }
 
 // An OlderBranch is set while a replay's state is the newer state in a rollback's record.
@@ -56,17 +56,17 @@ func (r *Replay) Begin(seq uint64, enc []byte) error {
 	if err != nil {
 		return fmt.Errorf("decode the state at seq %d: %w", seq, err)
 	}
-	r.St = st
+	r.State = st
 	r.Seq = seq
 	r.unwalked = false
 	r.Converted = nil
-	r.Applied = 0
+	r.FirstApplied = 0
 	return nil
 }
 
 // Start is like begin, for a snapshot of any version that this build can read.
 func (r *Replay) Start(s *record.Snapshot) error {
-	enc, err := r.UpcasterFor().State(s.Seq, s.Version, s.State)
+	enc, err := r.Upcaster().State(s.Seq, s.Version, s.State)
 	if err == nil {
 		err = r.Begin(s.Seq, enc)
 	}
@@ -86,10 +86,10 @@ func (r *Replay) preferNewer(seq uint64, n *record.Newer) error {
 	if n == nil || n.TakenBack != 0 {
 		return nil
 	}
-	if unreadableHere := n.Version > k.Packed || k.Untyped(); unreadableHere {
+	if unreadableHere := n.Version > k.PackedVersion || k.Untyped(); unreadableHere {
 		return nil
 	}
-	enc, st, err := r.UpcasterFor().Live(seq, n.Version, n.State)
+	enc, st, err := r.Upcaster().Live(seq, n.Version, n.State)
 	rolledBack := savepoint.UnpackVersion(n.Version)
 	skipsThatVersion := UnknownVersion(err) || k.readsAs(rolledBack) != rolledBack
 	if skipsThatVersion {
@@ -98,9 +98,9 @@ func (r *Replay) preferNewer(seq uint64, n *record.Newer) error {
 	if err != nil {
 		return err
 	}
-	if n.Differs || k.HasValues(r.St, enc) {
-		r.Converted = r.St
-		r.St = st
+	if n.Differs || k.HasValues(r.State, enc) {
+		r.Converted = r.State
+		r.State = st
 		r.Newer = n.Version
 	}
 	return nil
@@ -109,7 +109,7 @@ func (r *Replay) preferNewer(seq uint64, n *record.Newer) error {
 // ContinueAs makes st the state from which a release with the given version has continued.
 func (r *Replay) ContinueAs(version uint64) {
 	if r.Converted != nil && version < r.Newer {
-		r.St = r.Converted
+		r.State = r.Converted
 	}
 	r.Converted = nil
 }
@@ -128,8 +128,8 @@ func (r *Replay) Digest() record.Digest { return r.chain.At() }
 // it is unknown.
 func (r *Replay) Contradicts(d record.Digest) bool { return r.chained && r.Digest() != d }
 
-// UpcasterFor returns the upcaster of the replay's machine.
-func (r *Replay) UpcasterFor() *Upcaster {
+// Upcaster returns the upcaster of the replay's machine.
+func (r *Replay) Upcaster() *Upcaster {
 	r.upcaster.Kind, r.upcaster.ID = r.kind, r.id
 	return &r.upcaster
 }
@@ -206,7 +206,7 @@ func (r *Replay) Apply(seq uint64, e *record.Envelope) error {
 	}
 	switch name {
 	case record.Replaced:
-		payload, err := r.UpcasterFor().State(seq, e.Version, payload)
+		payload, err := r.Upcaster().State(seq, e.Version, payload)
 		if err != nil {
 			return err
 		}
@@ -214,16 +214,16 @@ func (r *Replay) Apply(seq uint64, e *record.Envelope) error {
 		if err != nil {
 			return err
 		}
-		r.St = st
+		r.State = st
 		r.older.doc = nil
 		r.unwalked = false
-		r.Applied = 0
+		r.FirstApplied = 0
 		return r.preferNewer(seq, e.Newer)
 	case record.Deleted, record.Marked:
 		return nil
 	}
-	if r.Applied == 0 {
-		r.Applied = seq
+	if r.FirstApplied == 0 {
+		r.FirstApplied = seq
 	}
 	if k := r.kind; k.Patched != nil {
 		// Without the types, a minor version that has no migration continues the older patches.
@@ -232,9 +232,9 @@ func (r *Replay) Apply(seq uint64, e *record.Envelope) error {
 			return r.applyOlderPatch(seq, e)
 		}
 	}
-	if e.Version != r.kind.Packed {
+	if e.Version != r.kind.PackedVersion {
 		var err error
-		name, payload, err = r.UpcasterFor().event(seq, e.Version, name, payload)
+		name, payload, err = r.Upcaster().event(seq, e.Version, name, payload)
 		if err != nil {
 			return err
 		}
@@ -242,16 +242,16 @@ func (r *Replay) Apply(seq uint64, e *record.Envelope) error {
 			return nil
 		}
 	}
-	if r.Typ == nil || r.Typ.Name != name {
-		r.Typ = r.kind.Types[name]
-		if r.Typ == nil {
+	if r.EventType == nil || r.EventType.Name != name {
+		r.EventType = r.kind.Events[name]
+		if r.EventType == nil {
 			if err := r.kind.NewerEvent(name); err != nil {
 				return err
 			}
 			return ProgramFault{fmt.Errorf("kind %q has no event %q", r.kind.Name, name)}
 		}
 	}
-	ev, err := r.events.decode(r.Typ, payload)
+	ev, err := r.events.decode(r.EventType, payload)
 	if err != nil {
 		return err
 	}
@@ -279,14 +279,14 @@ func (r *Replay) Apply(seq uint64, e *record.Envelope) error {
 type eventDecoder struct {
 	codec.Decoder
 	typ     *EventType // the type for which Drop is set
-	scratch []any      // decoding targets, indexed by eventType.place
+	scratch []any      // decoding targets, indexed by EventType.place
 }
 
 // decode returns an event that is valid until the next call. If the event type is registered as a
 // value rather than a pointer, Apply gets a copy of the event, so one scratch value can be reused
 // for all events of that type. The decoder allocates new maps, slices and pointers for each event.
 func (d *eventDecoder) decode(t *EventType, payload []byte) (any, error) {
-	if t.Typ.Kind() == reflect.Pointer {
+	if t.GoType.Kind() == reflect.Pointer {
 		return t.Decode(payload)
 	}
 	if t.place >= len(d.scratch) {
@@ -294,7 +294,7 @@ func (d *eventDecoder) decode(t *EventType, payload []byte) (any, error) {
 	}
 	ev := d.scratch[t.place]
 	if ev == nil {
-		ev = reflect.New(t.Typ).Interface()
+		ev = reflect.New(t.GoType).Interface()
 		d.scratch[t.place] = ev
 	}
 	if d.typ != t {

@@ -54,21 +54,21 @@ func (d *Draft) BeginOlder(phase string) {
 func (d *Draft) IgnoreRollback() { d.back = nil }
 
 // EndWithOlder adds env, which holds the draft's state in an older version, as the last record of
-// the caller's write. The live state stays as it is, and encodeState must have encoded it.
+// the caller's write. The live state stays as it is, and EncodeState must have encoded it.
 func (d *Draft) EndWithOlder(env *record.Envelope) error {
 	d.key.final = new(d.newKey(nil).Key)
 	d.key.final.Seq++ // See extendKey.
-	if err := d.AddState(env, d.M.Live, d.snaps.encoded, false); err != nil {
+	if err := d.AddState(env, d.Machine.Live, d.snaps.encoded, false); err != nil {
 		return err
 	}
-	if d.M.Kind.Strategy != savepoint.EventSourced {
+	if d.Machine.Kind.Strategy != savepoint.EventSourced {
 		d.snaps.saved = false
 		d.StateSnapshot(env.Version, env.Payload, cmp.Or(d.snaps.because, record.Migrated), nil)
 	}
 	return nil
 }
 
-// EndsWrite reports whether goBack has added e, so that it belongs to the same write as the record
+// EndsWrite reports whether GoBack has added e, so that it belongs to the same write as the record
 // before it.
 func EndsWrite(e *record.Envelope) bool {
 	return e.Reason == record.Migrated && strings.HasSuffix(e.Cause, record.CauseAfterWrite)
@@ -97,20 +97,20 @@ func RestoredSeq(env *record.Envelope) (seq uint64, ok bool) {
 
 // KeepOlder adds a snapshot of the machine's state before its migration, in the older version's
 // form, unless the machine already has a snapshot at that seq. Pruning never removes the last
-// snapshot of a version, so this snapshot stays available for a rollback. If keepOlder fails, it
+// snapshot of a version, so this snapshot stays available for a rollback. If KeepOlder fails, it
 // logs a warning and the migration continues. A rollback then returns to an older state, and
 // [Store.Migrate] reports that.
 func (d *Draft) KeepOlder() {
-	if d.Seq == d.M.Seq {
+	if d.Seq == d.Machine.Seq {
 		d.KeepStored(record.SnapshotBeforeMigration)
 	}
 }
 
-// KeepStored is like keepOlder, but the draft may already have records.
+// KeepStored is like KeepOlder, but the draft may already have records.
 func (d *Draft) KeepStored(reason string) {
-	m := d.M
+	m := d.Machine
 	k := m.Kind
-	if m.Seq == 0 || m.H.Snapshot == m.Seq {
+	if m.Seq == 0 || m.Head.Snapshot == m.Seq {
 		return
 	}
 	ctx := context.Background() // one read of the engine
@@ -122,25 +122,25 @@ func (d *Draft) KeepStored(reason string) {
 	var enc []byte
 	if err == nil {
 		enc = EncodedStateTail(t)
-		if most := d.DB.Opt.MaxState; len(enc) > most {
+		if most := d.DB.Options.MaxState; len(enc) > most {
 			err = fmt.Errorf("%w: the machine's latest snapshot and the events after it have %d bytes, more than Options.MaxState %d", savepoint.ErrTooLarge, len(enc), most)
 		}
 	}
 	if err != nil {
 		if !errors.Is(err, savepoint.ErrNotFound) {
-			d.DB.Log.Warn("cannot keep a machine's state from before its migration, so a rollback without Down may lose its last moves", "kind", k.Name, "id", m.ID, "version", savepoint.UnpackVersion(m.H.Version), "error", err)
+			d.DB.Log.Warn("cannot keep a machine's state from before its migration, so a rollback without Down may lose its last moves", "kind", k.Name, "id", m.ID, "version", savepoint.UnpackVersion(m.Head.Version), "error", err)
 		}
 		return
 	}
-	s := NewSnapshot(m, m.Seq, m.H.Version, &m.H, enc)
+	s := NewSnapshot(m, m.Seq, m.Head.Version, &m.Head, enc)
 	s.Time = d.Now
 	s.Reason = reason
 	s.Newer = m.Newer
 	for i := range m.Keys {
 		s.Keys = append(s.Keys, m.Keys[i].Key)
 	}
-	d.H.Snapshot = m.Seq
-	d.H.SnapshotTime = d.Now
+	d.Head.Snapshot = m.Seq
+	d.Head.SnapshotTime = d.Now
 	d.AddSnapshot(s)
 }
 
@@ -150,14 +150,14 @@ func (db *DB) StoredState(ctx context.Context, k *Kind, id string, to uint64) (*
 	snapTo := to
 	for {
 		t, from, err := db.StoredStateFrom(ctx, k, id, snapTo, to)
-		if err == nil || from == 0 || !Rebuildable(err) {
+		if err == nil || from == 0 || !IsRebuildable(err) {
 			return t, err
 		}
 		snapTo = from - 1 // The snapshot or a record after it is corrupt.
 	}
 }
 
-// StoredStateFrom is like storedState, but starts from the latest snapshot at or before snapTo, or
+// StoredStateFrom is like StoredState, but starts from the latest snapshot at or before snapTo, or
 // from a full state after it. from is the seq of that snapshot.
 func (db *DB) StoredStateFrom(ctx context.Context, k *Kind, id string, snapTo, to uint64) (t *record.StateTail, from uint64, err error) {
 	log := db.LogOf(k, id)
@@ -210,7 +210,7 @@ func EncodedStateTail(t *record.StateTail) []byte {
 
 // LeftByRollback reports whether the operator has accepted that this release lacks a stored kind.
 func (db *DB) LeftByRollback(ctx context.Context, kind string) bool {
-	n, _, err := kindnote.Read(ctx, db.Eng, kind)
+	n, _, err := kindnote.Read(ctx, db.Engine, kind)
 	return err == nil && n.Consent() != nil && n.Consent().Kind
 }
 
@@ -241,7 +241,7 @@ func (k *Kind) DropsFieldsOf(h *record.Head) bool {
 	case !k.Fields.Lossy:
 		return false
 	}
-	newerVersion := h.Version > k.Packed
+	newerVersion := h.Version > k.PackedVersion
 	otherShape := h.StateSeq > 0 && h.State.Shape != k.Shape
 	return newerVersion || otherShape
 }

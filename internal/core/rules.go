@@ -18,7 +18,7 @@ var ErrOtherRules = fmt.Errorf("%w: the rules have changed", savepoint.ErrNoPoin
 // SameRules reports whether the kind has to replay the records of a version as they were played. A
 // new minor version may change the rules, unless a migration leads to it. A patch may not.
 func (k *Kind) SameRules(version uint64) bool {
-	if version == k.Packed || k.Patched != nil {
+	if version == k.PackedVersion || k.Patched != nil {
 		return true
 	}
 	at := savepoint.UnpackVersion(version)
@@ -42,7 +42,7 @@ func (k *Kind) OtherRules(e *record.Envelope) bool {
 // TailAdvice returns text to append to the report of a machine whose latest moves replay
 // differently, if an earlier version has played them. h is the machine's head.
 func (db *DB) TailAdvice(k *Kind, h *record.Head) string {
-	if h.Version >= k.Packed || k.SameRules(h.Version) || !db.StoresTails(k) {
+	if h.Version >= k.PackedVersion || k.SameRules(h.Version) || !db.StoresTails(k) {
 		return ""
 	}
 	return fmt.Sprintf("; version %s stored no snapshot after these moves: %s", savepoint.UnpackVersion(h.Version), errs.RepeatDeploy)
@@ -52,14 +52,14 @@ func (db *DB) TailAdvice(k *Kind, h *record.Head) string {
 // players saw.
 func (db *DB) WarnUnconfirmed(k *Kind, id string, s *RebuiltState) {
 	db.Log.Warn("the recovered state of a machine cannot be confirmed: the rules have changed since its moves were played, so it may differ from what the players saw",
-		"kind", k.Name, "id", id, "from", s.Applied, "to", s.Seq)
+		"kind", k.Name, "id", id, "from", s.FirstApplied, "to", s.Seq)
 }
 
 // StoresTails reports whether Close stores the state of every machine of the kind that the next
 // release would have to replay. With Options.Shared, releases run side by side, so no snapshot
 // separates their moves.
 func (db *DB) StoresTails(k *Kind) bool {
-	return k.StoresResults() && k.policy.OnClose == savepoint.On && !k.Untyped() && !db.Opt.Shared
+	return k.StoresResults() && k.policy.OnClose == savepoint.On && !k.Untyped() && !db.Options.Shared
 }
 
 // noteTail makes sure that a machine whose state leaves the memory still gets its snapshot at

@@ -70,8 +70,8 @@ type mergeBase struct {
 // resolve returns the state that a conflicting Save should store: enc unchanged, enc merged with
 // the live state, or nil to store nothing.
 func (b *mergeBase) resolve(d *Draft, c *savepoint.ConflictError, enc []byte) ([]byte, error) {
-	k := d.M.Kind
-	if !d.M.Exists() || c.Want > c.Have {
+	k := d.Machine.Kind
+	if !d.Machine.Exists() || c.Want > c.Have {
 		return nil, c
 	}
 	if k.Merge == nil {
@@ -84,7 +84,7 @@ func (b *mergeBase) resolve(d *Draft, c *savepoint.ConflictError, enc []byte) ([
 			return enc, nil
 		}
 	}
-	if !b.lookedUp { // saveState loads the base without the lock, and tries again.
+	if !b.lookedUp { // SaveState loads the base without the lock, and tries again.
 		savepoint.AskForBase(c)
 		return nil, c
 	}

@@ -18,7 +18,7 @@ func revisionName(k *Kind, last string, now int64, before any, enc []byte) (stri
 	case savepoint.SemanticRevisions:
 		return semanticName(k.Version.Major, last, before, enc)
 	case savepoint.TimestampRevisions:
-		at := Stored(now)
+		at := TimeOf(now)
 		if latest, err := time.Parse(timestampName, last); err == nil && !at.After(latest) {
 			at = latest.Add(time.Microsecond)
 		}

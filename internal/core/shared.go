@@ -45,7 +45,7 @@ func (db *DB) recheck(ctx context.Context, m *Machine) error {
 // recheckAll is like recheck for machines that were read in the given order. If it returns nil, the
 // database held all of their states at one time.
 func (db *DB) recheckAll(ctx context.Context, machines []*Machine) error {
-	if !db.Opt.Shared {
+	if !db.Options.Shared {
 		return nil
 	}
 	for i, m := range machines {
@@ -60,13 +60,13 @@ func (db *DB) recheckAll(ctx context.Context, machines []*Machine) error {
 }
 
 // undecidedAck returns the Ack of a call whose result could not be confirmed. After a racedError,
-// waitForWrite makes the call again.
+// WaitForWrite makes the call again.
 func undecidedAck(err error) *Ack {
 	raced, again := errors.AsType[racedError](err)
 	if again {
 		err = raced.error
 	}
-	ack := Refused(err)
+	ack := RefusedAck(err)
 	ack.again = again
 	return ack
 }
@@ -77,12 +77,12 @@ func absenceCheck(key string) engine.Write { return engine.Write{Machine: key, P
 
 // sharesEngine reports whether other processes can write. They cannot write to a file, even with
 // Options.Shared.
-func (db *DB) sharesEngine() bool { return db.Opt.Shared && db.Opt.Engine != nil }
+func (db *DB) sharesEngine() bool { return db.Options.Shared && db.Options.Engine != nil }
 
 // unconfirmed reports whether a failover could lose the records from which a locked machine was
 // loaded. A database server may show the write of another process before a standby has received it.
 func (db *DB) unconfirmed(m *Machine) bool {
-	return db.sharesEngine() && m.Loaded > 0 && !m.confirmed && m.durable.Load() <= m.Loaded
+	return db.sharesEngine() && m.LoadedAt > 0 && !m.confirmed && m.durable.Load() <= m.LoadedAt
 }
 
 // confirm returns result once the state of a locked machine is known to be durable, or else a

@@ -18,7 +18,7 @@ import (
 // MarkOutdated takes the error of reading a machine's state or record. It adds outdated.Err if a
 // server of a newer release can read the data. latest means that the data is the current state.
 func (db *DB) MarkOutdated(ctx context.Context, k *Kind, id string, latest bool, why error) error {
-	if why == nil || !db.Opt.Shared || outdated.Is(why) {
+	if why == nil || !db.Options.Shared || outdated.Is(why) {
 		return why
 	}
 	var newer bool
@@ -42,7 +42,7 @@ func (db *DB) MarkOutdated(ctx context.Context, k *Kind, id string, latest bool,
 		newer, err = db.hasNewerTypes(ctx, k)
 	}
 	switch {
-	case err != nil && !Rebuildable(err):
+	case err != nil && !IsRebuildable(err):
 		return err
 	case newer:
 		return db.outdated.Mark(k.Name, kept, why, still)
@@ -62,22 +62,22 @@ func (db *DB) hasNewerVersion(ctx context.Context, k *Kind, id string) (bool, er
 		return newer, err
 	}
 	// A rollback leaves deleted machines as they are.
-	counts, err := engine.Versions(ctx, db.Eng, k.Number, k.Packed)
-	inUse := slices.ContainsFunc(InOrder(counts), func(v uint64) bool { return v > k.Packed })
+	counts, err := engine.Versions(ctx, db.Engine, k.Number, k.PackedVersion)
+	inUse := slices.ContainsFunc(InOrder(counts), func(v uint64) bool { return v > k.PackedVersion })
 	if inUse || err != nil {
 		return inUse, err
 	}
-	releases, err := kindnote.ReadReleases(ctx, db.Notes, k.Stored)
+	releases, err := kindnote.ReadReleases(ctx, db.Notes, k.StoredName)
 	if err != nil {
 		return false, err
 	}
-	return releases.Rollback == nil && releases.NewerRanAt(k.Packed, math.MaxInt64), nil
+	return releases.Rollback == nil && releases.NewerRanAt(k.PackedVersion, math.MaxInt64), nil
 }
 
 // hasNewerTypes reports whether another process has added types to the kind since this one
 // registered it, in a version that this one reads.
 func (db *DB) hasNewerTypes(ctx context.Context, k *Kind) (bool, error) {
-	n, _, err := kindnote.Read(ctx, db.Eng, k.Stored)
+	n, _, err := kindnote.Read(ctx, db.Engine, k.StoredName)
 	return slices.ContainsFunc(n.Shapes, func(s kindnote.Shape) bool {
 		known := func(own kindnote.Shape) bool { return own.Event == s.Event && own.Text == s.Text }
 		readable := func(version uint64) bool {
@@ -88,7 +88,7 @@ func (db *DB) hasNewerTypes(ctx context.Context, k *Kind) (bool, error) {
 	}), err
 }
 
-// RecordError is markOutdated for an error that the caller gets in place of a record.
+// RecordError is MarkOutdated for an error that the caller gets in place of a record.
 func (db *DB) RecordError(ctx context.Context, k *Kind, id string, err error) error {
 	if marked := db.MarkOutdated(ctx, k, id, false, err); outdated.Is(marked) {
 		return savepoint.Outward(marked)

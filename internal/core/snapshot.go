@@ -14,10 +14,10 @@ import (
 // lastSnapshot returns the time of the latest snapshot in Unix microseconds. The first write counts
 // as a snapshot, because it stores the base.
 func (d *Draft) lastSnapshot() int64 {
-	if d.H.SnapshotTime != 0 {
-		return d.H.SnapshotTime
+	if d.Head.SnapshotTime != 0 {
+		return d.Head.SnapshotTime
 	}
-	return d.H.Created
+	return d.Head.Created
 }
 
 // draftSnapshots are the snapshots that a draft stores and removes.
@@ -41,24 +41,24 @@ type draftSnapshots struct {
 
 // CanSnapshot reports whether the live state may be stored as a snapshot of the draft's latest
 // record. It may not if that record belongs to another version, which could not read the snapshot.
-func (d *Draft) CanSnapshot() bool { return d.M.Kind.CanSnapshot(&d.H) }
+func (d *Draft) CanSnapshot() bool { return d.Machine.Kind.CanSnapshot(&d.Head) }
 
-// CanSnapshot is draft.canSnapshot for a machine with the head h.
+// CanSnapshot is draft.CanSnapshot for a machine with the head h.
 func (k *Kind) CanSnapshot(h *record.Head) bool {
-	return h.Version <= k.Packed && !k.Upcasts(h.Version)
+	return h.Version <= k.PackedVersion && !k.Upcasts(h.Version)
 }
 
 // ReplaceSnapshot is like draft.snapshot, but the record may already have a snapshot. The new
 // snapshot keeps the tags and the Outcome of the old one. If the old one represented a revision, so
 // does the new one.
 func (d *Draft) ReplaceSnapshot(ctx context.Context, reason string, tags []string) error {
-	d.M.closedAt = 0 // Shutdown may remove only its own snapshot.
-	if d.H.Snapshot == d.Seq {
+	d.Machine.closedAt = 0 // Shutdown may remove only its own snapshot.
+	if d.Head.Snapshot == d.Seq {
 		if err := d.loadSnapshotIndex(ctx); err != nil {
 			return err
 		}
-		if i, found := d.M.snaps.Find(d.Seq); found {
-			old := &d.M.snaps.All[i]
+		if i, found := d.Machine.snaps.Find(d.Seq); found {
+			old := &d.Machine.snaps.All[i]
 			tags = slices.Sorted(slices.Values(slices.Concat(tags, old.Tags)))
 			tags = slices.Compact(tags)
 			d.snaps.saved = old.Saved
@@ -84,10 +84,10 @@ func (d *Draft) Snapshot(reason string, tags []string) error {
 		return d.badNow
 	}
 	if d.snaps.asStored != nil {
-		d.StateSnapshot(d.H.Version, d.snaps.asStored, reason, tags)
+		d.StateSnapshot(d.Head.Version, d.snaps.asStored, reason, tags)
 		return nil
 	}
-	if k := d.M.Kind; savepoint.KeepsEvents(k.Strategy) && k.Undecodable(d.Value()) != nil {
+	if k := d.Machine.Kind; savepoint.KeepsEvents(k.Strategy) && k.Undecodable(d.Value()) != nil {
 		return nil
 	}
 	if err := d.EncodeState(); err != nil {
@@ -96,7 +96,7 @@ func (d *Draft) Snapshot(reason string, tags []string) error {
 	if d.snaps.because != "" {
 		reason = d.snaps.because
 	}
-	d.StateSnapshot(d.M.Kind.Packed, d.snaps.encoded, reason, tags)
+	d.StateSnapshot(d.Machine.Kind.PackedVersion, d.snaps.encoded, reason, tags)
 	return nil
 }
 
@@ -112,7 +112,7 @@ func (d *Draft) EncodeState() (err error) {
 	if d.snaps.encoded != nil {
 		return nil
 	}
-	m := d.M
+	m := d.Machine
 	var enc []byte
 	switch {
 	case d.state.encodedUpTo > 0 && d.state.encodedUpTo == len(d.made.records):
@@ -124,7 +124,7 @@ func (d *Draft) EncodeState() (err error) {
 			return err
 		}
 	}
-	if d.state.grows && !d.H.Deleted { // An existing state can always be stored.
+	if d.state.grows && !d.Head.Deleted { // An existing state can always be stored.
 		if err := d.CheckStateSize(enc); err != nil {
 			return err
 		}
@@ -145,16 +145,16 @@ func (d *Draft) Encoded() ([]byte, error) {
 // StateSnapshot adds a snapshot at the draft's seq. enc is the state, encoded in the given version
 // of the kind.
 func (d *Draft) StateSnapshot(version uint64, enc []byte, reason string, tags []string) {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	d.snaps.current = true
-	d.H.Snapshot = d.Seq
-	d.H.SnapshotTime = d.Now
+	d.Head.Snapshot = d.Seq
+	d.Head.SnapshotTime = d.Now
 	if !savepoint.KeepsEvents(k.Strategy) {
 		// Records from an earlier strategy are no longer needed.
-		d.H.Base = d.Seq
-		d.H.Bytes = 0
+		d.Head.Base = d.Seq
+		d.Head.Bytes = 0
 	}
-	s := NewSnapshot(d.M, d.Seq, version, &d.H, enc)
+	s := NewSnapshot(d.Machine, d.Seq, version, &d.Head, enc)
 	s.Time = d.Now
 	s.Reason = reason
 	s.Tags = tags
@@ -164,11 +164,11 @@ func (d *Draft) StateSnapshot(version uint64, enc []byte, reason string, tags []
 	s.Newer = d.Newer
 	if d.snaps.asStored != nil {
 		s.Shape = 0
-		if d.H.StateSeq == d.Seq {
-			s.Shape = d.H.State.Shape
+		if d.Head.StateSeq == d.Seq {
+			s.Shape = d.Head.State.Shape
 		}
 	}
-	s.Pinned = savepoint.KeepsEvents(k.Strategy) && d.Seq == d.H.Base // the log was compacted up to here
+	s.Pinned = savepoint.KeepsEvents(k.Strategy) && d.Seq == d.Head.Base // the log was compacted up to here
 	if s.Pinned {
 		s.Removed = d.snaps.removed
 	}
@@ -177,10 +177,10 @@ func (d *Draft) StateSnapshot(version uint64, enc []byte, reason string, tags []
 
 // NewSnapshot returns a snapshot of the state at record seq, where the machine's head is h.
 func NewSnapshot(m *Machine, seq, version uint64, h *record.Head, enc []byte) *record.Snapshot {
-	s := &record.Snapshot{Kind: m.Kind.Stored, ID: m.ID, Seq: seq, Version: version, Phase: h.Phase, Created: h.Created, Updated: h.Updated,
+	s := &record.Snapshot{Kind: m.Kind.StoredName, ID: m.ID, Seq: seq, Version: version, Phase: h.Phase, Created: h.Created, Updated: h.Updated,
 		Deleted: h.Deleted, Digest: h.Digest, Bytes: h.Bytes, Revision: h.Revision, RevisionName: h.RevisionName, Mark: h.Mark,
 		Life: h.Life, Timing: h.Timing, State: enc}
-	if version == m.Kind.Packed {
+	if version == m.Kind.PackedVersion {
 		s.Shape = m.Kind.Shape
 	}
 	return s
@@ -192,18 +192,18 @@ func (d *Draft) AddSnapshot(s *record.Snapshot) {
 	if d.snaps.outcome == nil { // A recomputed snapshot, as from Rebuild, may follow a different state.
 		s.Outcome.Before = record.StateSum{}
 	}
-	b := s.Append(make([]byte, 0, len(s.State)+256), d.M.Key)
+	b := s.Append(make([]byte, 0, len(s.State)+256), d.Machine.Key)
 	d.snaps.made = append(d.snaps.made, engine.Snapshot{Seq: s.Seq, Bytes: b})
 	d.made.size += int64(len(b))
-	if d.M.snaps != nil {
-		d.M.snaps = d.M.snaps.With(snapshots.EntryOf(s))
+	if d.Machine.snaps != nil {
+		d.Machine.snaps = d.Machine.snaps.With(snapshots.EntryOf(s))
 	}
 }
 
-// RelabelSnapshot stores s again after its reason or its tags have changed. Unlike addSnapshot, it
+// RelabelSnapshot stores s again after its reason or its tags have changed. Unlike AddSnapshot, it
 // leaves the Outcome as it is.
 func (d *Draft) RelabelSnapshot(s *record.Snapshot) {
-	d.M.closedAt = 0 // Shutdown may remove only its own snapshot.
+	d.Machine.closedAt = 0 // Shutdown may remove only its own snapshot.
 	d.snaps.outcome = &s.Outcome
 	d.AddSnapshot(s)
 	d.snaps.outcome = nil
@@ -214,13 +214,13 @@ func (d *Draft) RelabelSnapshot(s *record.Snapshot) {
 func (d *Draft) DropSnapshots(seqs ...uint64) { d.snaps.drop = append(d.snaps.drop, seqs...) }
 
 // SetLatestSnapshot makes the head refer to an earlier snapshot, after the later ones were dropped.
-func (d *Draft) SetLatestSnapshot(seq uint64) { d.H.Snapshot = seq }
+func (d *Draft) SetLatestSnapshot(seq uint64) { d.Head.Snapshot = seq }
 
 // ensureBase adds the base snapshot to the first write of a new machine. The base holds the state
 // before the first record and is never pruned, so a later change to Kind.New does not change the
 // machine's history.
 func (d *Draft) ensureBase() {
-	m := d.M
+	m := d.Machine
 	if hasBase := m.Seq > 0 || d.snaps.based; hasBase {
 		return
 	}
@@ -228,18 +228,18 @@ func (d *Draft) ensureBase() {
 		return
 	}
 	d.BeginLog()
-	d.AddInitial(m.Kind.Packed, m.H.Phase, d.Now, m.encoded.state)
+	d.AddInitial(m.Kind.PackedVersion, m.Head.Phase, d.Now, m.encoded.state)
 }
 
 // BeginLog declares that the machine has no snapshots yet, and that the caller adds its base.
 func (d *Draft) BeginLog() {
-	d.M.snaps = &snapshots.Index{}
+	d.Machine.snaps = &snapshots.Index{}
 	d.snaps.based = true
 }
 
 // AddInitial adds the snapshot at seq 0, which holds the machine's state before its first record.
 func (d *Draft) AddInitial(version uint64, phase string, created int64, state []byte) {
-	s := NewSnapshot(d.M, 0, version, &record.Head{Phase: phase, Created: created, Updated: created}, state)
+	s := NewSnapshot(d.Machine, 0, version, &record.Head{Phase: phase, Created: created, Updated: created}, state)
 	s.Time = created
 	s.Reason = record.SnapshotBase
 	s.Pinned = true
@@ -251,17 +251,17 @@ func (d *Draft) SkipPolicySnapshot() { d.snaps.current = true }
 
 // prune removes the snapshots that the policy does not keep.
 func (d *Draft) prune(ctx context.Context) error {
-	m := d.M
+	m := d.Machine
 	k := m.Kind
 	if err := d.loadSnapshotIndex(ctx); err != nil {
 		return err
 	}
-	base := d.H.Base
+	base := d.Head.Base
 	if !savepoint.KeepsEvents(k.Strategy) {
 		base = engine.All // no records need the base, so it is a snapshot like the others
 	}
 	drop := m.snaps.Prune(snapshots.Policy{Newest: k.policy.Keep, Spread: k.spread, MaxAge: k.policy.MaxAge}, base, d.Now)
-	if most := d.DB.Eng.Limits().MaxItems; most > 0 { // What does not fit is dropped with later snapshots.
+	if most := d.DB.Engine.Limits().MaxItems; most > 0 { // What does not fit is dropped with later snapshots.
 		room := most - 1 - len(d.made.events) - len(d.snaps.made) - len(d.snaps.drop) - len(m.damaged)
 		if len(drop) > room {
 			drop = drop[:max(0, room)]
@@ -279,7 +279,7 @@ func (d *Draft) prune(ctx context.Context) error {
 // loadSnapshotIndex loads the machine's snapshot index if necessary, and adds the snapshots that
 // the draft has created.
 func (d *Draft) loadSnapshotIndex(ctx context.Context) error {
-	m := d.M
+	m := d.Machine
 	if m.snaps != nil {
 		return nil
 	}
@@ -328,34 +328,34 @@ func (d *Draft) loadSnapshotIndex(ctx context.Context) error {
 // other data such as an older snapshot. Their tags are lost. It skips snapshots that an older
 // version of the kind wrote, and states that cannot be rebuilt.
 func (d *Draft) repairSnapshots(ctx context.Context) {
-	m := d.M
+	m := d.Machine
 	k := m.Kind
 	damaged := m.damaged
 	m.damaged = nil
 	for _, seq := range damaged {
 		r, _, _, err := d.DB.Rebuild(ctx, k, m.ID, seq, 0)
-		if err != nil || k.Upcasts(r.Head.Version) || k.Undecodable(k.Value(r.St)) != nil {
+		if err != nil || k.Upcasts(r.Head.Version) || k.Undecodable(k.Value(r.State)) != nil {
 			continue
 		}
-		enc, err := k.Encode(k.Value(r.St))
+		enc, err := k.Encode(k.Value(r.State))
 		if err != nil {
 			continue
 		}
-		first, _, _ := d.DB.LogOf(k, m.ID).Record(ctx, r.Applied)
-		if r.Applied > 0 && k.OtherRules(&first) {
+		first, _, _ := d.DB.LogOf(k, m.ID).Record(ctx, r.FirstApplied)
+		if r.FirstApplied > 0 && k.OtherRules(&first) {
 			d.DB.WarnUnconfirmed(k, m.ID, r)
 		}
 		s := r.Snapshot(m, enc)
 		s.Time = d.Now
 		s.Reason = record.SnapshotRepaired
-		s.Pinned = seq == d.H.Base
+		s.Pinned = seq == d.Head.Base
 		d.AddSnapshot(s)
 	}
 }
 
 // Snapshot returns a snapshot of the rebuilt state, which is encoded as enc.
 func (r *RebuiltState) Snapshot(m *Machine, enc []byte) *record.Snapshot {
-	s := NewSnapshot(m, r.Seq, m.Kind.Packed, &r.Head, enc)
+	s := NewSnapshot(m, r.Seq, m.Kind.PackedVersion, &r.Head, enc)
 	s.Newer = r.newer
 	for i := range r.Keys {
 		s.Keys = append(s.Keys, r.Keys[i].Key)
@@ -366,13 +366,13 @@ func (r *RebuiltState) Snapshot(m *Machine, enc []byte) *record.Snapshot {
 // ClosingSnapshot adds the snapshot that is due at Close. It replaces one that an earlier round has
 // stored, so that the rounds do not displace older snapshots under SnapshotPolicy.Keep.
 func (d *Draft) ClosingSnapshot(ctx context.Context) error {
-	m := d.M
+	m := d.Machine
 	if err := d.Snapshot(record.SnapshotClose, nil); err != nil || !d.snaps.current {
 		return err
 	}
 	earlier := m.closedAt
 	m.closedAt = d.Seq
-	if earlier <= d.H.Base || earlier != m.H.Snapshot {
+	if earlier <= d.Head.Base || earlier != m.Head.Snapshot {
 		return nil
 	}
 	if err := d.loadSnapshotIndex(ctx); err != nil {

@@ -17,8 +17,8 @@ func (db *DB) SnapshotByHand(ctx context.Context, k *Kind, id string, opts []sav
 	o := savepoint.NewWriteOptions(opts)
 	_, err := WaitForWrite(ctx, func() *Ack {
 		return db.Write(ctx, k.At(id), opSnapshot, o, func(d *Draft) error {
-			if !d.M.Exists() {
-				return NotFoundError(d.M)
+			if !d.Machine.Exists() {
+				return NotFoundError(d.Machine)
 			}
 			if err := d.prepareSnapshot(ctx); err != nil {
 				return err
@@ -34,10 +34,10 @@ func (db *DB) SnapshotByHand(ctx context.Context, k *Kind, id string, opts []sav
 				return err
 			}
 			var r record.Snapshot
-			if err := r.Parse(d.snaps.made[len(d.snaps.made)-1].Bytes, d.M.Key); err != nil {
+			if err := r.Parse(d.snaps.made[len(d.snaps.made)-1].Bytes, d.Machine.Key); err != nil {
 				return err
 			}
-			info = snapshotInfo(k, id, &r, d.H.Base)
+			info = snapshotInfo(k, id, &r, d.Head.Base)
 			return nil
 		})
 	})
@@ -48,13 +48,13 @@ func (db *DB) SnapshotByHand(ctx context.Context, k *Kind, id string, opts []sav
 // the stored state in place of the live one in two cases: that state has fields that this release
 // lacks, or it is the last snapshot under other rules, which is never pruned.
 func (d *Draft) prepareSnapshot(ctx context.Context) error {
-	m := d.M
+	m := d.Machine
 	k := m.Kind
-	dropsFields := k.DropsFieldsOf(&d.H)
-	lastUnderOtherRules := d.H.Snapshot == d.Seq && !k.SameRules(d.H.Version)
+	dropsFields := k.DropsFieldsOf(&d.Head)
+	lastUnderOtherRules := d.Head.Snapshot == d.Seq && !k.SameRules(d.Head.Version)
 	prefersStored := dropsFields || lastUnderOtherRules
 	storedOrQueued := m.unsaved == nil && m.dependsOn == ""
-	if !prefersStored || k.Upcasts(d.H.Version) || !storedOrQueued {
+	if !prefersStored || k.Upcasts(d.Head.Version) || !storedOrQueued {
 		return d.Migrate()
 	}
 	if err := m.AwaitQueued(ctx); err != nil {
@@ -64,7 +64,7 @@ func (d *Draft) prepareSnapshot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if dropsFields || t.Version == d.H.Version {
+	if dropsFields || t.Version == d.Head.Version {
 		d.snaps.asStored = EncodedStateTail(t)
 	}
 	return nil
@@ -77,25 +77,25 @@ func (db *DB) DeleteSnapshot(ctx context.Context, k *Kind, id string, seq uint64
 	_, err := WaitForWrite(ctx, func() *Ack {
 		return db.Write(ctx, k.At(id), opSnapshot, savepoint.DefaultWriteOptions, func(d *Draft) error {
 			found = false
-			if d.M.Seq == 0 {
-				return NotFoundError(d.M)
+			if d.Machine.Seq == 0 {
+				return NotFoundError(d.Machine)
 			}
 			if err := d.loadSnapshotIndex(ctx); err != nil {
 				return err
 			}
-			if _, ok := d.M.snaps.Find(seq); !ok {
+			if _, ok := d.Machine.snaps.Find(seq); !ok {
 				return nil
 			}
-			if seq == d.H.Base {
+			if seq == d.Head.Base {
 				return fmt.Errorf("snapshot %d is the base of the log: the records after it need it", seq)
 			}
 			found = true
 			d.DropSnapshots(seq)
-			d.M.snaps = d.M.snaps.Without(seq)
-			if d.H.Snapshot == seq {
-				d.H.Snapshot = d.H.Base
-				for _, e := range d.M.snaps.All {
-					d.H.Snapshot = max(d.H.Snapshot, e.Seq)
+			d.Machine.snaps = d.Machine.snaps.Without(seq)
+			if d.Head.Snapshot == seq {
+				d.Head.Snapshot = d.Head.Base
+				for _, e := range d.Machine.snaps.All {
+					d.Head.Snapshot = max(d.Head.Snapshot, e.Seq)
 				}
 			}
 			return nil
@@ -157,7 +157,7 @@ func (l StoredLog) RetryPruned(ctx context.Context, read func() error) error {
 
 func snapshotInfo(k *Kind, id string, r *record.Snapshot, base uint64) savepoint.SnapshotInfo {
 	return savepoint.SnapshotInfo{Kind: k.Name, ID: id, Seq: r.Seq, Phase: r.Phase, Version: savepoint.UnpackVersion(r.Version),
-		Taken: Stored(r.Time), Updated: Stored(r.Updated), Size: len(r.State), Digest: fmt.Sprintf("%x", r.Digest),
+		Taken: TimeOf(r.Time), Updated: TimeOf(r.Updated), Size: len(r.State), Digest: fmt.Sprintf("%x", r.Digest),
 		Base: r.Seq == base, Revision: r.Revision, RevisionName: r.RevisionName, Reason: r.Reason, Tags: slices.Clone(r.Tags)}
 }
 

@@ -9,16 +9,16 @@ import (
 
 // snapshotDue reports whether the policy calls for a snapshot with the draft's write, and why.
 func (d *Draft) snapshotDue() (reason string, due bool) {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	p := &k.policy
 	switch {
 	case k.Strategy == savepoint.SnapshotOnly:
 		return record.SnapshotEveryWrite, true
 	case d.snaps.revised:
 		return record.SnapshotRevision, true
-	case d.M.dependsOn != "":
-		return d.M.dependsOn, true
-	case !savepoint.ByPolicy(k.Strategy) || d.Seq == d.M.Seq:
+	case d.Machine.dependsOn != "":
+		return d.Machine.dependsOn, true
+	case !savepoint.ByPolicy(k.Strategy) || d.Seq == d.Machine.Seq:
 		return "", false
 	}
 	switch reason := d.eventsSnapshotReason(); {
@@ -31,12 +31,12 @@ func (d *Draft) snapshotDue() (reason string, due bool) {
 	case p.OnError == savepoint.On && d.made.has(func(t *engine.Terms) bool { return t.Name == record.Marked }):
 		return record.SnapshotError, true
 	}
-	if k.Snapshot != nil {
+	if k.SnapshotWhen != nil {
 		var when bool
 		var err error
 		d.lend().to(borrower{function: "SnapshotWhen"}, func() { when, err = k.wantsSnapshot(d.Value()) })
 		if err != nil {
-			d.DB.Log.Warn("SnapshotWhen panicked: the write continues without that snapshot; fix Kind.SnapshotWhen", "kind", k.Name, "id", d.M.ID, "error", err)
+			d.DB.Log.Warn("SnapshotWhen panicked: the write continues without that snapshot; fix Kind.SnapshotWhen", "kind", k.Name, "id", d.Machine.ID, "error", err)
 		}
 		return record.SnapshotAsked, when
 	}
@@ -56,18 +56,18 @@ func (k *Kind) StoresResults() bool {
 		return false
 	}
 	periodic := p.Events > 0 || p.Every > 0
-	triggered := p.OnPhase == savepoint.On || p.OnError == savepoint.On || p.OnClose == savepoint.On || k.Snapshot != nil
+	triggered := p.OnPhase == savepoint.On || p.OnError == savepoint.On || p.OnClose == savepoint.On || k.SnapshotWhen != nil
 	return periodic || triggered
 }
 
 // storeResult adds the state's digest to a write that finishes or deletes its machine, which then
 // needs no second write when it leaves the cache. It also adds the snapshot of a finished machine.
 func (d *Draft) storeResult() error {
-	m := d.M
+	m := d.Machine
 	k := m.Kind
-	lacksSnapshot := !d.H.Deleted && !d.snaps.current
+	lacksSnapshot := !d.Head.Deleted && !d.snaps.current
 	wantsSnapshot := lacksSnapshot && d.CanSnapshot() && k.StoresResults()
-	if !wantsSnapshot && !HeadNeedsSum(k, d.Seq, &d.H) {
+	if !wantsSnapshot && !HeadNeedsSum(k, d.Seq, &d.Head) {
 		return nil
 	}
 	if m.Live == nil || !m.resumable() {
@@ -76,7 +76,7 @@ func (d *Draft) storeResult() error {
 	if err := d.EncodeState(); err != nil {
 		// A state that cannot be encoded could never be loaded or repaired. One that only exceeds
 		// MaxState can be loaded, and must not keep the game from ending.
-		leavesNewState := d.state.grows && !d.H.Deleted
+		leavesNewState := d.state.grows && !d.Head.Deleted
 		if leavesNewState && !onlyTooManyBytes(err) {
 			return err
 		}
@@ -91,12 +91,12 @@ func (d *Draft) storeResult() error {
 // storeResultBeforeDeletion adds a snapshot of a finished machine whose latest record has none. A
 // deleted machine gets none later, so its result would depend on a later Apply.
 func (d *Draft) storeResultBeforeDeletion() error {
-	m := d.M
+	m := d.Machine
 	k := m.Kind
-	if !k.Final[d.H.Phase] || d.H.Snapshot == d.Seq || !k.StoresResults() {
+	if !k.Final[d.Head.Phase] || d.Head.Snapshot == d.Seq || !k.StoresResults() {
 		return nil
 	}
-	ownState := d.H.Version == k.Packed && !k.DropsFieldsOf(&d.H)
+	ownState := d.Head.Version == k.PackedVersion && !k.DropsFieldsOf(&d.Head)
 	if !ownState || m.Live == nil || !m.resumable() {
 		return nil
 	}
@@ -128,12 +128,12 @@ func stepUsageOf(drafts ...*Draft) *stepUsage {
 // hasRoomForResult reports whether a snapshot takes at most half of the draft's share of the room
 // that the engine's limits leave in its step.
 func (d *Draft) hasRoomForResult() bool {
-	limits := d.DB.Eng.Limits()
+	limits := d.DB.Engine.Limits()
 	used := d.snaps.step
 	if used == nil {
 		used = stepUsageOf(d)
 	}
-	size := int64(len(d.snaps.encoded)) + sizeOfKeys(d.M.Keys) + WriteOverhead
+	size := int64(len(d.snaps.encoded)) + sizeOfKeys(d.Machine.Keys) + WriteOverhead
 	bytesFit := limits.MaxStep == 0 || used.bytes+2*size*int64(used.machines) <= int64(limits.MaxStep)
 	itemsFit := limits.MaxItems == 0 || used.items+2*used.machines <= limits.MaxItems
 	return bytesFit && itemsFit
@@ -142,12 +142,12 @@ func (d *Draft) hasRoomForResult() bool {
 // flushDue reports whether a write by Store.Go under SnapshotOnly must store the state now, instead
 // of leaving the change in memory.
 func (d *Draft) flushDue() bool {
-	p := &d.M.Kind.policy
-	unsavedRecords := d.Seq - d.M.queued
+	p := &d.Machine.Kind.policy
+	unsavedRecords := d.Seq - d.Machine.queued
 	if p.Events > 0 && unsavedRecords >= uint64(p.Events) {
 		return true
 	}
-	return d.M.queued > 0 && intervalOver(p, d)
+	return d.Machine.queued > 0 && intervalOver(p, d)
 }
 
 // intervalOver reports whether Every has elapsed since the latest snapshot. It also reports true if

@@ -46,7 +46,7 @@ func appendState(dst []byte, value any) (b []byte, err error) {
 // Decode decodes a state into a new *State[S].
 func (k *Kind) Decode(b []byte) (st any, err error) {
 	defer savepoint.Guard("the decoding of the state", &err)
-	st = k.Fresh()
+	st = k.NewState()
 	d := codec.Decoder{Drop: k.Fields.Drop}
 	if err := d.Unmarshal(b, k.Value(st)); err != nil {
 		return nil, fmt.Errorf("decode state: %w", err)
@@ -59,7 +59,7 @@ func (k *Kind) Clone(st any) any {
 	if k.cloner == nil {
 		return nil
 	}
-	to := k.Fresh()
+	to := k.NewState()
 	copied := k.cloner.Copy(k.Value(to), k.Value(st))
 	if !copied {
 		return nil

@@ -31,9 +31,9 @@ func SumState(k *Kind, enc []byte) (record.StateSum, error) {
 // SumRecord adds the digest of the resulting state to env, the draft's next record, if that record
 // should have one.
 func (d *Draft) SumRecord(env *record.Envelope) (err error) {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	seq := d.Seq + 1
-	if !savepoint.KeepsEvents(k.Strategy) || env.Version != k.Packed {
+	if !savepoint.KeepsEvents(k.Strategy) || env.Version != k.PackedVersion {
 		return nil
 	}
 	enc := env.Payload
@@ -43,16 +43,16 @@ func (d *Draft) SumRecord(env *record.Envelope) (err error) {
 		if !atInterval && env.Name != record.Deleted {
 			return nil
 		}
-		if enc, err = EncodeProven(d.DB, d.M, d, env); err != nil {
+		if enc, err = EncodeProven(d.DB, d.Machine, d, env); err != nil {
 			return err
 		}
-		if d.M.resumable() {
+		if d.Machine.resumable() {
 			d.state.setEncoded(len(d.made.records)+1, enc)
 		}
 	}
 	env.State, err = d.digest(enc)
-	if err == nil && !k.Untyped() { // see headNeedsSum
-		d.H.State, d.H.StateSeq = env.State, seq
+	if err == nil && !k.Untyped() { // see HeadNeedsSum
+		d.Head.State, d.Head.StateSeq = env.State, seq
 	}
 	return err
 }
@@ -62,17 +62,17 @@ func (d *Draft) SumRecord(env *record.Envelope) (err error) {
 // are not available. Without the types the phase in the head cannot be checked, and
 // [maintained.RolledBack] assumes that a head with a digest has the correct phase.
 func HeadNeedsSum(k *Kind, seq uint64, h *record.Head) bool {
-	return h.StateSeq < seq && h.Version == k.Packed && !k.Untyped()
+	return h.StateSeq < seq && h.Version == k.PackedVersion && !k.Untyped()
 }
 
 // sumLive puts the digest of a small live state into the head, if the draft has records and the
 // kind's budget allows it. The cache must not keep the encoding: a mutation that the samples have
 // missed can be undone only by a replay from an earlier one.
 func (d *Draft) sumLive() {
-	m := d.M
+	m := d.Machine
 	k := m.Kind
 	now := m.slot.used.Load()
-	if !k.digests.Allows(now) || !k.ReplaysApply() || !HeadNeedsSum(k, d.Seq, &d.H) {
+	if !k.digests.Allows(now) || !k.ReplaysApply() || !HeadNeedsSum(k, d.Seq, &d.Head) {
 		return
 	}
 	// An import sets snaps.current without a digest if the live state is only a placeholder.
@@ -88,12 +88,12 @@ func (d *Draft) sumLive() {
 
 // SumHead puts the digest of enc, the state at the draft's seq, into the head.
 func (d *Draft) SumHead(enc []byte) error {
-	if !HeadNeedsSum(d.M.Kind, d.Seq, &d.H) {
+	if !HeadNeedsSum(d.Machine.Kind, d.Seq, &d.Head) {
 		return nil
 	}
 	sum, err := d.digest(enc)
 	if err == nil {
-		d.H.State, d.H.StateSeq = sum, d.Seq
+		d.Head.State, d.Head.StateSeq = sum, d.Seq
 	}
 	return err
 }

@@ -53,7 +53,7 @@ func (k *Kind) MatchSum(st any, version uint64, stored record.StateSum) SumMatch
 		return SumEqual
 	}
 	if other != nil {
-		now := kindnote.ShapeOf(k.State)
+		now := kindnote.ShapeOf(k.StateType)
 		narrowsTo := func(narrow Narrowing, shape string, want uint64) bool {
 			sum, err := narrow.Sum(enc, now, shape)
 			return err == nil && sum == want
@@ -72,7 +72,7 @@ func (k *Kind) MatchSum(st any, version uint64, stored record.StateSum) SumMatch
 	return SumDiffers
 }
 
-// MatchSum is like kind.matchSum, for the state after record seq. A mismatch proves nothing if the
+// MatchSum is like kind.MatchSum, for the state after record seq. A mismatch proves nothing if the
 // same values are now encoded differently, as after a new tag or with the type IDs of encoding/gob.
 // The snapshot before seq shows that without a replay.
 func (l StoredLog) MatchSum(ctx context.Context, seq uint64, st any, version uint64, stored record.StateSum) SumMatch {
@@ -105,14 +105,14 @@ func (k *Kind) EncodesDifferently(s *record.Snapshot) bool {
 
 // checkLatest calls checkReplay if r is the machine's latest state, and Apply has computed it.
 func (db *DB) checkLatest(ctx context.Context, k *Kind, id string, r *RebuiltState) {
-	if r.Applied == 0 || r.Seq != r.Stored.Seq {
+	if r.FirstApplied == 0 || r.Seq != r.Stored.Seq {
 		return
 	}
 	h := r.Latest
 	if h.StateSeq != r.Seq {
 		db.late.addTo(&h, k.KeyOf(id), r.Seq)
 	}
-	db.checkReplay(ctx, k.At(id), r.St, &h, r.Applied-1, r.Seq)
+	db.checkReplay(ctx, k.At(id), r.State, &h, r.FirstApplied-1, r.Seq)
 }
 
 // checkReplay compares st, the result of replaying the records in (after, seq], with the digest in
@@ -139,7 +139,7 @@ func (db *DB) checkReplay(ctx context.Context, at Address, st any, h *record.Hea
 // OtherProcessor returns text to append to the report of a replay that differs, if another
 // architecture has written any of the records in (after, to]. Otherwise it returns "".
 func (db *DB) OtherProcessor(ctx context.Context, k *Kind, id string, after, to uint64) string {
-	extract, _ := extract.ReadManifest(ctx, db.Eng)
+	extract, _ := extract.ReadManifest(ctx, db.Engine)
 	var ends [2]processor.Point
 	for i, seq := range []uint64{min(after+1, to), to} {
 		env, pos, err := db.LogOf(k, id).Record(ctx, seq)
@@ -147,7 +147,7 @@ func (db *DB) OtherProcessor(ctx context.Context, k *Kind, id string, after, to 
 			return ""
 		}
 		if env.Time == 0 { // It is still queued.
-			env.Time = Micros(db.Opt.Now())
+			env.Time = Micros(db.Options.Now())
 		}
 		ends[i].Time = env.Time
 		if extract == nil { // An extract has positions of its own.

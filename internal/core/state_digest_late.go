@@ -47,11 +47,11 @@ type lateSum struct {
 // needsLateSum reports whether a machine that is being evicted needs an entry in lateSums: this
 // process has written to it, and its head lacks a digest of the latest state.
 func needsLateSum(m *Machine) bool {
-	writtenSinceLoad := m.Known && m.Seq > m.Loaded
+	writtenSinceLoad := m.Known && m.Seq > m.LoadedAt
 	if !writtenSinceLoad || !m.Exists() || m.failed.Load() {
 		return false
 	}
-	return HeadNeedsSum(m.Kind, m.Seq, &m.H)
+	return HeadNeedsSum(m.Kind, m.Seq, &m.Head)
 }
 
 // keepSums computes the state digests of the evicted machines in left, and adds them to db.late. It
@@ -75,7 +75,7 @@ func (db *DB) keepSums(left []*Machine, swept bool) {
 		return
 	}
 	db.Tasks.Start(task.Task{Name: "store state digests", Stage: task.BeforeWrites, Run: func(ctx context.Context) error {
-		// The task is not retried, because storeSums drops the digests that it fails to store.
+		// The task is not retried, because StoreSums drops the digests that it fails to store.
 		if err := db.StoreSums(ctx); err != nil && ctx.Err() == nil {
 			db.Log.Warn("cannot store state digests (checksums that Store.Verify compares a replay with); no events or states are lost", "error", err)
 		}
@@ -118,7 +118,7 @@ func (db *DB) lateSumOf(m *Machine) (l lateSum, err error) {
 			}
 		}
 		if err == nil {
-			l = lateSum{kind: m.Kind, id: m.ID, seq: m.Seq, digest: m.H.Digest}
+			l = lateSum{kind: m.Kind, id: m.ID, seq: m.Seq, digest: m.Head.Digest}
 			l.sum, err = SumState(m.Kind, enc)
 		}
 		return err

@@ -44,7 +44,7 @@ const (
 // normalizing dominates the cost of a kind's events, it logs a suggestion to set Kind.Normalized,
 // once per kind.
 func (d *Draft) noteWalk(t *EventType, apply, walk time.Duration) {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	if k.settler == nil || t.settled || k.normal.declared {
 		return
 	}
@@ -52,7 +52,7 @@ func (d *Draft) noteWalk(t *EventType, apply, walk time.Duration) {
 	warn := tallyHint(&k.hints.slowWalks, slow, hintAfter)
 	if warn {
 		d.DB.Log.Warn(fmt.Sprintf("events of %s spend most of their time normalizing the state after Apply (%v for %d bytes): see Kind.Normalized for how to skip that",
-			k.Name, walk.Round(time.Microsecond), d.stateSize()), "kind", k.Name, "id", d.M.ID)
+			k.Name, walk.Round(time.Microsecond), d.stateSize()), "kind", k.Name, "id", d.Machine.ID)
 	}
 }
 
@@ -66,14 +66,14 @@ const (
 
 // noteSave warns, once per kind, about an application that keeps saving nearly the same state.
 func (d *Draft) noteSave(enc []byte) {
-	m := d.M
+	m := d.Machine
 	k := m.Kind
 	count := &k.hints.wastefulSaves
 	if len(enc) < largeState || !m.Exists() {
 		return
 	}
 	alreadyWarned := count.Load() >= wastefulSaves
-	if alreadyWarned || k.State.PkgPath() == codec.KeepPackage {
+	if alreadyWarned || k.StateType.PkgPath() == codec.KeepPackage {
 		return
 	}
 	wasteful := mostlySameBytes(m.encoded.state, enc)

@@ -31,7 +31,7 @@ func (d *Draft) stateSize() int {
 	if d.state.encodedUpTo > 0 {
 		return len(d.state.encoded)
 	}
-	return len(d.M.encoded.state)
+	return len(d.Machine.encoded.state)
 }
 
 // spacing holds the measurements that determine how often a machine with a large state is encoded,
@@ -66,12 +66,12 @@ func onlyTooManyBytes(err error) bool {
 	return !elements && errors.Is(err, savepoint.ErrTooLarge)
 }
 
-// digest is like sumState, and records how long it takes for a large state.
+// digest is like SumState, and records how long it takes for a large state.
 func (d *Draft) digest(enc []byte) (record.StateSum, error) {
-	if d.M.spaced != nil {
-		defer storeElapsed(&d.M.spaced.digestTook, time.Now())
+	if d.Machine.spaced != nil {
+		defer storeElapsed(&d.Machine.spaced.digestTook, time.Now())
 	}
-	return SumState(d.M.Kind, enc)
+	return SumState(d.Machine.Kind, enc)
 }
 
 func storeElapsed(took *time.Duration, start time.Time) { *took = time.Since(start) }
@@ -134,8 +134,8 @@ func (c *replayCost) snapshotReason(n uint64, budget time.Duration) string {
 // addReplayCost adds the times of the draft's new record to the machine's estimates of replay cost.
 // It is for machines with a large state.
 func (d *Draft) addReplayCost(apply, library time.Duration) {
-	s := d.M.spacing()
-	for _, c := range [...]*replayCost{s.sinceSnapshot.since(d.H.Snapshot), s.sinceEncoded.since(d.M.encoded.seq)} {
+	s := d.Machine.spacing()
+	for _, c := range [...]*replayCost{s.sinceSnapshot.since(d.Head.Snapshot), s.sinceEncoded.since(d.Machine.encoded.seq)} {
 		c.apply += apply
 		c.library += library
 	}
@@ -149,9 +149,9 @@ func (d *Draft) addReplayCost(apply, library time.Duration) {
 // a record already costs as much as a snapshot, so the delay would save little.
 func (d *Draft) noteFullState(size int) {
 	if size > sampling.SmallState {
-		d.addReplayCost(0, d.M.spacing().budget(size))
+		d.addReplayCost(0, d.Machine.spacing().budget(size))
 	}
-	if s := d.M.spaced; s != nil {
+	if s := d.Machine.spaced; s != nil {
 		s.measureAt = 0
 		s.bound = 0
 		s.room = 0
@@ -162,17 +162,17 @@ func (d *Draft) noteFullState(size int) {
 // eventsSnapshotReason returns the reason for a snapshot under SnapshotPolicy.Events, or "" if none
 // is due.
 func (d *Draft) eventsSnapshotReason() string {
-	m := d.M
+	m := d.Machine
 	size := d.stateSize()
-	n := d.Seq - d.H.Snapshot
+	n := d.Seq - d.Head.Snapshot
 	if events := m.Kind.policy.Events; events > 0 && n >= uint64(events) {
 		// With the default policy, the snapshot of a large state waits until the next state digest
 		// is due, so that one encoding serves both. The first write after a load does not wait: the
 		// load has cost as much as a snapshot, and the machine may soon be loaded again.
 		interval := sampling.DigestInterval(size)
-		firstSinceLoad := m.Seq == m.Loaded
+		firstSinceLoad := m.Seq == m.LoadedAt
 		waitsForDigest := m.Kind.adaptive && size > sampling.SmallState && !firstSinceLoad
-		digestDue := d.Seq/interval > d.H.Snapshot/interval
+		digestDue := d.Seq/interval > d.Head.Snapshot/interval
 		if !waitsForDigest || digestDue {
 			return record.SnapshotEvents
 		}
@@ -180,7 +180,7 @@ func (d *Draft) eventsSnapshotReason() string {
 	if !m.Kind.adaptive || m.spaced == nil {
 		return ""
 	}
-	return m.spaced.sinceSnapshot.since(d.H.Snapshot).snapshotReason(n, m.spaced.budget(size))
+	return m.spaced.sinceSnapshot.since(d.Head.Snapshot).snapshotReason(n, m.spaced.budget(size))
 }
 
 // slowTail reports whether the cached encoding of a large state should be renewed. The cache holds
@@ -211,16 +211,16 @@ func (d *Draft) sizeCheckDue() bool {
 		return false
 	}
 	large := d.stateSize() > sampling.SmallState
-	if !large || !savepoint.KeepsEvents(d.M.Kind.Strategy) {
+	if !large || !savepoint.KeepsEvents(d.Machine.Kind.Strategy) {
 		return false
 	}
-	return d.Seq >= d.M.spacing().measureAt
+	return d.Seq >= d.Machine.spacing().measureAt
 }
 
 // noteElements takes an upper bound for the number of the state's elements after an event. The
 // bound may be far too high, so only its growth since the latest size check is used.
 func (d *Draft) noteElements(bound int64) {
-	m := d.M
+	m := d.Machine
 	if bound > max(m.liveBytes, 4*minGrown) { // A small event may have made a small state large.
 		m.grown = max(m.grown, minGrown)
 	}
@@ -236,13 +236,13 @@ func (d *Draft) noteElements(bound int64) {
 // the size of its last encoding and of the records since. That covers the events after which the
 // state is not walked, if they add no more elements than they have bytes.
 func (d *Draft) elementCheckDue(size int) bool {
-	if s := d.M.spaced; s != nil {
+	if s := d.Machine.spaced; s != nil {
 		if s.room < 0 {
 			return true
 		}
 		size -= s.slack
 	}
-	return size > codec.MaxElements && d.M.Kind.Patched == nil // Package keep counts them itself.
+	return size > codec.MaxElements && d.Machine.Kind.Patched == nil // Package keep counts them itself.
 }
 
 // planSizeCheck schedules the next size check of a large state whose encoding is now enc.
@@ -252,18 +252,18 @@ func (d *Draft) elementCheckDue(size int) bool {
 func (d *Draft) planSizeCheck(enc []byte) {
 	size := len(enc)
 	elements := size // Each element takes at least one byte.
-	if size <= sampling.SmallState && d.M.spaced == nil {
+	if size <= sampling.SmallState && d.Machine.spaced == nil {
 		return
 	}
 	if size > codec.MaxElements/2 {
 		elements = codec.Elements(enc)
 	}
-	s := d.M.spacing()
-	before := &d.M.encoded
+	s := d.Machine.spacing()
+	before := &d.Machine.encoded
 	s.measureAt = d.Seq
 	s.room = int64(codec.MaxElements - elements)
 	s.slack = size - elements
-	if limit := d.DB.Opt.MaxState; size > sampling.SmallState && size <= limit/2 {
+	if limit := d.DB.Options.MaxState; size > sampling.SmallState && size <= limit/2 {
 		room := min(size, (limit-size)/2, int(s.room)/2)
 		grown := max(1, size-len(before.state))
 		s.measureAt += (d.Seq - before.seq) * uint64(room) / uint64(grown)

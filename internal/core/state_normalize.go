@@ -45,12 +45,12 @@ func (n *normalization) trusted() bool { return n.declared && !n.disproved.Load(
 // skipsWalk reports whether normalizing the state (the walk) can be skipped after the draft's next
 // event.
 func (d *Draft) skipsWalk() bool {
-	n := &d.M.Kind.normal
+	n := &d.Machine.Kind.normal
 	if !n.trusted() || n.testing.Load() {
 		return false
 	}
 	// The first event after a rebuild is always walked; see rule 3 above.
-	return d.M.walked && !d.state.compared && d.stateSize() > sampling.SmallState
+	return d.Machine.walked && !d.state.compared && d.stateSize() > sampling.SmallState
 }
 
 // normalize normalizes value, a *S, in place after an event of type t was applied to it. It fails
@@ -139,7 +139,7 @@ func (m *Machine) CheckSkipped() bool {
 // then audits the new state for data that encoding would lose, and normalizes it. scope selects
 // what the audit examines.
 func (d *Draft) applyLive(t *EventType, ev any, size int, scope codec.Scope) (err error) {
-	m := d.M
+	m := d.Machine
 	k := m.Kind
 	value := d.Value()
 	d.state.touched = true
@@ -188,12 +188,12 @@ func (d *Draft) applyLive(t *EventType, ev any, size int, scope codec.Scope) (er
 // reports whether normalization was skipped when the event was first appended.
 func (r *Replay) applyEvent(ev any, unwalked bool) error {
 	k := r.kind
-	value := k.Value(r.St)
+	value := k.Value(r.State)
 	if r.unwalked && !unwalked {
 		k.makeUpWalks(r.id, value)
 	}
 	r.unwalked = unwalked
-	return k.ApplyToCopy(r.id, r.Typ, ev, value, &r.meta, &r.marks, unwalked)
+	return k.ApplyToCopy(r.id, r.EventType, ev, value, &r.meta, &r.marks, unwalked)
 }
 
 // ApplyToCopy applies an event of type t to value, a *S that is not a live state, and normalizes

@@ -33,7 +33,7 @@ func (k *Kind) CompareCommon(a, b any, shapes ...uint32) (same bool, how []strin
 // same rules then give other results.
 func (k *Kind) WidensFloats(shape uint32) bool {
 	other := k.Fields.OtherState(shape, k.Shape)
-	return other != nil && strings.Count(other.Text, "float32") > strings.Count(kindnote.ShapeOf(k.State), "float32")
+	return other != nil && strings.Count(other.Text, "float32") > strings.Count(kindnote.ShapeOf(k.StateType), "float32")
 }
 
 // ReadsShape reports whether a number stands for another shape of the state that the kind reads
@@ -52,7 +52,7 @@ func (k *Kind) Narrowed(st any, shape uint32) (any, error) {
 	}
 	enc, err := k.Encode(k.Value(st))
 	if err == nil {
-		enc, err = codec.NarrowTypes(enc, kindnote.ShapeOf(k.State), other.Text)
+		enc, err = codec.NarrowTypes(enc, kindnote.ShapeOf(k.StateType), other.Text)
 	}
 	if err != nil {
 		return nil, err

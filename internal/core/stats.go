@@ -77,7 +77,7 @@ func (db *DB) Stats() report.Stats {
 		s.Cache.Rate = float64(s.Cache.Hits+s.Cache.SecondHits) / float64(uses)
 	}
 	s.Queue.Steps, s.Queue.Bytes = db.queue.Len()
-	s.Queue.Limit = db.Opt.Queue
+	s.Queue.Limit = db.Options.Queue
 	if since := db.committer.since.Load(); since > 0 {
 		s.Queue.Committing = time.Since(m.start) - time.Duration(since)
 	}
@@ -93,7 +93,7 @@ func (db *DB) Stats() report.Stats {
 	}
 	size, silent := m.size.Read(func(ctx context.Context) (engine.Size, error) {
 		db.stopWithFile() // Like Size, it can block on the disk, so it needs the gauge's timeout.
-		return db.Eng.Size(ctx)
+		return db.Engine.Size(ctx)
 	}, db.slowness())
 	if why := db.committer.stopped.Load(); why != nil {
 		s.Stopped = *why
@@ -108,7 +108,7 @@ func (db *DB) Stats() report.Stats {
 
 // CheckHealth implements DB.Health of the root package.
 func (db *DB) CheckHealth() report.Health {
-	c := &health.Counts{Stats: db.Stats(), NoCache: db.Opt.Cache.Off, CacheMachines: db.Opt.Cache.Machines}
+	c := &health.Counts{Stats: db.Stats(), NoCache: db.Options.Cache.Off, CacheMachines: db.Options.Cache.Machines}
 	if db.Owner != nil && !db.Closed.Load() {
 		if err := db.Owner.Held(); errors.Is(err, savepoint.ErrUnavailable) {
 			c.Unsure = err
@@ -116,8 +116,8 @@ func (db *DB) CheckHealth() report.Health {
 			c.Stopped = err
 		}
 	}
-	c.RunsTimers = !db.Opt.Shared && !db.Opt.ReadOnly
-	c.StrictLease = db.Opt.Backup.Strict
+	c.RunsTimers = !db.Options.Shared && !db.Options.ReadOnly
+	c.StrictLease = db.Options.Backup.Strict
 	c.CommitFailed = db.committer.failedAt.Load()
 	c.Commits.Merge(&db.Metrics.commitTime)
 	c.Losses = db.Metrics.losses.healthReasons()
@@ -127,7 +127,7 @@ func (db *DB) CheckHealth() report.Health {
 	c.Unmounted = db.Unmounted
 	c.RetentionFailing = db.Retainer.Failing()
 	c.Reasons = append(c.Reasons, db.outdated.Reasons()...)
-	for _, h := range db.Opt.Hooks {
+	for _, h := range db.Options.Hooks {
 		if h.Health != nil {
 			c.Reasons = append(c.Reasons, hooks.Ask(db.Log, "Health", h.Health)...)
 		}
@@ -140,7 +140,7 @@ func (db *DB) timerStats() map[string]report.TimerStats {
 	all := map[string]report.TimerStats{}
 	for _, k := range db.Kinds.All() {
 		if k.Timer != nil && !k.Untyped() {
-			all[k.Name] = k.Timers.Stats(db.Opt.Now(), db.Metrics.start)
+			all[k.Name] = k.Timers.Stats(db.Options.Now(), db.Metrics.start)
 		}
 	}
 	return all
@@ -150,7 +150,7 @@ func (db *DB) timerStats() map[string]report.TimerStats {
 // unreachable; see health.SizeGauge. A local file gets 10 seconds, because a disk under load can be
 // slow. For a database server the result is 0, so that only the gauge's own short timeout applies.
 func (db *DB) slowness() time.Duration {
-	if db.Owner != nil || db.Opt.Shared {
+	if db.Owner != nil || db.Options.Shared {
 		return 0
 	}
 	return 10 * time.Second

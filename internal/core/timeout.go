@@ -13,12 +13,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 )
 
-// engineTimeout applies the timeout of an [engine.Timeouter] to calls that wait for the engine
+// EngineTimeout applies the timeout of an [engine.Timeouter] to calls that wait for the engine
 // outside the engine: for the lease, in the write queue, or behind another call. When one call
 // times out, those that wait behind it fail too, so that their timeouts do not add up.
 //
-// A nil *engineTimeout, as a file has, sets no limit.
-type engineTimeout struct {
+// A nil *EngineTimeout, as a file has, sets no limit.
+type EngineTimeout struct {
 	length time.Duration
 	err    error // matches ErrUnavailable
 
@@ -38,16 +38,16 @@ const (
 	stageWithdrawn
 )
 
-func newEngineTimeout(e engine.Engine) *engineTimeout {
+func newEngineTimeout(e engine.Engine) *EngineTimeout {
 	t, ok := contract.As[engine.Timeouter](e)
 	if !ok || t.Timeout() <= 0 {
 		return nil
 	}
-	return &engineTimeout{length: t.Timeout(), err: fmt.Errorf("%w: the database has not responded for %v: try again later", savepoint.ErrUnavailable, t.Timeout())}
+	return &EngineTimeout{length: t.Timeout(), err: fmt.Errorf("%w: the database has not responded for %v: try again later", savepoint.ErrUnavailable, t.Timeout())}
 }
 
 // Now returns the current time, or the zero time if there is no limit to measure.
-func (t *engineTimeout) Now() (now time.Time) {
+func (t *EngineTimeout) Now() (now time.Time) {
 	if t != nil {
 		now = time.Now()
 	}
@@ -55,10 +55,10 @@ func (t *engineTimeout) Now() (now time.Time) {
 }
 
 // over reports whether a call that began at start has used up the timeout.
-func (t *engineTimeout) over(start time.Time) bool { return t != nil && time.Since(start) >= t.length }
+func (t *EngineTimeout) over(start time.Time) bool { return t != nil && time.Since(start) >= t.length }
 
 // limit calls wait, which must return the cause of its context, and ends it after the timeout.
-func (t *engineTimeout) limit(ctx context.Context, wait func(context.Context) error) error {
+func (t *EngineTimeout) limit(ctx context.Context, wait func(context.Context) error) error {
 	if t == nil {
 		return wait(ctx)
 	}
@@ -72,7 +72,7 @@ func (t *engineTimeout) limit(ctx context.Context, wait func(context.Context) er
 }
 
 // timedOut reports whether an engine call that began at start failed after a long wait.
-func (t *engineTimeout) timedOut(start time.Time, err error) bool {
+func (t *EngineTimeout) timedOut(start time.Time, err error) bool {
 	return errors.Is(err, savepoint.ErrUnavailable) && time.Since(start) >= t.length/2
 }
 
@@ -89,7 +89,7 @@ func (db *DB) HideEngineTimeout(ctx context.Context, next func() error) error {
 }
 
 // readEnded records the result of a read that began at start.
-func (t *engineTimeout) readEnded(ctx context.Context, start time.Time, err error) {
+func (t *EngineTimeout) readEnded(ctx context.Context, start time.Time, err error) {
 	switch {
 	case t == nil:
 	case err == nil:
@@ -100,7 +100,7 @@ func (t *engineTimeout) readEnded(ctx context.Context, start time.Time, err erro
 }
 
 // commitEnded records the results of a commit that began at start.
-func (t *engineTimeout) commitEnded(start time.Time, results []engine.Result, err error) {
+func (t *EngineTimeout) commitEnded(start time.Time, results []engine.Result, err error) {
 	if t == nil {
 		return
 	}
@@ -116,7 +116,7 @@ func (t *engineTimeout) commitEnded(start time.Time, results []engine.Result, er
 }
 
 // responded records that an outage has ended.
-func (t *engineTimeout) responded() {
+func (t *EngineTimeout) responded() {
 	if t != nil {
 		t.read.Store(nil)
 		t.commit.Store(nil)
@@ -124,7 +124,7 @@ func (t *engineTimeout) responded() {
 }
 
 // since returns an error if another call has timed out after start.
-func (t *engineTimeout) since(start time.Time) error {
+func (t *EngineTimeout) since(start time.Time) error {
 	if t == nil {
 		return nil
 	}
@@ -140,11 +140,11 @@ func happenedAfter(event *atomic.Pointer[time.Time], start time.Time) bool {
 }
 
 // Caused reports whether err means that a call stopped waiting because of t.
-func (t *engineTimeout) Caused(err error) bool { return t != nil && errors.Is(err, t.err) }
+func (t *EngineTimeout) Caused(err error) bool { return t != nil && errors.Is(err, t.err) }
 
 // send reports whether the committer may pass a step to the engine. If not, it marks the step's
 // machines as failed.
-func (t *engineTimeout) send(s *step) bool {
+func (t *EngineTimeout) send(s *step) bool {
 	if t == nil {
 		return true
 	}
@@ -162,7 +162,7 @@ func (t *engineTimeout) send(s *step) bool {
 
 // awaitWithdrawn waits for the queued writes of a locked machine if one of them may have been
 // withdrawn. Its caller was told that it had no effect, but the state in memory still includes it.
-func (t *engineTimeout) awaitWithdrawn(ctx context.Context, m *Machine) error {
+func (t *EngineTimeout) awaitWithdrawn(ctx context.Context, m *Machine) error {
 	if t == nil || t.withdrawn.Load() == 0 {
 		return nil
 	}
@@ -171,7 +171,7 @@ func (t *engineTimeout) awaitWithdrawn(ctx context.Context, m *Machine) error {
 
 // withdrawLate waits for a queued write for at most the timeout. If the write has not been sent by
 // then, it never will be, and withdrawLate returns an error. The Ack still resolves in queue order.
-func (t *engineTimeout) withdrawLate(ctx context.Context, a *Ack) error {
+func (t *EngineTimeout) withdrawLate(ctx context.Context, a *Ack) error {
 	late := time.NewTimer(t.length)
 	defer late.Stop()
 	select {
@@ -187,7 +187,7 @@ func (t *engineTimeout) withdrawLate(ctx context.Context, a *Ack) error {
 }
 
 // advance moves a write that is still queued to a stage, and reports whether it is in that stage.
-func (t *engineTimeout) advance(a *Ack, to queueStage) bool {
+func (t *EngineTimeout) advance(a *Ack, to queueStage) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if a.stage == stageQueued {

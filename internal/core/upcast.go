@@ -29,7 +29,7 @@ type Upcaster struct {
 // Hops returns the migration steps from the given version to the kind's version. It caches the last
 // result, because consecutive records usually have the same version.
 func (u *Upcaster) Hops(from uint64) ([]*upcast.Hop, error) {
-	if from == u.Kind.Packed {
+	if from == u.Kind.PackedVersion {
 		return nil, nil
 	}
 	if from != u.from || u.from == 0 {
@@ -66,7 +66,7 @@ func (u *Upcaster) State(seq, version uint64, b []byte) ([]byte, error) {
 	if u.Kind.Patched != nil {
 		return u.patchedState(seq, version, c, b)
 	}
-	return u.runUp(seq, c, b, u.Kind.State, "")
+	return u.runUp(seq, c, b, u.Kind.StateType, "")
 }
 
 // Live is like state, and also decodes the result.
@@ -108,8 +108,8 @@ func (u *Upcaster) event(seq, version uint64, name string, b []byte) (string, []
 	if len(up) == 0 {
 		return last, b, nil
 	}
-	if t := u.Kind.Types[last]; t != nil {
-		b, err = u.runUp(seq, course{up, (*upcast.Migration).CallUp, shapes}, b, t.Typ, last)
+	if t := u.Kind.Events[last]; t != nil {
+		b, err = u.runUp(seq, course{up, (*upcast.Migration).CallUp, shapes}, b, t.GoType, last)
 	}
 	return last, b, err
 }
@@ -156,7 +156,7 @@ func (u *Upcaster) Downcast(seq uint64, to savepoint.Version, b []byte) ([]byte,
 	if known := u.Kind.Fields.Shapes("", savepoint.PackVersion(to)); len(known) > 0 {
 		shape = known[0]
 	}
-	b, err = u.run(seq, course{down, (*upcast.Migration).CallDown, []string{kindnote.ShapeOf(u.Kind.State)}}, b, shape)
+	b, err = u.run(seq, course{down, (*upcast.Migration).CallDown, []string{kindnote.ShapeOf(u.Kind.StateType)}}, b, shape)
 	var m *savepoint.MigrationError
 	if errors.As(err, &m) {
 		m.From, m.To = m.To, m.From
@@ -301,7 +301,7 @@ func (u *Upcaster) stateOfTail(b []byte) ([]byte, error) {
 		return nil, err
 	}
 	r := Replay{kind: u.Kind, id: u.ID}
-	enc, err := r.UpcasterFor().State(t.Seq, t.Version, t.State)
+	enc, err := r.Upcaster().State(t.Seq, t.Version, t.State)
 	if err == nil {
 		err = r.Begin(t.Seq, enc)
 	}
@@ -311,7 +311,7 @@ func (u *Upcaster) stateOfTail(b []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return u.Kind.Encode(u.Kind.Value(r.St))
+	return u.Kind.Encode(u.Kind.Value(r.State))
 }
 
 // readsAs returns the version whose form the data of v gets before it is migrated. That is v,
@@ -330,7 +330,7 @@ func (k *Kind) readsAs(v savepoint.Version) savepoint.Version {
 // Path returns the hops from the given version to the kind's version. Any error matches ErrNewer or
 // ErrNoMigration.
 func (k *Kind) Path(from savepoint.Version) ([]*upcast.Hop, error) {
-	switch c := cmp.Compare(savepoint.PackVersion(from), k.Packed); {
+	switch c := cmp.Compare(savepoint.PackVersion(from), k.PackedVersion); {
 	case c == 0:
 		return nil, nil
 	case k.Untyped(): // Without its Go types, a kind shows the data of other versions as stored.
@@ -351,7 +351,7 @@ func (k *Kind) Path(from savepoint.Version) ([]*upcast.Hop, error) {
 
 // Upcasts reports whether data written by the given version goes through migrations.
 func (k *Kind) Upcasts(version uint64) bool {
-	if version == k.Packed {
+	if version == k.PackedVersion {
 		return false
 	}
 	if len(k.Migrations.Starts) == 0 && !k.Untyped() {
@@ -369,5 +369,5 @@ func (k *Kind) Takes(version uint64, event string) bool {
 		return errors.Is(err, savepoint.ErrNewer) // The machine was rolled back; the newer release can read its history.
 	}
 	last := upcast.Renamed(path, event)
-	return last == "" || k.Types[last] != nil
+	return last == "" || k.Events[last] != nil
 }

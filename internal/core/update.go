@@ -43,7 +43,7 @@ func (tx *Tx) run(start time.Time, fn func(*Tx) error) (result *Ack, failure err
 	var premises []premise
 	defer func() { // This runs after the locks and the slot are released.
 		if err := tx.db.awaitPremises(tx.ctx, premises); err != nil {
-			result, failure = Refused(fmt.Errorf("update: %w", err)), nil
+			result, failure = RefusedAck(fmt.Errorf("update: %w", err)), nil
 		}
 	}()
 	db := tx.db
@@ -91,7 +91,7 @@ func (tx *Tx) run(start time.Time, fn func(*Tx) error) (result *Ack, failure err
 	if err != nil {
 		if !runsAgain {
 			for _, d := range tx.drafts {
-				db.reportRefused(d.M, opAcross, start, err)
+				db.reportRefused(d.Machine, opAcross, start, err)
 			}
 		}
 		return nil, err
@@ -154,7 +154,7 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 		d.snaps.step = usage
 		if tx.omitsFromStep(d) {
 			if d.Seq == 0 && tx.db.sharesEngine() {
-				absent = append(absent, absenceCheck(d.M.Key))
+				absent = append(absent, absenceCheck(d.Machine.Key))
 			}
 			continue
 		}
@@ -178,18 +178,18 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 		migrated := d.first
 		d.publish(s.ack)
 		if !onlyRead {
-			tx.db.addWriteReport(s.ack, d.M, withFirst(migrated, d.made.events))
+			tx.db.addWriteReport(s.ack, d.Machine, withFirst(migrated, d.made.events))
 		}
-		d.M.setQueued(&s.writes[i], s.ack)
+		d.Machine.setQueued(&s.writes[i], s.ack)
 		d.addMigrationTo(s)
-		s.acks = append(s.acks, d.M.takeUnsaved()...)
-		s.parts = append(s.parts, part{&d.M.commitState, d.M.Seq})
+		s.acks = append(s.acks, d.Machine.takeUnsaved()...)
+		s.parts = append(s.parts, part{&d.Machine.commitState, d.Machine.Seq})
 	}
 	ack := s.ack // push hands s to the committer.
-	first := drafts[0].M
-	ack.head = PublicHead(first.Kind, first.ID, first.Seq, &first.H)
+	first := drafts[0].Machine
+	ack.head = PublicHead(first.Kind, first.ID, first.Seq, &first.Head)
 	ack.kind = first.Kind
-	ack.digest = digestAfter(&s.writes[0], &first.H)
+	ack.digest = digestAfter(&s.writes[0], &first.Head)
 	tx.db.push(s, size)
 	return ack, nil
 }
@@ -205,8 +205,8 @@ func (tx *Tx) omitsFromStep(d *Draft) bool {
 	}
 	// With Shared, another process may change a machine that a transaction over several has only
 	// read.
-	needsEngineCheck := tx.db.Opt.Shared && len(tx.drafts) > 1
-	return d.M.idle() && !needsEngineCheck
+	needsEngineCheck := tx.db.Options.Shared && len(tx.drafts) > 1
+	return d.Machine.idle() && !needsEngineCheck
 }
 
 // call calls the transaction's callback, and converts its error or its panic to the Update's error.
@@ -246,9 +246,9 @@ func (tx *Tx) machine(db *DB, k *Kind, id string, opts []savepoint.WriteOption) 
 		return nil, err
 	}
 	o := tx.opt
-	held := slices.IndexFunc(tx.drafts, func(d *Draft) bool { return d.M.Kind == k && d.M.ID == id })
+	held := slices.IndexFunc(tx.drafts, func(d *Draft) bool { return d.Machine.Kind == k && d.Machine.ID == id })
 	if held >= 0 {
-		o = *tx.drafts[held].Opt
+		o = *tx.drafts[held].Options
 	}
 	tags := o.Tags
 	o.Tags = nil
@@ -262,10 +262,10 @@ func (tx *Tx) machine(db *DB, k *Kind, id string, opts []savepoint.WriteOption) 
 	}
 	if held >= 0 {
 		d := tx.drafts[held]
-		d.Opt = &o
-		return d, d.M.checkConditions(&d.Opt.Conditions)
+		d.Options = &o
+		return d, d.Machine.checkConditions(&d.Options.Conditions)
 	}
-	if len(tx.drafts) > 0 && !db.Eng.Limits().AtomicAcross {
+	if len(tx.drafts) > 0 && !db.Engine.Limits().AtomicAcross {
 		return nil, fmt.Errorf("%w: the engine cannot write to several machines atomically", engine.ErrUnsupported)
 	}
 	m, err := tx.lock(k, id)
@@ -287,7 +287,7 @@ func (tx *Tx) machine(db *DB, k *Kind, id string, opts []savepoint.WriteOption) 
 	d.state.callback = tx.callback
 	d.joint = savepoint.KeepsEvents(k.Strategy) && db.guessJoint()
 	tx.drafts = append(tx.drafts, d)
-	return d, m.checkConditions(&d.Opt.Conditions)
+	return d, m.checkConditions(&d.Options.Conditions)
 }
 
 var (
@@ -321,7 +321,7 @@ func (db *DB) Update(ctx context.Context, given any, fn func(*Tx) error, opts ..
 		ack, err := db.updateAcross(ctx, given, fn, opts)
 		if err != nil {
 			db.Metrics.Refuse(opAcross, err)
-			return Refused(fmt.Errorf("update: %w", err))
+			return RefusedAck(fmt.Errorf("update: %w", err))
 		}
 		return ack
 	})

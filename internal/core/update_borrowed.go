@@ -29,7 +29,7 @@ func (b *Borrowed) Head() savepoint.Head {
 	if b.callbackReturned() {
 		return savepoint.Head{}
 	}
-	return b.Draft.Head()
+	return b.Draft.PublicHead()
 }
 
 // lendAgain resumes the check for direct modifications of the state after an event has changed it.
@@ -44,13 +44,13 @@ func (b *Borrowed) With(opts []savepoint.WriteOption) error {
 	if err := b.Usable(); err != nil {
 		return err
 	}
-	o := *b.Draft.Opt
+	o := *b.Draft.Options
 	o.Tags = nil
 	o.Add(opts)
-	if o.Conditions != b.Draft.Opt.Conditions {
+	if o.Conditions != b.Draft.Options.Conditions {
 		return b.Fail(fmt.Errorf("%w: IfSeq, MustExist, Key and NoWait apply to the entire write: pass them to the call that starts the write, such as Store.Update, instead of to With", savepoint.ErrUnsupported))
 	}
-	b.Draft.Opt = &o
+	b.Draft.Options = &o
 	return nil
 }
 
@@ -139,7 +139,7 @@ func (b *Borrowed) Run(isNil bool, callback func() error) (err error) {
 	}
 	defer savepoint.Guard("the callback", &err)
 	if err := callback(); err != nil {
-		return savepoint.RefusalOfCallback(b.Ctx, b.Draft.M.Kind.Name, b.id, err, b.failed)
+		return savepoint.RefusalOfCallback(b.Ctx, b.Draft.Machine.Kind.Name, b.id, err, b.failed)
 	}
 	return b.failed
 }

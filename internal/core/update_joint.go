@@ -18,7 +18,7 @@ func (db *DB) guessJoint() bool { return !db.lastTxAlone.Load() }
 func (db *DB) correctJoint(drafts []*Draft) error {
 	writers := 0
 	for _, d := range drafts {
-		if d.Seq > d.M.Seq {
+		if d.Seq > d.Machine.Seq {
 			writers++
 		}
 	}
@@ -27,7 +27,7 @@ func (db *DB) correctJoint(drafts []*Draft) error {
 		db.lastTxAlone.Store(!joint)
 	}
 	for _, d := range drafts {
-		storesRecords := d.Seq != d.M.Seq && savepoint.KeepsEvents(d.M.Kind.Strategy)
+		storesRecords := d.Seq != d.Machine.Seq && savepoint.KeepsEvents(d.Machine.Kind.Strategy)
 		if !storesRecords || d.joint == joint {
 			continue
 		}
@@ -41,7 +41,7 @@ func (db *DB) correctJoint(drafts []*Draft) error {
 // setJoint encodes the draft's records again with the given Meta.Joint, and updates the digests in
 // the head and the snapshots to match.
 func (d *Draft) setJoint(joint bool) error {
-	digest := d.M.H.Digest
+	digest := d.Machine.Head.Digest
 	var grown uint64                                      // It wraps around if the records shrink.
 	migration := len(d.made.records) - len(d.made.events) // It is stored in a step of its own.
 	snaps := d.snaps.made
@@ -55,7 +55,7 @@ func (d *Draft) setJoint(joint bool) error {
 			return err
 		}
 		env.Joint = joint && env.Reason != record.Migrated
-		if d.M.Kind.Erasable {
+		if d.Machine.Kind.Erasable {
 			env.Salt = NewSalt()
 		}
 		marked := d.appendScratch(env.Append)
@@ -63,7 +63,7 @@ func (d *Draft) setJoint(joint bool) error {
 		d.made.events[i-migration].Bytes = marked
 		digest = digest.Next(marked)
 		grown += uint64(len(marked) - len(b))
-		seq := d.M.Seq + uint64(i) + 1
+		seq := d.Machine.Seq + uint64(i) + 1
 		for len(snaps) > 0 && snaps[0].Seq <= seq {
 			snap := &snaps[0]
 			snaps = snaps[1:]
@@ -71,16 +71,16 @@ func (d *Draft) setJoint(joint bool) error {
 				continue
 			}
 			var s record.Snapshot
-			if err := s.Parse(snap.Bytes, d.M.Key); err != nil {
+			if err := s.Parse(snap.Bytes, d.Machine.Key); err != nil {
 				return err
 			}
 			s.Digest = digest
 			s.Bytes += grown
-			snap.Bytes = s.Append(nil, d.M.Key)
+			snap.Bytes = s.Append(nil, d.Machine.Key)
 		}
 	}
-	d.H.Digest = digest
-	d.H.Bytes += grown
+	d.Head.Digest = digest
+	d.Head.Bytes += grown
 	d.made.size += int64(grown)
 	return nil
 }

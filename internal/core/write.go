@@ -36,7 +36,7 @@ func (db *DB) Write(ctx context.Context, at Address, op Op, opt *savepoint.Write
 	ack, err := db.DraftAndQueue(ctx, at, op, opt, fn)
 	if err != nil {
 		db.Metrics.Refuse(op, err)
-		return Refused(err)
+		return RefusedAck(err)
 	}
 	return ack
 }
@@ -68,7 +68,7 @@ func (db *DB) DraftAndQueue(ctx context.Context, at Address, op Op, opt *savepoi
 			d.free()
 		}
 		if err := db.awaitPremises(ctx, premises); err != nil {
-			result, failure = Refused(fmt.Errorf("%s %s %q: %w", r.op.phrase(), r.Kind.Name, r.ID, err)), nil
+			result, failure = RefusedAck(fmt.Errorf("%s %s %q: %w", r.op.phrase(), r.Kind.Name, r.ID, err)), nil
 		}
 	}()
 	err = db.Callbacks.Run(func() (err error) {
@@ -147,7 +147,7 @@ func (db *DB) Writable() error {
 	if err := db.Callbacks.CheckAlone(); err != nil {
 		return err
 	}
-	if db.Opt.ReadOnly {
+	if db.Options.ReadOnly {
 		return fmt.Errorf("%w: %s was opened with Options.ReadOnly", savepoint.ErrReadOnly, db.Path)
 	}
 	if why := db.committer.stopped.Load(); why != nil {
@@ -217,7 +217,7 @@ func (d *Draft) refusal(event string, why, err error) error {
 	if event == record.Replaced {
 		event = ""
 	}
-	return savepoint.Refusal(d.M.Kind.Name, d.M.ID, event, why, err)
+	return savepoint.Refusal(d.Machine.Kind.Name, d.Machine.ID, event, why, err)
 }
 
 // begin checks whether the write repeats an earlier one with the same idempotency key, and then
@@ -225,12 +225,12 @@ func (d *Draft) refusal(event string, why, err error) error {
 // the write is a repeat; the draft then holds the earlier write's Ack.
 func (d *Draft) begin(sum uint64) (done bool, err error) {
 	d.key.sum = sum
-	d.key.actor = d.Opt.Actor
-	d.key.earlier, done, err = d.M.findKey(d.Opt.Key, d.Opt.Actor, sum)
+	d.key.actor = d.Options.Actor
+	d.key.earlier, done, err = d.Machine.findKey(d.Options.Key, d.Options.Actor, sum)
 	if done || err != nil {
 		return done, err
 	}
-	return false, d.M.checkConditions(&d.Opt.Conditions)
+	return false, d.Machine.checkConditions(&d.Options.Conditions)
 }
 
 // checkConditions returns an error if m does not satisfy MustExist or IfSeq.
@@ -257,7 +257,7 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 		return nil, err
 	}
 	db := d.DB
-	m := d.M
+	m := d.Machine
 	async := op == OpGo || op == opGoUpdate
 	repeatsLoadedKey := d.key.earlier != nil && d.key.earlier.of == nil
 	if repeatsLoadedKey && db.unconfirmed(m) {
@@ -272,7 +272,7 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 	if empty && !d.needsEngineCheck(op) {
 		ack := d.key.earlier
 		if ack == nil {
-			ack = m.awaited().follow(m.head())
+			ack = m.awaited().follow(m.publicHead())
 			mayBeRetryWithoutKey := d.byKeep || op == opSave || op == opDelete
 			if mayBeRetryWithoutKey && m.idle() && db.unconfirmed(m) {
 				return db.confirm(ctx, m, ack), nil
@@ -301,9 +301,9 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 		db.addWriteReport(ack, m, withFirst(migrated, d.made.events))
 	}
 	m.setQueued(w, ack)
-	ack.head = PublicHead(m.Kind, m.ID, m.Seq, &m.H)
+	ack.head = PublicHead(m.Kind, m.ID, m.Seq, &m.Head)
 	ack.kind = m.Kind
-	ack.digest = digestAfter(w, &m.H)
+	ack.digest = digestAfter(w, &m.Head)
 	s := d.takeStep()
 	s.setWrite(ack, m)
 	s.acks = m.takeUnsaved()
@@ -327,13 +327,13 @@ func (d *Draft) mustStoreNow() bool {
 // later step has stored the state.
 func (d *Draft) publishUnsaved(ack *Ack) {
 	db := d.DB
-	m := d.M
+	m := d.Machine
 	d.askTimer()
 	d.publish(ack)
 	db.addWriteReport(ack, m, d.made.events)
-	ack.head = m.head()
+	ack.head = m.publicHead()
 	ack.kind = m.Kind
-	ack.digest = m.H.Digest
+	ack.digest = m.Head.Digest
 	ack.unsaved = db.Callbacks
 	m.addUnsaved(ack)
 	db.saveLater(m)
@@ -343,7 +343,7 @@ func (d *Draft) publishUnsaved(ack *Ack) {
 // needsEngineCheck reports whether an empty draft must be written anyway, so that the engine checks
 // that the caller has seen the latest state. Unsaved writes get that check when they are stored.
 func (d *Draft) needsEngineCheck(op Op) bool {
-	m := d.M
+	m := d.Machine
 	mayBeStale := !m.compared && m.Seq > 0
 	if !mayBeStale || m.unsaved != nil {
 		return false
@@ -356,10 +356,10 @@ func (d *Draft) needsEngineCheck(op Op) bool {
 // complete adds what every write needs, including any snapshot that the policy calls for and the
 // pruning of older ones. It then fills in w, which must be zero, with the engine's write.
 func (d *Draft) complete(ctx context.Context, w *engine.Write) error {
-	m := d.M
+	m := d.Machine
 	k := m.Kind
 	if k.Erasable {
-		if err := d.DB.Erasure.MakeKey(ctx, m.Key, m.Seq == 0); err != nil {
+		if err := d.DB.Shredding.MakeKey(ctx, m.Key, m.Seq == 0); err != nil {
 			return err
 		}
 	}
@@ -371,7 +371,7 @@ func (d *Draft) complete(ctx context.Context, w *engine.Write) error {
 			return err
 		}
 	}
-	superseded := back && !d.H.Deleted && k.Strategy == savepoint.SnapshotOnly // goBack stores the state.
+	superseded := back && !d.Head.Deleted && k.Strategy == savepoint.SnapshotOnly // GoBack stores the state.
 	reason, due := d.snapshotDue()
 	if due && !superseded && d.acceptsDueSnapshot() {
 		if err := d.Snapshot(reason, tagsFor(reason)); err != nil {
@@ -397,15 +397,15 @@ func (d *Draft) complete(ctx context.Context, w *engine.Write) error {
 			d.repairSnapshots(ctx)
 		}
 		d.sumLive()
-		d.H.Labels = nil
-		d.H.Derived = nil
+		d.Head.Labels = nil
+		d.Head.Derived = nil
 		for _, derive := range k.derive {
 			if err := derive(d); err != nil {
 				return err
 			}
 		}
-		if d.H.HandedBack {
-			d.H.Labels = nil // They may be the reason for the rollback. List computes them.
+		if d.Head.HandedBack {
+			d.Head.Labels = nil // They may be the reason for the rollback. List computes them.
 		}
 	}
 	d.engineWrite(w)
@@ -415,7 +415,7 @@ func (d *Draft) complete(ctx context.Context, w *engine.Write) error {
 // acceptsDueSnapshot reports whether a snapshot that the policy calls for should be added: the
 // draft has none at its seq yet, the state has changed, and it may be stored.
 func (d *Draft) acceptsDueSnapshot() bool {
-	m := d.M
+	m := d.Machine
 	stateChanged := d.Seq > m.Seq || m.unsaved != nil
 	if d.snaps.current || !stateChanged || !d.CanSnapshot() {
 		return false
@@ -428,12 +428,12 @@ func (d *Draft) acceptsDueSnapshot() bool {
 
 // ends reports whether the draft adds records that finish or delete its machine.
 func (d *Draft) ends() bool {
-	m := d.M
-	moved := d.H.Phase != m.H.Phase || d.H.Deleted || m.Seq == 0
+	m := d.Machine
+	moved := d.Head.Phase != m.Head.Phase || d.Head.Deleted || m.Seq == 0
 	if !moved && len(d.made.events) > 1 { // The records may leave the phase and return to it.
 		moved = d.changesPhase()
 	}
-	return moved && d.Seq > m.Seq && m.Kind.Ended(&d.H)
+	return moved && d.Seq > m.Seq && m.Kind.Ended(&d.Head)
 }
 
 // completeInTx is like complete, for a draft that is part of a DB.Update. The draft may be empty,
@@ -443,7 +443,7 @@ func (d *Draft) completeInTx(ctx context.Context) (w engine.Write, err error) {
 	if err := d.auditResult(); err != nil {
 		return w, err
 	}
-	if d.Empty() && d.M.unsaved != nil {
+	if d.Empty() && d.Machine.unsaved != nil {
 		if err := d.Snapshot(record.SnapshotInterval, nil); err != nil {
 			return w, err
 		}
@@ -454,27 +454,27 @@ func (d *Draft) completeInTx(ctx context.Context) (w engine.Write, err error) {
 
 // engineWrite fills in w, which must be zero, from the draft's contents so far.
 func (d *Draft) engineWrite(w *engine.Write) {
-	m := d.M
+	m := d.Machine
 	k := m.Kind
-	head := d.appendScratch(func(dst []byte) []byte { return d.H.Append(dst, m.Key) })
+	head := d.appendScratch(func(dst []byte) []byte { return d.Head.Append(dst, m.Key) })
 	w.Machine = m.Key
 	w.Memo = &m.memo
 	w.Kind = k.Number
-	w.Schema = d.H.Version
+	w.Schema = d.Head.Version
 	w.Expect = m.queued
 	w.Was = m.token.Token
 	w.Seq = d.Seq
 	w.Snapshots = d.snaps.made
 	w.Drop = d.snaps.drop
 	w.Head = head
-	w.Phase = d.H.Phase
-	w.Deleted = d.H.Deleted
+	w.Phase = d.Head.Phase
+	w.Deleted = d.Head.Deleted
 	if d.first != nil {
 		w.Expect, w.Was = d.first.Seq, d.first.Token
 	}
-	w.Token = m.token.After(d.H.Digest)
+	w.Token = m.token.After(d.Head.Digest)
 	if w.Seq == w.Expect {
-		w.Token = m.token.InPlace(d.H.Digest)
+		w.Token = m.token.InPlace(d.Head.Digest)
 	}
 	if savepoint.KeepsEvents(k.Strategy) {
 		w.Events = d.made.events
@@ -484,7 +484,7 @@ func (d *Draft) engineWrite(w *engine.Write) {
 // Fits returns an error if a step exceeds the engine's limits. size is the step's size in bytes,
 // excluding w's head, and before lists the writes that precede w in the step.
 func (db *DB) Fits(w *engine.Write, size int64, before ...engine.Write) error {
-	limits := db.Eng.Limits()
+	limits := db.Engine.Limits()
 	size += int64(len(w.Head))
 	if limits.MaxStep > 0 && size > int64(limits.MaxStep) {
 		return fmt.Errorf("%w: the write has %d bytes, but the engine's limit is %d", savepoint.ErrTooLarge, size, limits.MaxStep)
@@ -505,7 +505,7 @@ func (db *DB) Fits(w *engine.Write, size int64, before ...engine.Write) error {
 // publish makes the draft's result the machine's latest state. ack is the write's Ack, which is
 // kept for a later write with the same key.
 func (d *Draft) publish(ack *Ack) {
-	m := d.M
+	m := d.Machine
 	rest := d.made.records // the records between the encoded state and the latest one
 	switch {
 	case d.snaps.encoded != nil:
@@ -516,7 +516,7 @@ func (d *Draft) publish(ack *Ack) {
 		m.encoded.reset(d.state.encoded, d.Seq-uint64(len(rest)))
 	}
 	addsRecords := d.Seq > m.Seq
-	if d.Opt.Key != "" && addsRecords {
+	if d.Options.Key != "" && addsRecords {
 		m.Keys = appendKey(m.Keys, d.newKey(ack))
 		shareAcks(m.Keys)
 	} else if d.key.ends {
@@ -525,12 +525,12 @@ func (d *Draft) publish(ack *Ack) {
 	m.written = m.written || addsRecords
 	if m.Kind.Patched != nil && !d.byKeep && addsRecords {
 		updateOrRecover := ack != nil && (ack.op == OpUpdate || ack.op == OpRecover)
-		repair := updateOrRecover && !d.H.Deleted
+		repair := updateOrRecover && !d.Head.Deleted
 		m.Kind.ChangedOutsideKeep(m.ID, repair)
 	}
 	m.justEnded = m.justEnded || d.ends()
 	m.Seq = d.Seq
-	m.H = d.H
+	m.Head = d.Head
 	m.Newer = d.Newer
 	d.noteTimer()
 	if d.snaps.current {
@@ -575,11 +575,11 @@ func (db *DB) pushWrite(ack *Ack, m *Machine, w engine.Write, size int64) {
 // state, rollback drops it, and it is rebuilt from its encoded form at the machine's next use.
 func (d *Draft) rollback() {
 	if d.state.touched {
-		d.M.Live = nil
+		d.Machine.Live = nil
 	} else if d.state.lent {
 		d.revertMutations()
 	}
-	d.M.snaps = d.snaps.before
+	d.Machine.snaps = d.snaps.before
 }
 
 func (db *DB) Append(ctx context.Context, at Address, ev any, op Op, opts []savepoint.WriteOption) *Ack {

@@ -50,8 +50,8 @@ func ringing(t *testing.T, wall bool, fn func(seq func() uint64, ahead, asked *a
 		db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{NoVerify: true})
 		require.NoError(t, err)
 		var ahead, asked atomic.Int64
-		coreOf(db).Opt.WallClock = wall
-		coreOf(db).Opt.Now = func() time.Time { asked.Add(1); return time.Now().Add(time.Duration(ahead.Load())) }
+		coreOf(db).Options.WallClock = wall
+		coreOf(db).Options.Now = func() time.Time { asked.Add(1); return time.Now().Add(time.Duration(ahead.Load())) }
 		s := registerBell(t, db, func(s *savepoint.State[bell]) (time.Time, savepoint.Event[bell]) {
 			return s.Updated.Add(time.Hour / 2), rung{}
 		})

@@ -19,20 +19,20 @@ import (
 // therefore stores a snapshot of each machine that has records after its latest one. The rehearsal
 // relies on that, and asks judgeTail which machines get none.
 
-// Closing implements [tails.Machines], which documents the methods.
-type Closing struct {
+// Machines implements [tails.Machines], which documents the methods.
+type Machines struct {
 	DB   *core.DB
 	Kind *core.Kind
 }
 
 // Writes is false until a release with a new schema has made a move. A snapshot would store that
 // schema, and could keep the previous release from starting again.
-func (c Closing) Writes() bool {
+func (c Machines) Writes() bool {
 	return c.DB.Writable() == nil && c.DB.Kinds.Unnoted.Encoded(c.Kind.Number) == nil
 }
 
 // MayStore selects a head that an outage has kept from being read, so that the search fails.
-func (c Closing) MayStore(h *heads.Stored) bool {
+func (c Machines) MayStore(h *heads.Stored) bool {
 	if h.Err != nil {
 		return core.IsOutage(h.Err)
 	}
@@ -41,7 +41,7 @@ func (c Closing) MayStore(h *heads.Stored) bool {
 
 // mayStore reports whether a machine's head allows a snapshot at Close. A finished machine gets one
 // only if its state can be confirmed.
-func (c Closing) mayStore(stored *engine.Head, h *record.Head) bool {
+func (c Machines) mayStore(stored *engine.Head, h *record.Head) bool {
 	k := c.Kind
 	if !tails.Has(h, stored.Seq) || !k.CanSnapshot(h) || k.DropsFieldsOf(h) {
 		return false
@@ -51,11 +51,11 @@ func (c Closing) mayStore(stored *engine.Head, h *record.Head) bool {
 }
 
 // ownMove reports whether this process has played or imported a machine's latest record.
-func (c Closing) ownMove(stored *engine.Head) bool { return stored.Pos > c.DB.LastPos }
+func (c Machines) ownMove(stored *engine.Head) bool { return stored.Pos > c.DB.PosAtOpen }
 
-func (c Closing) OtherRules(version uint64) bool { return !c.Kind.SameRules(version) }
+func (c Machines) OtherRules(version uint64) bool { return !c.Kind.SameRules(version) }
 
-func (c Closing) Judge(ctx context.Context, ids []string) (verdicts []tails.Verdict, first error) {
+func (c Machines) Judge(ctx context.Context, ids []string) (verdicts []tails.Verdict, first error) {
 	verdicts = make([]tails.Verdict, len(ids))
 	for i := 0; i < len(ids) && ctx.Err() == nil; i++ {
 		v, err := c.judgeTail(ctx, ids[i])
@@ -67,7 +67,7 @@ func (c Closing) Judge(ctx context.Context, ids []string) (verdicts []tails.Verd
 
 // judgeTail decides whether a machine gets a snapshot. It reports a replay that differs from the
 // machine's digest, as a load does.
-func (c Closing) judgeTail(ctx context.Context, id string) (v tails.Verdict, err error) {
+func (c Machines) judgeTail(ctx context.Context, id string) (v tails.Verdict, err error) {
 	stored, h, err := c.DB.LogOf(c.Kind, id).ReadHead(ctx)
 	switch {
 	case err != nil, !c.mayStore(&stored, &h):
@@ -85,26 +85,26 @@ func (c Closing) judgeTail(ctx context.Context, id string) (v tails.Verdict, err
 	case core.IsOutage(err):
 	case core.IsProgramError(err), errors.Is(err, parallel.ErrEnded):
 		return tails.Foreign, nil
-	case core.Unreadable(err), errors.Is(err, savepoint.ErrNotFound):
+	case core.IsUnreadable(err), errors.Is(err, savepoint.ErrNotFound):
 		return tails.Exempt, nil
 	}
 	return v, err
 }
 
 // judgeReplay is judgeTail for a machine that an earlier run has written up to seq.
-func (c Closing) judgeReplay(ctx context.Context, id string, seq uint64) (tails.Verdict, error) {
+func (c Machines) judgeReplay(ctx context.Context, id string, seq uint64) (tails.Verdict, error) {
 	k := c.Kind
 	r, err := history.Reach(ctx, c.DB, k, id, history.Latest())
-	if err != nil || r.Seq != seq || k.Undecodable(k.Value(r.St)) != nil {
+	if err != nil || r.Seq != seq || k.Undecodable(k.Value(r.State)) != nil {
 		return tails.Exempt, err // A later move has made the machine this run's own.
 	}
 	h := &r.Latest
 	match := core.SumUnknown
 	if h.StateSeq == seq {
-		match = c.DB.LogOf(k, id).MatchSum(ctx, seq, r.St, h.Version, h.State)
+		match = c.DB.LogOf(k, id).MatchSum(ctx, seq, r.State, h.Version, h.State)
 	}
 	switch {
-	case match == core.SumEqual || r.Applied == 0:
+	case match == core.SumEqual || r.FirstApplied == 0:
 		return tails.Confirmed, nil
 	case match == core.SumDiffers || !k.SameRules(h.Version):
 		return tails.Foreign, nil
@@ -115,7 +115,7 @@ func (c Closing) judgeReplay(ctx context.Context, id string, seq uint64) (tails.
 }
 
 // Store leaves no machine in the cache that was not there before.
-func (c Closing) Store(ctx context.Context, ids []string) ([]tails.Verdict, error) {
+func (c Machines) Store(ctx context.Context, ids []string) ([]tails.Verdict, error) {
 	db := c.DB
 	k := c.Kind
 	verdicts, unjudged := c.Judge(ctx, ids)
@@ -133,7 +133,7 @@ func (c Closing) Store(ctx context.Context, ids []string) ([]tails.Verdict, erro
 	defer db.Cache.EvictUnwritten(k, uncached)
 	err := db.WriteAll(ctx, due, true, func(m *core.Machine) (*core.Ack, error) {
 		ack := db.Write(ctx, k.At(m.ID), core.OpFlush, savepoint.DefaultWriteOptions, func(d *core.Draft) error {
-			if !tails.Has(&d.H, d.Seq) || !d.CanSnapshot() {
+			if !tails.Has(&d.Head, d.Seq) || !d.CanSnapshot() {
 				return nil
 			}
 			if err := k.Undecodable(d.Value()); err != nil {
@@ -143,7 +143,7 @@ func (c Closing) Store(ctx context.Context, ids []string) ([]tails.Verdict, erro
 			}
 			return d.ClosingSnapshot(ctx)
 		})
-		if ack.Resolved() && core.Unreadable(ack.OwnError()) && !core.IsOutage(ack.OwnError()) { // The load has reported it.
+		if ack.Resolved() && core.IsUnreadable(ack.OwnError()) && !core.IsOutage(ack.OwnError()) { // The load has reported it.
 			return nil, nil
 		}
 		return ack, nil
@@ -153,7 +153,7 @@ func (c Closing) Store(ctx context.Context, ids []string) ([]tails.Verdict, erro
 
 // EnsureNoTailAtClose reports whether a machine will have no tail once this server has closed, and
 // makes sure of that. stored and h are the machine's head.
-func (c Closing) EnsureNoTailAtClose(ctx context.Context, id string, stored *engine.Head, h *record.Head) (bool, error) {
+func (c Machines) EnsureNoTailAtClose(ctx context.Context, id string, stored *engine.Head, h *record.Head) (bool, error) {
 	switch {
 	case !tails.Has(h, stored.Seq), c.ownMove(stored) && c.mayStore(stored, h):
 		return true, nil

@@ -34,7 +34,7 @@ import (
 // for each snapshot from seq first on, checkRedactable asks the archive whether a segment ends
 // there.
 func checkRedactable(ctx context.Context, db *core.DB, k *core.Kind, id string, first uint64) error {
-	if _, lists := db.Opt.Archive.(archive.Lister); lists || db.Opt.Archive == nil {
+	if _, lists := db.Options.Archive.(archive.Lister); lists || db.Options.Archive == nil {
 		return nil
 	}
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
@@ -68,7 +68,7 @@ func checkRedactable(ctx context.Context, db *core.DB, k *core.Kind, id string, 
 // redaction, which help to identify the segments that belong to this database. If keys is set, the
 // earlier segments lose the idempotency keys that the redaction has dropped.
 func redactArchive(ctx context.Context, db *core.DB, k *core.Kind, id string, first uint64, keys bool, proof *OwnershipProof) (err error) {
-	l, ok := db.Opt.Archive.(archive.Lister)
+	l, ok := db.Options.Archive.(archive.Lister)
 	if !ok {
 		return nil
 	}
@@ -77,7 +77,7 @@ func redactArchive(ctx context.Context, db *core.DB, k *core.Kind, id string, fi
 			err = fmt.Errorf("the records are redacted, but the archive still has the old ones; call Redact again: %w", err)
 		}
 	}()
-	all, err := history.ListSegments(ctx, l, k.Stored, id)
+	all, err := history.ListSegments(ctx, l, k.StoredName, id)
 	if err == nil && len(all) > 0 { // Until the backup has the redaction, a restore needs the old segments.
 		err = db.Backup.AwaitChanges(ctx)
 	}
@@ -138,7 +138,7 @@ type archivedRun struct{ after, to uint64 }
 // cleared, because a repeated Redact no longer knows that.
 func dropArchivedKeys(ctx context.Context, db *core.DB, k *core.Kind, listed *archive.Segment, run *archivedRun) (err error) {
 	defer savepoint.Guard("Archive.Get", &err)
-	u := history.Unarchiver{DB: db, Kind: k, ID: listed.ID, Rep: &report.Compact{}}
+	u := history.Unarchiver{DB: db, Kind: k, ID: listed.ID, Report: &report.Compact{}}
 	var live *record.Snapshot
 	err = core.RetryRewritten(ctx, func() error {
 		seen, base, err := u.Base(ctx)
@@ -156,7 +156,7 @@ func dropArchivedKeys(ctx context.Context, db *core.DB, k *core.Kind, listed *ar
 	// The second round reads the segment back, to check that the Put has replaced it.
 	for stored := false; ; stored = true {
 		var base record.Snapshot
-		s, err := db.Opt.Archive.Get(ctx, listed.Kind, listed.ID, listed.To, listed.Digest)
+		s, err := db.Options.Archive.Get(ctx, listed.Kind, listed.ID, listed.To, listed.Digest)
 		if err == nil {
 			err = db.OpenSegment(ctx, s)
 		}
@@ -179,7 +179,7 @@ func dropArchivedKeys(ctx context.Context, db *core.DB, k *core.Kind, listed *ar
 		s.Base = base.Append(nil, k.KeyOf(u.ID))
 		s.Owner = listed.Owner
 		if s, err = db.SealSegment(ctx, s); err == nil {
-			err = history.PutSegment(ctx, db.Opt.Archive, s)
+			err = history.PutSegment(ctx, db.Options.Archive, s)
 		}
 		if err == nil { // The Put must not undo another Redact, or a Purge.
 			err = DeleteIfStale(context.WithoutCancel(ctx), db, k, listed)
@@ -195,10 +195,10 @@ func DeleteIfStale(ctx context.Context, db *core.DB, k *core.Kind, s *archive.Se
 	if stale, err := isStale(ctx, db, k, s); !stale {
 		return err
 	}
-	if l, ok := db.Opt.Archive.(archive.Lister); ok {
+	if l, ok := db.Options.Archive.(archive.Lister); ok {
 		return history.DeleteSegment(ctx, l, s)
 	}
-	if d, ok := db.Opt.Archive.(archive.Deleter); ok {
+	if d, ok := db.Options.Archive.(archive.Deleter); ok {
 		if _, _, err := db.LogOf(k, s.ID).ReadHead(ctx); errors.Is(err, savepoint.ErrNotFound) {
 			return history.DeleteSegments(ctx, d, s.Kind, s.ID)
 		}
@@ -210,7 +210,7 @@ func DeleteIfStale(ctx context.Context, db *core.DB, k *core.Kind, s *archive.Se
 
 // isStale reports whether a segment is no longer part of the machine's history.
 func isStale(ctx context.Context, db *core.DB, k *core.Kind, s *archive.Segment) (stale bool, err error) {
-	u := history.Unarchiver{DB: db, Kind: k, ID: s.ID, Rep: &report.Compact{}}
+	u := history.Unarchiver{DB: db, Kind: k, ID: s.ID, Report: &report.Compact{}}
 	log := db.LogOf(k, s.ID)
 	err = core.RetryRewritten(ctx, func() error {
 		seen, base, err := u.Base(ctx)

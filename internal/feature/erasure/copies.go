@@ -72,7 +72,7 @@ func (r *redactor) followCopies(ctx context.Context) error {
 	for i := range r.records {
 		e := &r.records[i]
 		if e.was.Name == record.Deleted && k.Labels != nil && !k.Upcasts(e.was.Version) {
-			lastLabels, _ = k.Labels(c.now.St)
+			lastLabels, _ = k.Labels(c.now.State)
 		}
 		canceled := ctx.Err()
 		replayErr := c.replayRecord(e)
@@ -89,11 +89,11 @@ func (r *redactor) followCopies(ctx context.Context) error {
 	h.Derived = nil
 	if h.Deleted { // List has no state from which to compute them.
 		h.Labels = lastLabels
-	} else if k.Labels != nil && h.Version == k.Packed {
-		h.Labels, _ = k.Labels(c.now.St)
+	} else if k.Labels != nil && h.Version == k.PackedVersion {
+		h.Labels, _ = k.Labels(c.now.State)
 	}
 	if top := h.Base + uint64(len(r.records)); !h.Deleted && core.HeadNeedsSum(k, top, h) {
-		sum, err := core.SumState(k, k.EncodeOrNil(c.now.St))
+		sum, err := core.SumState(k, k.EncodeOrNil(c.now.State))
 		h.State, h.StateSeq = sum, top
 		return err
 	}
@@ -125,11 +125,11 @@ func (r *redactor) followsTail(e *redactedRecord) bool {
 
 // states returns the encoded states of both replays.
 func (r *redactedReplay) states() (before, after []byte) {
-	after = r.Kind.EncodeOrNil(r.now.St)
+	after = r.Kind.EncodeOrNil(r.now.State)
 	if r.broken {
 		return after, after
 	}
-	return r.Kind.EncodeOrNil(r.was.St), after
+	return r.Kind.EncodeOrNil(r.was.State), after
 }
 
 // afterRecord is called when both replays have reached record seq. It keeps their states if a later
@@ -215,13 +215,13 @@ func (r *redactedReplay) keepOrDrop(s *record.Snapshot, needed bool) {
 	label := s.RollbackLabel()
 	if !needed && r.servesRollback(s) {
 		state, err := r.storedAt(s.Seq)
-		if s.Version == k.Packed && k.Patched == nil && !record.IsStateTail(s.State) {
-			state, err = k.Encode(k.Value(r.now.St))
+		if s.Version == k.PackedVersion && k.Patched == nil && !record.IsStateTail(s.State) {
+			state, err = k.Encode(k.Value(r.now.State))
 			s.Shape = k.Shape
 		}
 		s.State = state
 		setAside := label != ""
-		fits := len(state) <= r.db.Opt.MaxState
+		fits := len(state) <= r.db.Options.MaxState
 		needed = err == nil && (setAside || fits)
 	}
 	if !needed {
@@ -304,7 +304,7 @@ func (r *redactedReplay) followNewer(e *redactedRecord) *record.Newer {
 // state, and canEdit sets r.dropsNewer if that loses values.
 func (r *redactor) canEdit(n *record.Newer) bool {
 	_, err := r.Hops(n.Version)
-	ok := err == nil && n.Version <= r.Kind.Packed
+	ok := err == nil && n.Version <= r.Kind.PackedVersion
 	if !ok && n.Differs {
 		r.dropsNewer = true
 	}
@@ -321,7 +321,7 @@ func (r *redactedReplay) followSnapshot(s *record.Snapshot) bool {
 	if err := stored.Start(s); err != nil {
 		return false
 	}
-	same, _ := compare.States(r.Kind, r.was.St, stored.St)
+	same, _ := compare.States(r.Kind, r.was.State, stored.State)
 	reproduced := same && !r.broken && !core.IsOutcome(s.Tags)
 	if reproduced && !r.isResult(s) {
 		return false
@@ -365,7 +365,7 @@ func (r *redactedReplay) redactResult(s *record.Snapshot) bool {
 	if record.IsStateTail(s.State) { // It depends on Apply, as the records do.
 		return false
 	}
-	if s.Version != r.Kind.Packed {
+	if s.Version != r.Kind.PackedVersion {
 		state, ok := r.withoutDerivedText(s.Seq, env)
 		if !ok {
 			return false
@@ -439,8 +439,8 @@ func (r *redactedReplay) carryInto(part string, seq uint64, env record.Envelope,
 		if k.Upcasts(env.Version) { // A rollback has not copied the values that it drops.
 			was, err1 := migration.RollBack(&r.redactor.Upcaster, seq, savepoint.UnpackVersion(env.Version), before)
 			now, err2 := migration.RollBack(&r.redactor.Upcaster, seq, savepoint.UnpackVersion(env.Version), after)
-			if err1 == nil && err2 == nil && k.HasValues(was.St, stored) {
-				before, after = stored, k.EncodeOrNil(now.St)
+			if err1 == nil && err2 == nil && k.HasValues(was.State, stored) {
+				before, after = stored, k.EncodeOrNil(now.State)
 			}
 		}
 		if after, err = r.changes.Into(stored, before, after, true); err == nil {
@@ -456,7 +456,7 @@ func (r *redactedReplay) carryInto(part string, seq uint64, env record.Envelope,
 	case err != nil:
 		r.listUnredactable(part, seq, err)
 		return env.Payload
-	case env.Version != k.Packed:
+	case env.Version != k.PackedVersion:
 		return r.inOwnVersion(part, seq, env, stored, after)
 	}
 	return after
@@ -518,7 +518,7 @@ func (r *redactor) storedAt(seq uint64) (_ []byte, err error) {
 // the state invalid.
 func (r *redactedReplay) checkState(env *record.Envelope) error {
 	k := r.Kind
-	was, now := k.Value(r.was.St), k.Value(r.now.St)
+	was, now := k.Value(r.was.State), k.Value(r.now.State)
 	if phase, err := k.PhaseOf(now); err != nil || phase != env.To {
 		if before, _ := k.PhaseOf(was); err != nil || r.broken || phase != before {
 			return errors.Join(err, fmt.Errorf("the machine would be in phase %q after this record, instead of %q", phase, env.To))
@@ -527,8 +527,8 @@ func (r *redactedReplay) checkState(env *record.Envelope) error {
 	if env.Name == record.Deleted || env.Name == record.Marked {
 		return nil
 	}
-	if err := k.Valid(now); err != nil {
-		alreadyInvalid := !r.broken && k.Valid(was) != nil
+	if err := k.Validate(now); err != nil {
+		alreadyInvalid := !r.broken && k.Validate(was) != nil
 		if !alreadyInvalid {
 			return fmt.Errorf("the state after this record would not be valid: %w", err)
 		}
@@ -552,9 +552,9 @@ func (r *redactedReplay) redactedSum(version uint64, stored record.StateSum) rec
 	case r.reencodes && !k.Upcasts(version): // The snapshots get the new encoding too.
 	case unchanged && !losesFields:
 		return stored
-	case !r.broken && k.Patched == nil && k.MatchSum(r.was.St, version, stored) == core.SumDiffers:
+	case !r.broken && k.Patched == nil && k.MatchSum(r.was.State, version, stored) == core.SumDiffers:
 		return stored
-	case k.Upcasts(version) || (version != k.Packed && k.Patched != nil):
+	case k.Upcasts(version) || (version != k.PackedVersion && k.Patched != nil):
 		return record.StateSum{}
 	}
 	return now
@@ -572,7 +572,7 @@ func (r *redactedReplay) redactedRecordSum(env *record.Envelope) record.StateSum
 		return sum
 	}
 	before, after := r.states()
-	shape := kindnote.ShapeOf(k.State)
+	shape := kindnote.ShapeOf(k.StateType)
 	for _, narrow := range []core.Narrowing{codec.NarrowTypes, codec.NarrowOmitting} {
 		was, err1 := narrow.Sum(before, shape, other.Text)
 		now, err2 := narrow.Sum(after, shape, other.Text)

@@ -45,7 +45,7 @@ func (r *redactor) editRecord(e *redactedRecord) error {
 	rec.Tags = slices.Clone(rec.Tags)
 	before, err := r.payloadOf(name, rec.Event)
 	if err == nil {
-		err = r.Fn(&rec)
+		err = r.Edit(&rec)
 	}
 	if err != nil {
 		return err
@@ -56,7 +56,7 @@ func (r *redactor) editRecord(e *redactedRecord) error {
 	case before == nil: // A migration drops the event.
 		e.now.Payload, err = carry.Blank(e.was.Payload)
 	case after == nil:
-	case e.was.Version == r.Kind.Packed && !record.IsStateTail(e.was.Payload):
+	case e.was.Version == r.Kind.PackedVersion && !record.IsStateTail(e.was.Payload):
 		e.now.Payload = after
 		err = r.changes.Learn(before, after)
 	case r.followsTail(e):
@@ -142,7 +142,7 @@ func (r *redactor) redactOlder(role carry.Role, part string, seq uint64, env rec
 		case env.Name == record.Replaced:
 			return len(compare.Encoded(k, b, after)) == 0
 		}
-		return len(compare.Documents(b, after)) == 0 || compare.SameDecoded(b, after, k.Types[rec.Name].Decode)
+		return len(compare.Documents(b, after)) == 0 || compare.SameDecoded(b, after, k.Events[rec.Name].Decode)
 	}
 	b, err := r.changes.Into(stored, before, after, false)
 	merged := err == nil && fits(b)
@@ -436,7 +436,7 @@ func (r *redactor) editState(part string, version uint64, stored []byte, meta *s
 	switch {
 	case err != nil || bytes.Equal(stored, patch.Empty):
 		return stored, false, err
-	case version != r.Kind.Packed:
+	case version != r.Kind.PackedVersion:
 		doc = r.redactOlder(carry.State, part, seq, envelopeOfFullState(version, stored), before, after)
 		return doc, !bytes.Equal(doc, stored), nil
 	case bytes.Equal(before, after): // The stored game may have a field that Without lists.

@@ -25,8 +25,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// PurgeCompletely implements Purge. If game is not zero, it fails if another game has the ID.
-func PurgeCompletely(ctx context.Context, db *core.DB, k *core.Kind, id string, game repair.Game) error {
+// Purge implements Purge. If game is not zero, it fails if another game has the ID.
+func Purge(ctx context.Context, db *core.DB, k *core.Kind, id string, game repair.Game) error {
 	start := time.Now()
 	proof := OwnershipProofOf(ctx, db, k, id)
 	left, err := purge(ctx, db, k, id, game, start)
@@ -86,13 +86,13 @@ func purgeHeld(ctx context.Context, db *core.DB, m *core.Machine, start time.Tim
 	} else if err == nil && head.Number == 0 {
 		err = core.NotFoundError(m)
 		if len(db.Claim.Older) > 0 { // An earlier purge may have left a snapshot under a tag that has been inherited since.
-			err = errors.Join(err, db.Mirrors.Forget(ctx, db.Committing, m.Key))
+			err = errors.Join(err, db.Mirrors.Forget(ctx, db.CommitContext, m.Key))
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	return QueuePurge(ctx, db, m, &head, start, func() error { return db.Erasure.DeleteKey(ctx, m.Key) })
+	return QueuePurge(ctx, db, m, &head, start, func() error { return db.Shredding.DeleteKey(ctx, m.Key) })
 }
 
 // QueuePurge removes a locked machine from the mirrors and the key store, and queues a write that
@@ -100,9 +100,9 @@ func purgeHeld(ctx context.Context, db *core.DB, m *core.Machine, start time.Tim
 func QueuePurge(ctx context.Context, db *core.DB, m *core.Machine, head *engine.Head, start time.Time, deleteKey func() error) (*core.Ack, error) {
 	err := db.Projections.LogPurge(ctx, func() (projection.Purge, error) { return lastRecordOf(ctx, db, m) })
 	if err == nil {
-		err = db.Mirrors.Forget(ctx, db.Committing, m.Key)
+		err = db.Mirrors.Forget(ctx, db.CommitContext, m.Key)
 	}
-	if err == nil && db.Erasure != nil {
+	if err == nil && db.Shredding != nil {
 		err = deleteKey()
 	}
 	if err != nil {
@@ -120,7 +120,7 @@ func purgeOutside(ctx context.Context, db *core.DB, k *core.Kind, id string, pro
 	if err := errors.Join(ForgetDamagesOf(ctx, db, k, id), k.Catalog.ForgetPurged(ctx, id)); err != nil {
 		return err
 	}
-	if !db.Opt.VacuumAtPurge {
+	if !db.Options.VacuumAtPurge {
 		return nil
 	}
 	return VacuumPurged(ctx, db)
@@ -132,16 +132,16 @@ func purgeArchive(ctx context.Context, db *core.DB, k *core.Kind, id string, pro
 	again := func(err error) error {
 		return fmt.Errorf("the archive still has records of the machine: call Purge again: %w", err)
 	}
-	l, ok := db.Opt.Archive.(archive.Lister)
+	l, ok := db.Options.Archive.(archive.Lister)
 	if !ok {
-		if a, ok := db.Opt.Archive.(archive.Deleter); ok {
-			if err := history.DeleteSegments(ctx, a, k.Stored, id); err != nil {
+		if a, ok := db.Options.Archive.(archive.Deleter); ok {
+			if err := history.DeleteSegments(ctx, a, k.StoredName, id); err != nil {
 				return again(err)
 			}
 		}
 		return nil
 	}
-	all, err := history.ListSegments(ctx, l, k.Stored, id)
+	all, err := history.ListSegments(ctx, l, k.StoredName, id)
 	if err != nil {
 		return again(err)
 	}
@@ -177,15 +177,15 @@ func (proof *OwnershipProof) Matches(seq uint64, digest string) bool {
 // records at each seq where such a segment or snapshot ends, or nil if there is no such data. Call
 // it before changing the machine.
 func OwnershipProofOf(ctx context.Context, db *core.DB, k *core.Kind, id string) *OwnershipProof {
-	if db.Opt.OnlyUser || !db.Claim.Untagged {
+	if db.Options.OnlyUser || !db.Claim.Untagged {
 		return nil
 	}
 	proof := &OwnershipProof{map[uint64]string{}}
 	for _, e := range db.Mirrors.Earlier(ctx, k.KeyOf(id)) {
 		proof.digests[parseMirrored(ctx, db, k.KeyOf(id), e.Snapshot).Seq] = ""
 	}
-	if l, ok := db.Opt.Archive.(archive.Lister); ok {
-		all, _ := history.ListSegments(ctx, l, k.Stored, id) // After an error, fewer segments are proven to be ours.
+	if l, ok := db.Options.Archive.(archive.Lister); ok {
+		all, _ := history.ListSegments(ctx, l, k.StoredName, id) // After an error, fewer segments are proven to be ours.
 		for i := range all {
 			if all[i].Owner == "" {
 				proof.digests[all[i].To] = ""
@@ -200,7 +200,7 @@ func OwnershipProofOf(ctx context.Context, db *core.DB, k *core.Kind, id string)
 			proof.digests[seq] = fmt.Sprintf("%x", d)
 		}
 	}
-	u := history.Unarchiver{DB: db, Kind: k, ID: id, Rep: &report.Compact{}}
+	u := history.Unarchiver{DB: db, Kind: k, ID: id, Report: &report.Compact{}}
 	_, base, err := u.Base(ctx)
 	if err != nil {
 		return proof
@@ -216,7 +216,7 @@ func OwnershipProofOf(ctx context.Context, db *core.DB, k *core.Kind, id string)
 		note(e.Seq, r.Digest())
 		return err
 	})
-	for base != nil && base.Seq > 0 && db.Opt.Archive != nil {
+	for base != nil && base.Seq > 0 && db.Options.Archive != nil {
 		s, err := u.Get(ctx, base)
 		base = new(record.Snapshot)
 		if err == nil {
@@ -269,10 +269,10 @@ func ForgetMirroredBefore(ctx context.Context, db *core.DB, key string, proof *O
 // the machine never had a record.
 func lastRecordOf(ctx context.Context, db *core.DB, m *core.Machine) (projection.Purge, error) {
 	log := db.LogAt(m.Key)
-	if db.Erasure != nil { // the key may be gone already, and positions are not encrypted
-		log.Source = db.Erasure.Inner()
+	if db.Shredding != nil { // the key may be gone already, and positions are not encrypted
+		log.Source = db.Shredding.Inner()
 	}
-	last := projection.Purge{Kind: m.Kind.Stored}
+	last := projection.Purge{Kind: m.Kind.StoredName}
 	head, err := log.Walk(ctx, machinelog.Records(0, engine.All).Backward(true).Raw().DespiteHead(), func(e *machinelog.Entry) error {
 		last.Seq, last.Pos = e.Seq, e.Pos
 		return core.StopUnless(e.Pos == 0)
@@ -303,12 +303,12 @@ var errNoArchive = errors.New("a purged machine may still have records in an arc
 // unless the move has left its key store behind or a newer release is needed.
 func checkArchiveReachable(ctx context.Context, db *core.DB, k *core.Kind, id string) (left, err error) {
 	moved, err := CameFromFile(ctx, db)
-	if err != nil || (db.Opt.Archive != nil && !moved) {
+	if err != nil || (db.Options.Archive != nil && !moved) {
 		return nil, err
 	}
 	defer func() {
 		needsNewerRelease := moved && errors.Is(err, savepoint.ErrNewer)
-		purgeableUnread := core.Unreadable(err) && !needsNewerRelease
+		purgeableUnread := core.IsUnreadable(err) && !needsNewerRelease
 		if errors.Is(err, savepoint.ErrNotFound) || purgeableUnread {
 			err = nil
 		}
@@ -323,7 +323,7 @@ func checkArchiveReachable(ctx context.Context, db *core.DB, k *core.Kind, id st
 		return nil, err
 	}
 	archived := base.Removed == record.Archived
-	if db.Opt.Archive != nil {
+	if db.Options.Archive != nil {
 		if archived {
 			if _, err := (&history.Unarchiver{DB: db, Kind: k, ID: id}).Get(ctx, base); errors.Is(err, archive.ErrNotFound) {
 				left = errors.New("the machine was removed, but its archived records are not in Options.Archive: if the file's archive still exists, call Purge again with that one")
@@ -348,7 +348,7 @@ func checkArchiveReachable(ctx context.Context, db *core.DB, k *core.Kind, id st
 
 // CameFromFile reports whether the database was moved to an engine from a file with data outside it.
 func CameFromFile(ctx context.Context, db *core.DB) (bool, error) {
-	if db.Opt.Engine == nil || db.FileEngine() != nil {
+	if db.Options.Engine == nil || db.FileEngine() != nil {
 		return false, nil
 	}
 	return ownership.CameFromFile(ctx, db.Notes)
@@ -386,7 +386,7 @@ func ForgetDamagesOf(ctx context.Context, db *core.DB, k *core.Kind, id string) 
 	if !ok || store.ReadOnly {
 		return nil
 	}
-	if err := db.Scrub.ForgetMachine(ctx, store, k.Stored, id); err != nil {
+	if err := db.Scrub.ForgetMachine(ctx, store, k.StoredName, id); err != nil {
 		return fmt.Errorf("the list that DB.Damages returns may still contain copies of the machine's corrupt data: call DB.ForgetDamages: %w", err)
 	}
 	return nil

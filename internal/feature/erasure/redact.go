@@ -25,7 +25,7 @@ import (
 // A Redaction says what to change: either some records, or all states of a game of package keep.
 type Redaction struct {
 	Seqs []uint64
-	Fn   func(*savepoint.AnyRecord) error
+	Edit func(*savepoint.AnyRecord) error
 	Game *bridge.Redaction
 
 	Edited map[ShownState][2][]byte // the results of game.Edit for snapshots, kept across attempts
@@ -58,7 +58,7 @@ func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Reda
 	if err == nil {
 		err = ForgetDamagesOf(ctx, db, k, id)
 	}
-	if err == nil && db.Opt.VacuumAtPurge {
+	if err == nil && db.Options.VacuumAtPurge {
 		err = VacuumPurged(ctx, db)
 	}
 	if err != nil {
@@ -145,7 +145,7 @@ func (r *redactor) run(ctx context.Context) error {
 			err = history.FitsRestore(db, &w)
 		}
 		if err == nil { // Only the engine can reject the write now.
-			err = db.Mirrors.Forget(ctx, db.Committing, m.Key)
+			err = db.Mirrors.Forget(ctx, db.CommitContext, m.Key)
 		}
 		if err != nil {
 			return nil, err
@@ -239,7 +239,7 @@ func (r *redactor) readHeadAndSnapshots(ctx context.Context, log core.StoredLog)
 	r.head = &h
 	base := r.snaps[h.Base]
 	switch {
-	case r.db.Opt.Archive != nil && h.Base > r.floor && r.first <= h.Base:
+	case r.db.Options.Archive != nil && h.Base > r.floor && r.first <= h.Base:
 		return stored, core.LostRace(core.ErrRewritten)
 	case r.Game != nil:
 		r.first = h.Base + 1
@@ -253,7 +253,7 @@ func (r *redactor) readHeadAndSnapshots(ctx context.Context, log core.StoredLog)
 		return stored, fmt.Errorf("%w: a recovery has left gaps in the log, so it cannot be redacted: Purge the machine", savepoint.ErrUnsupported)
 	case base == nil:
 		return stored, core.Corrupt(r.Kind, r.ID, "snapshot", h.Base, machinelog.ErrMissing)
-	case r.Game != nil && base.Removed == record.Archived && r.db.Opt.Archive == nil:
+	case r.Game != nil && base.Removed == record.Archived && r.db.Options.Archive == nil:
 		return stored, fmt.Errorf("%w: nothing was changed, because the records up to %d are in an archive: set Options.Archive to it, or to an empty one if it is gone", savepoint.ErrCompacted, h.Base)
 	}
 	r.base = new(*base)
@@ -270,7 +270,7 @@ func (r *redactor) readRecords(ctx context.Context, log core.StoredLog, top uint
 	return new(core.Replay).Run(ctx, log.In(r.copied), machinelog.Records(r.head.Base, top), func(e *machinelog.Entry) error {
 		env := e.KeepRecord()
 		switch v := env.Version; {
-		case v > k.Packed && !knowsAllOf(k, &env):
+		case v > k.PackedVersion && !knowsAllOf(k, &env):
 			return fmt.Errorf("%w: record %d was written by the newer version %s: redact with that release, or Purge the machine", savepoint.ErrUnsupported, e.Seq, savepoint.UnpackVersion(v))
 		case k.Patched != nil && r.Game == nil && k.Upcasts(v):
 			return fmt.Errorf("%w: record %d was saved by version %s, and converting it needs the entire game: call Store.Redact of package keep", savepoint.ErrUnsupported, e.Seq, savepoint.UnpackVersion(v))
@@ -287,7 +287,7 @@ func (r *redactor) readRecords(ctx context.Context, log core.StoredLog, top uint
 func knowsAllOf(k *core.Kind, env *record.Envelope) bool {
 	_, err := k.Path(savepoint.UnpackVersion(env.Version))
 	lacksFields := k.Untyped() || k.Fields.Lossy || k.Fields.Waiver.LacksFields()
-	lacksEvent := env.Name[0] != '_' && k.Types[env.Name] == nil
+	lacksEvent := env.Name[0] != '_' && k.Events[env.Name] == nil
 	return err == nil && !lacksFields && !lacksEvent
 }
 
@@ -313,7 +313,7 @@ func (r *redactor) furtherAdvice() (advice string) {
 
 // unarchive brings the machine's archived records back into the log, if they are to be redacted.
 func (r *redactor) unarchive(ctx context.Context) error {
-	if r.db.Opt.Archive == nil {
+	if r.db.Options.Archive == nil {
 		return nil
 	}
 	if _, err := r.db.AwaitDurable(ctx, r.Kind, r.ID); err != nil {
@@ -325,8 +325,8 @@ func (r *redactor) unarchive(ctx context.Context) error {
 	if err != nil || h.Base == 0 || allInLog {
 		return err
 	}
-	u := history.Unarchiver{DB: r.db, Kind: r.Kind, ID: r.ID, Rep: &report.Compact{}}
-	if _, lists := r.db.Opt.Archive.(archive.Lister); !lists && r.Game != nil {
+	u := history.Unarchiver{DB: r.db, Kind: r.Kind, ID: r.ID, Report: &report.Compact{}}
+	if _, lists := r.db.Options.Archive.(archive.Lister); !lists && r.Game != nil {
 		// Its segments cannot be deleted, which only matters if they contain the data.
 		if affected, err := r.affectsArchive(ctx, &u); err != nil || !affected {
 			return err
@@ -335,7 +335,7 @@ func (r *redactor) unarchive(ctx context.Context) error {
 	if err := u.Run(ctx); err != nil && !errors.Is(err, savepoint.ErrNotFound) {
 		return fmt.Errorf("nothing was redacted: fetch the records up to %d from the archive: %w", h.Base, err)
 	}
-	r.floor = u.Rep.Base
+	r.floor = u.Report.Base
 	return nil
 }
 

@@ -120,7 +120,7 @@ func (r *redactedReplay) followRepair(e *redactedRecord) error {
 		}
 		if remains {
 			r.listUnredactable("record", e.Seq, errNoPaths)
-		} else if e.Seq >= r.first && e.was.Version != r.Kind.Packed && !named {
+		} else if e.Seq >= r.first && e.was.Version != r.Kind.PackedVersion && !named {
 			e.now.Payload = r.inOwnVersion("record", e.Seq, e.now, stored, stored) // It may have dropped fields.
 		}
 	case !edited:

@@ -150,7 +150,7 @@ func (r *redactor) listLeftovers(ctx context.Context) error {
 func (r *redactor) affects(ctx context.Context, base *record.Snapshot, records []archive.Record) (affected bool, err error) {
 	defer savepoint.Guard("the Redact callback", &err)
 	if base == nil {
-		base = &record.Snapshot{Version: r.Kind.Packed, State: patch.Empty}
+		base = &record.Snapshot{Version: r.Kind.PackedVersion, State: patch.Empty}
 	}
 	seq := base.Seq
 	version := base.Version

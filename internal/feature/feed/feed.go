@@ -79,14 +79,14 @@ func StoredPos(ctx context.Context, db *core.DB, name string) (uint64, error) {
 
 // Follow implements DB.Feed.
 func Follow(ctx context.Context, db *core.DB, from uint64, yield func(savepoint.AnyRecord, error) bool) {
-	if err := Feed(ctx, db, from, yield); !errors.Is(err, engine.Stop) {
+	if err := feed(ctx, db, from, yield); !errors.Is(err, engine.Stop) {
 		yield(savepoint.AnyRecord{}, savepoint.Outwardf("feed from position %d: %w", from, err))
 	}
 }
 
-// Feed yields records until an error occurs. It returns engine.Stop if the caller leaves its loop.
-func Feed(ctx context.Context, db *core.DB, at uint64, yield func(savepoint.AnyRecord, error) bool) error {
-	r, err := NewFeedReader(db)
+// feed yields records until an error occurs. It returns engine.Stop if the caller leaves its loop.
+func feed(ctx context.Context, db *core.DB, at uint64, yield func(savepoint.AnyRecord, error) bool) error {
+	r, err := NewReader(db)
 	if err == nil {
 		err = checkPosition(ctx, db, at, nil)
 	}
@@ -122,26 +122,26 @@ func Feed(ctx context.Context, db *core.DB, at uint64, yield func(savepoint.AnyR
 	return err
 }
 
-// feedReader reads the feed page by page.
-type feedReader struct {
+// Reader reads the feed page by page.
+type Reader struct {
 	db     *core.DB
 	Engine engine.Feeder
 	waited bool
 	page   recordPage
 }
 
-func NewFeedReader(db *core.DB) (*feedReader, error) {
-	f, ok := contract.As[engine.Feeder](db.Eng)
+func NewReader(db *core.DB) (*Reader, error) {
+	f, ok := contract.As[engine.Feeder](db.Engine)
 	if !ok {
 		return nil, fmt.Errorf("%w: the engine does not order records across machines", savepoint.ErrUnsupported)
 	}
-	return &feedReader{db: db, Engine: f}, nil
+	return &Reader{db: db, Engine: f}, nil
 }
 
 // next reads at most limit records whose positions are greater than the argument after. It calls
 // use with those records and with the position at which the next read should continue. If there
 // were no records, next then waits for a commit.
-func (r *feedReader) next(ctx context.Context, after uint64, limit int, use func(page *recordPage, upTo uint64) error) error {
+func (r *Reader) next(ctx context.Context, after uint64, limit int, use func(page *recordPage, upTo uint64) error) error {
 	db := r.db
 	if db.Closed.Load() {
 		return savepoint.ErrClosed
@@ -274,11 +274,11 @@ func appendPosition(db *core.DB, b []byte, pos uint64) []byte {
 
 // erasUpTo returns a list of eras that includes the one in which pos was assigned.
 func erasUpTo(db *core.DB, pos uint64) []engine.Era {
-	w, ok := contract.As[engine.Witness](db.Eng)
+	w, ok := contract.As[engine.Witness](db.Engine)
 	if !ok {
 		return db.Eras
 	}
-	if f, ok := contract.As[engine.Feeder](db.Eng); ok && db.Owner == nil && pos > w.Witnessed().Last {
+	if f, ok := contract.As[engine.Feeder](db.Engine); ok && db.Owner == nil && pos > w.Witnessed().Last {
 		ctx, cancel := context.WithTimeout(db.Background, 5*time.Second)
 		defer cancel()
 		_, _ = f.History(ctx) // At worst, outdated eras cause a HistoryError later.
@@ -327,7 +327,7 @@ func cutPosition(ctx context.Context, db *core.DB, b []byte) (pos uint64, rest [
 // this file's timeline. eras is sorted latest first. Without eras, it can only check that the file
 // has reached pos.
 func checkPosition(ctx context.Context, db *core.DB, pos uint64, eras []engine.Era) error {
-	f, ok := contract.As[engine.Feeder](db.Eng)
+	f, ok := contract.As[engine.Feeder](db.Engine)
 	if !ok || pos == 0 {
 		return nil
 	}
@@ -366,13 +366,13 @@ func commonPosition(have engine.History, pos uint64, eras []engine.Era) uint64 {
 
 // FollowMachine implements Store.Watch.
 func FollowMachine(ctx context.Context, db *core.DB, k *core.Kind, id string, after uint64, yield func(savepoint.AnyRecord, error) bool) {
-	if err := Watch(ctx, db, k, id, after, yield); !errors.Is(err, engine.Stop) {
+	if err := watch(ctx, db, k, id, after, yield); !errors.Is(err, engine.Stop) {
 		err = core.WrapEngineError(k, id, err)
 		yield(savepoint.AnyRecord{}, savepoint.Outwardf("watch %s %.60q from %d: %w", k.Name, id, after, err))
 	}
 }
 
-func Watch(ctx context.Context, db *core.DB, k *core.Kind, id string, after uint64, yield func(savepoint.AnyRecord, error) bool) error {
+func watch(ctx context.Context, db *core.DB, k *core.Kind, id string, after uint64, yield func(savepoint.AnyRecord, error) bool) error {
 	if err := core.CheckID(id); err != nil {
 		return err
 	}

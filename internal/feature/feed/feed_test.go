@@ -114,7 +114,7 @@ func withHistory(t *testing.T, last uint64, eras ...engine.Era) *core.DB {
 	e := faulty.NewMemory(faulty.Fault{History: func(faulty.History) (engine.History, error) {
 		return engine.History{Eras: eras, Last: last}, nil
 	}})
-	db := &core.DB{Eng: e}
+	db := &core.DB{Engine: e}
 	require.NoError(t, db.UseEngine())
 	return db
 }

@@ -47,22 +47,22 @@ func CurrentHeads(ctx context.Context, db *core.DB, k *core.Kind, f catalog.Filt
 
 // OthersWrite reports whether other processes may write to the database.
 func OthersWrite(db *core.DB) bool {
-	return db.Opt.Shared || (db.Opt.ReadOnly && db.Opt.Engine != nil)
+	return db.Options.Shared || (db.Options.ReadOnly && db.Options.Engine != nil)
 }
 
-// Cataloged implements [catalog.Machines], which documents the methods.
-type Cataloged struct {
+// Machines implements [catalog.Machines], which documents the methods.
+type Machines struct {
 	DB   *core.DB
 	Kind *core.Kind
 }
 
-func (c Cataloged) Reopened(id string) { c.Kind.Timers.Recheck(id) }
+func (c Machines) Reopened(id string) { c.Kind.Timers.Recheck(id) }
 
-func (c Cataloged) Derive(ctx context.Context, id string) (out catalog.Derivation, err error) {
+func (c Machines) Derive(ctx context.Context, id string) (out catalog.Derivation, err error) {
 	db, k := c.DB, c.Kind
 	r, err := history.Reach(ctx, db, k, id, history.Latest())
-	if core.Unreadable(err) || errors.Is(err, savepoint.ErrNotFound) {
-		return catalog.Derivation{Entry: catalog.Entry{ID: id, Err: err}, Corrupt: core.Damaged(err), Missing: !core.Unreadable(err)}, nil
+	if core.IsUnreadable(err) || errors.Is(err, savepoint.ErrNotFound) {
+		return catalog.Derivation{Entry: catalog.Entry{ID: id, Err: err}, Corrupt: core.IsDamaged(err), Missing: !core.IsUnreadable(err)}, nil
 	} else if err != nil {
 		return out, err
 	}
@@ -71,7 +71,7 @@ func (c Cataloged) Derive(ctx context.Context, id string) (out catalog.Derivatio
 		out.Labels = r.Latest.Labels
 		return out, nil
 	}
-	d, labelsErr := deriveFrom(db, k, id, &r.Head, &r.St)
+	d, labelsErr := deriveFrom(db, k, id, &r.Head, &r.State)
 	if labelsErr != nil {
 		k.Catalog.WarnUnlabeled(id, labelsErr)
 	}
@@ -80,7 +80,7 @@ func (c Cataloged) Derive(ctx context.Context, id string) (out catalog.Derivatio
 	}
 	out.Phase, out.Labels = d.Phase, d.Labels
 	if k.Catalog.TrustsOlder(&r.Latest) && !k.Upcasts(r.Latest.Version) { // deriveFrom has kept the stored phase.
-		if phase, err := db.PhaseOfRebuilt(k, id, &r.St); err == nil {
+		if phase, err := db.PhaseOfRebuilt(k, id, &r.State); err == nil {
 			out.Phase = phase
 		}
 	}
@@ -92,7 +92,7 @@ func (c Cataloged) Derive(ctx context.Context, id string) (out catalog.Derivatio
 func deriveFrom(db *core.DB, k *core.Kind, id string, h *record.Head, st *any) (d *record.Derived, err error) {
 	named := core.PublicHead(k, id, 0, h)
 	db.RenamePhase(k, &named, st)
-	d = &record.Derived{Version: k.Packed, Phase: named.Phase}
+	d = &record.Derived{Version: k.PackedVersion, Phase: named.Phase}
 	if k.Labels != nil {
 		err = db.Callbacks.Run(func() (err error) {
 			d.Labels, err = db.LabelsOfState(k, id, st)
@@ -125,7 +125,7 @@ func checkDerived(db *core.DB, k *core.Kind, id string, h *record.Head, st *any)
 	k.Catalog.Distrust(id)
 }
 
-func (c Cataloged) StoreDerived(ctx context.Context, ids []string, values func(string, record.Digest) *record.Derived) (stored map[string]*record.Derived, err error) {
+func (c Machines) StoreDerived(ctx context.Context, ids []string, values func(string, record.Digest) *record.Derived) (stored map[string]*record.Derived, err error) {
 	db, k := c.DB, c.Kind
 	type queued struct {
 		machine *core.Machine
@@ -143,7 +143,7 @@ func (c Cataloged) StoreDerived(ctx context.Context, ids []string, values func(s
 			h.Derived = w.values
 			return true
 		})
-		if core.Unreadable(err) { // Calls that need the machine will report the error.
+		if core.IsUnreadable(err) { // Calls that need the machine will report the error.
 			err = nil
 		}
 		if err != nil {
@@ -205,7 +205,7 @@ func redescribed(k *core.Kind, st any) (*any, error) {
 }
 
 // ListedByState reports whether the kind has a Phase or a Labels function.
-func ListedByState(k *core.Kind) bool { return k.Phases || k.Labels != nil }
+func ListedByState(k *core.Kind) bool { return k.HasPhase || k.Labels != nil }
 
 // CanBeStale reports whether h could be a stale head: List uses the phase or labels in h as they
 // are stored, although Kind.Phase or Kind.Labels might now return something else. That is expected
@@ -241,16 +241,16 @@ func ExpectStale(k *core.Kind) (resume func()) {
 // rebuilt latest state. For package keep, the check costs an extra decoding and encoding of the
 // game, so only the kind's first rebuilds are checked, and those that FinalAsStored affects.
 func CheckRebuilt(db *core.DB, k *core.Kind, id string, r *core.RebuiltState) {
-	checkDerived(db, k, id, &r.Latest, &r.St)
+	checkDerived(db, k, id, &r.Latest, &r.State)
 	checks := core.Attached[staleChecks](k)
 	switch {
 	case !checks.started.Load():
 	case k.Catalog.TrustsOlder(&r.Latest):
 		if checks.migrating.Load() == 0 {
-			checkListed(db, k, id, r.Seq, &r.Latest, &r.St)
+			checkListed(db, k, id, r.Seq, &r.Latest, &r.State)
 		}
 	case CanBeStale(k, &r.Latest) && (k.Patched == nil || sampling.KeepRebuilds.First(&checks.rebuilds)):
-		checkListed(db, k, id, r.Seq, &r.Latest, &r.St)
+		checkListed(db, k, id, r.Seq, &r.Latest, &r.State)
 	}
 }
 
@@ -264,7 +264,7 @@ func CheckHead(db *core.DB, k *core.Kind, id string, seq uint64, h *record.Head,
 	return checkListed(db, k, id, seq, h, st)
 }
 
-// checkListed is like checkHead, for a head whose values lists are known to use.
+// checkListed is like CheckHead, for a head whose values lists are known to use.
 func checkListed(db *core.DB, k *core.Kind, id string, seq uint64, h *record.Head, st *any) string {
 	want, err := ListedAs(db, k, id, seq, h, st)
 	if err != nil {

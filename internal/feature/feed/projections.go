@@ -20,7 +20,7 @@ type projectionSource struct {
 	*projection.Leader
 	db     *core.DB
 	name   string
-	reader *feedReader
+	reader *Reader
 }
 
 func OpenProjection(db *core.DB, name string) (projection.Source[savepoint.AnyRecord], error) {
@@ -30,7 +30,7 @@ func OpenProjection(db *core.DB, name string) (projection.Source[savepoint.AnyRe
 	if err := db.Writable(); err != nil {
 		return nil, err
 	}
-	reader, err := NewFeedReader(db)
+	reader, err := NewReader(db)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func OpenProjection(db *core.DB, name string) (projection.Source[savepoint.AnyRe
 
 func (s *projectionSource) Lead(ctx context.Context, fn func(context.Context) error) error {
 	led := false
-	refreshStats := func() { _, _ = FeedPos(ctx, s.db, s.name) }
+	refreshStats := func() { _, _ = Pos(ctx, s.db, s.name) }
 	err := s.Leader.Lead(ctx, refreshStats, func(ctx context.Context) error {
 		led = true
 		return fn(ctx)
@@ -179,15 +179,15 @@ func (s *projectionSource) Registered(kind string) bool {
 // Closed is true as soon as Lead can return ErrClosed, which is just before db.closed is set.
 func (s *projectionSource) Closed() bool { return s.db.Tasks.Stopping() }
 
-// SaveFeedPos implements DB.SaveFeedPos of the root package.
-func SaveFeedPos(ctx context.Context, db *core.DB, name string, pos uint64) error {
+// SavePos implements DB.SaveFeedPos of the root package.
+func SavePos(ctx context.Context, db *core.DB, name string, pos uint64) error {
 	return SavePosWith(ctx, db, name, pos, func(ctx context.Context, position []byte) error {
 		return projection.PositionNote.Of(name).Write(ctx, db.Notes, position)
 	})
 }
 
-// FeedPos implements DB.FeedPos of the root package.
-func FeedPos(ctx context.Context, db *core.DB, name string) (uint64, error) {
+// Pos implements DB.FeedPos of the root package.
+func Pos(ctx context.Context, db *core.DB, name string) (uint64, error) {
 	deferred := db.Projections.Deferred(name) // first, because a save clears it
 	pos, err := StoredPos(ctx, db, name)
 	if err == nil {

@@ -28,19 +28,19 @@ const defaultQueryLimit = 100
 // recordDecoder converts an envelope into the record that the caller gets.
 type recordDecoder func(kind, id string, seq, pos uint64, env *record.Envelope) (savepoint.AnyRecord, error)
 
-// FindInKind implements Store.Query.
-func FindInKind(ctx context.Context, db *core.DB, k *core.Kind, q *Query) (page savepoint.Page[savepoint.AnyRecord], err error) {
+// SearchKind implements Store.Query.
+func SearchKind(ctx context.Context, db *core.DB, k *core.Kind, q *Query) (page savepoint.Page[savepoint.AnyRecord], err error) {
 	if q.Kind != "" && q.Kind != k.Name {
 		return page, savepoint.Outwardf("query of %s: Query.Kind is %.60q: leave Kind empty, or use DB.Query", k.Name, q.Kind)
 	}
 	q.Kind = k.Name
-	return Find(ctx, db, q, func(_, id string, seq, pos uint64, env *record.Envelope) (savepoint.AnyRecord, error) {
+	return Search(ctx, db, q, func(_, id string, seq, pos uint64, env *record.Envelope) (savepoint.AnyRecord, error) {
 		rec, err := (&core.Upcaster{Kind: k, ID: id}).Record(seq, pos, env)
 		return rec, db.RecordError(ctx, k, id, err)
 	})
 }
 
-func Find(ctx context.Context, db *core.DB, q *Query, decode recordDecoder) (savepoint.Page[savepoint.AnyRecord], error) {
+func Search(ctx context.Context, db *core.DB, q *Query, decode recordDecoder) (savepoint.Page[savepoint.AnyRecord], error) {
 	c := pageCollector{db: db, q: q, decode: decode}
 	if err := c.collect(ctx); err != nil {
 		return savepoint.Page[savepoint.AnyRecord]{}, savepoint.Outwardf("query: %w", err)
@@ -85,7 +85,7 @@ func (c *pageCollector) collect(ctx context.Context) error {
 	c.low, c.high = math.MinInt64, math.MaxInt64
 	if !q.Since.IsZero() {
 		c.low = core.Micros(q.Since)
-		if core.Stored(c.low).Before(q.Since) && c.low < math.MaxInt64 { // Record times have microsecond resolution.
+		if core.TimeOf(c.low).Before(q.Since) && c.low < math.MaxInt64 { // Record times have microsecond resolution.
 			c.low++
 		}
 	}
@@ -108,7 +108,7 @@ func (c *pageCollector) collect(ctx context.Context) error {
 // single machine.
 func (c *pageCollector) queryEngine(ctx context.Context) error {
 	q := c.q
-	e, ok := contract.As[engine.Querier](c.db.Eng)
+	e, ok := contract.As[engine.Querier](c.db.Engine)
 	if !ok {
 		return fmt.Errorf("%w: the engine does not support queries", savepoint.ErrUnsupported)
 	}
@@ -151,12 +151,12 @@ var maxQueryBatch = threshold.New("savepoint.maxQueryBatch", 4096, 1)
 // not know the kind.
 func kindNumber(ctx context.Context, db *core.DB, name string) (uint32, error) {
 	if k := db.Kinds.Find(name); k != nil {
-		if !db.Opt.ReadOnly {
+		if !db.Options.ReadOnly {
 			return k.Number, nil
 		}
-		name = k.Stored // Register could only guess the number of a kind that had never been registered.
+		name = k.StoredName // Register could only guess the number of a kind that had never been registered.
 	}
-	n, _, err := kindnote.Read(ctx, db.Eng, name)
+	n, _, err := kindnote.Read(ctx, db.Engine, name)
 	if err != nil {
 		return 0, fmt.Errorf("kind %.60q: %w", name, err)
 	}

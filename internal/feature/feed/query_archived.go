@@ -15,9 +15,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// FindWithArchived implements bridge.Inspection.QueryWithArchived. It starts again if the log is
+// SearchWithArchived implements bridge.Inspection.QueryWithArchived. It starts again if the log is
 // rewritten, because records that move between the file and the archive could be missed in both.
-func FindWithArchived(ctx context.Context, db *core.DB, q Query) (page savepoint.Page[savepoint.AnyRecord], err error) {
+func SearchWithArchived(ctx context.Context, db *core.DB, q Query) (page savepoint.Page[savepoint.AnyRecord], err error) {
 	log := db.LogOf(db.Kinds.FindOrStub(q.Kind), q.ID)
 	q.Kind = log.Kind.Name // The caller may have listed the machine under a former name of its kind.
 	q.Limit = math.MaxInt32
@@ -81,7 +81,7 @@ func (c *pageCollector) prependArchived(ctx context.Context, log core.StoredLog,
 // none, and base does not say that there must be one.
 func checkedSegment(ctx context.Context, db *core.DB, log core.StoredLog, base *record.Snapshot, gaps record.Gaps) (*archive.Segment, error) {
 	optional := base.Removed != record.Archived
-	if db.Opt.Archive == nil {
+	if db.Options.Archive == nil {
 		if optional {
 			return nil, nil
 		}

@@ -31,7 +31,7 @@ type replicaSource struct {
 	// holds mu for writing, and takes the original, which leaves both state and encoded nil.
 	mu      sync.RWMutex
 	state   any          // a *State[S] that no application code can reach; or nil
-	encoded []byte       // in place of state; see machine.copyLatest
+	encoded []byte       // in place of state; see machine.CopyLatest
 	decode  sync.Once    // sets state from encoded
 	copies  atomic.Int64 // calls of copy so far
 
@@ -40,7 +40,7 @@ type replicaSource struct {
 
 // latestForView returns what watchers need of a locked machine, except for the head.
 func latestForView(db *core.DB, m *core.Machine, changes *bridge.Changes) (latest bridge.Latest, err error) {
-	s := &replicaSource{db: db, kind: m.Kind, id: m.ID, seq: m.Seq, digest: m.H.Digest, origin: m.Origin}
+	s := &replicaSource{db: db, kind: m.Kind, id: m.ID, seq: m.Seq, digest: m.Head.Digest, origin: m.Origin}
 	latest.Digest, latest.Origin = s.digest, s.origin
 	if changes != nil && m.Kind.ReplaysExactly() {
 		latest.Advance = s.advance

@@ -18,8 +18,8 @@ func TestReplica_LastWatcherTakesTheOriginal(t *testing.T) {
 		Given: reflect.ValueOf(struct{ Events map[string]any }{}),
 		State: reflect.TypeFor[[]int](),
 		Funcs: core.KindFuncs{
-			Fresh: func() any { return new([]int) },
-			Value: func(st any) any { return st },
+			NewState: func() any { return new([]int) },
+			ValueOf:  func(st any) any { return st },
 		},
 	})
 	require.Empty(t, problems)

@@ -35,7 +35,7 @@ func StatesForView(ctx context.Context, db *core.DB, k *core.Kind, id string, p 
 	return nil
 }
 
-// rebuiltInLife is like rebuiltAt, but never returns a state of a deleted game. A point before the
+// rebuiltInLife is like RebuiltAt, but never returns a state of a deleted game. A point before the
 // start of a fork, or before the ID was used again, stands for the start of the current life.
 func rebuiltInLife(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (savepoint.Head, *core.RebuiltState, error) {
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
@@ -122,13 +122,13 @@ func (w *writeEnds) hold(head *savepoint.Head, st any) (err error) {
 
 // before is called before a record is applied.
 func (w *writeEnds) before(e *core.LogEntry) error {
-	if e.Env.BeginsWrite(w.log.Updated) {
+	if e.Envelope.BeginsWrite(w.log.Updated) {
 		if err := w.release(); err != nil {
 			return err
 		}
 	}
-	w.log.Updated = e.Env.Time
-	w.log.FollowLife(&e.Env)
+	w.log.Updated = e.Envelope.Time
+	w.log.FollowLife(&e.Envelope)
 	if !w.log.Deleted && w.log.Life != w.life {
 		return savepoint.ErrDeleted
 	}

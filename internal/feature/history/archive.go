@@ -44,7 +44,7 @@ const RestoreItems = 4
 // FitsRestore is like fits, for a write that restores records. An engine that stores them in blocks
 // accepts more than Limits.MaxItems, and has a method that checks such a write.
 func FitsRestore(db *core.DB, w *engine.Write) error {
-	if e, ok := contract.As[interface{ CheckLimits(*engine.Step) error }](db.Eng); ok {
+	if e, ok := contract.As[interface{ CheckLimits(*engine.Step) error }](db.Engine); ok {
 		return e.CheckLimits(&engine.Step{Writes: []engine.Write{*w}})
 	}
 	return db.Fits(w, core.BytesOf(w))
@@ -54,7 +54,7 @@ func FitsRestore(db *core.DB, w *engine.Write) error {
 func Unarchive(ctx context.Context, db *core.DB, k *core.Kind, id string) (*report.Compact, error) {
 	start := time.Now()
 	rep := &report.Compact{Kind: k.Name, ID: id}
-	u := Unarchiver{DB: db, Kind: k, ID: id, Rep: rep}
+	u := Unarchiver{DB: db, Kind: k, ID: id, Report: rep}
 	err := u.Run(ctx)
 	rep.Took = time.Since(start)
 	if err != nil {
@@ -65,10 +65,10 @@ func Unarchive(ctx context.Context, db *core.DB, k *core.Kind, id string) (*repo
 
 // An Unarchiver restores the archived segments of one machine.
 type Unarchiver struct {
-	DB   *core.DB
-	Kind *core.Kind
-	ID   string
-	Rep  *report.Compact // counts what has been restored
+	DB     *core.DB
+	Kind   *core.Kind
+	ID     string
+	Report *report.Compact // counts what has been restored
 }
 
 // Run restores segments until the archive has no older one.
@@ -80,7 +80,7 @@ func (u *Unarchiver) Run(ctx context.Context) error {
 	if err := db.Writable(); err != nil {
 		return err
 	}
-	if db.Opt.Archive == nil {
+	if db.Options.Archive == nil {
 		return fmt.Errorf("%w: set Options.Archive", savepoint.ErrUnsupported)
 	}
 	db.Retainer.Spare(u.Kind.KeyOf(u.ID))
@@ -103,18 +103,18 @@ func (u *Unarchiver) next(ctx context.Context) (bool, error) {
 		return false, log.Explain(ctx, seen, err)
 	}
 	s, err := u.Get(ctx, base)
-	if err = log.Explain(ctx, seen, err); errors.Is(err, savepoint.ErrNotFound) && u.Rep.Segments > 0 {
+	if err = log.Explain(ctx, seen, err); errors.Is(err, savepoint.ErrNotFound) && u.Report.Segments > 0 {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	if feed, ok := contract.As[engine.Feeder](u.DB.Eng); ok {
+	if feed, ok := contract.As[engine.Feeder](u.DB.Engine); ok {
 		if err := u.DB.Projections.ReportPassed(ctx, feed, u.Kind.Name, u.ID, s.Records); err != nil {
 			return false, err
 		}
 	}
-	if u.Rep.Segments == 0 { // The segments stay in the archive.
+	if u.Report.Segments == 0 { // The segments stay in the archive.
 		if err := RememberArchived(ctx, u.DB, u.Kind, u.ID); err != nil {
 			return false, err
 		}
@@ -122,7 +122,7 @@ func (u *Unarchiver) next(ctx context.Context) (bool, error) {
 	return true, u.putBack(ctx, seen, base, s)
 }
 
-// Base returns the current logVersion of the machine and the snapshot with which its log starts.
+// Base returns the current LogVersion of the machine and the snapshot with which its log starts.
 // The snapshot is nil if the log is complete, that is, if it starts with record 1.
 func (u *Unarchiver) Base(ctx context.Context) (seen core.LogVersion, base *record.Snapshot, err error) {
 	db := u.DB
@@ -135,7 +135,7 @@ func (u *Unarchiver) Base(ctx context.Context) (seen core.LogVersion, base *reco
 		return seen, nil, err
 	}
 	seen = core.VersionOf(&head, &h)
-	u.Rep.Base = h.Base
+	u.Report.Base = h.Base
 	if h.Base == 0 {
 		return seen, nil, nil
 	}
@@ -152,7 +152,7 @@ func (u *Unarchiver) Get(ctx context.Context, base *record.Snapshot) (s *archive
 			err = u.DB.OpenSegment(ctx, s)
 		}
 	}()
-	s, err = u.DB.Opt.Archive.Get(ctx, u.Kind.Stored, u.ID, base.Seq, fmt.Sprintf("%x", base.Digest))
+	s, err = u.DB.Options.Archive.Get(ctx, u.Kind.StoredName, u.ID, base.Seq, fmt.Sprintf("%x", base.Digest))
 	switch {
 	case errors.Is(err, archive.ErrNotFound):
 		err = fmt.Errorf("%w: %w", savepoint.ErrNotFound, err)
@@ -200,10 +200,10 @@ func (u *Unarchiver) putBack(ctx context.Context, seen core.LogVersion, base *re
 		return u.DB.PushHead(m, &h, w, ack), nil
 	}
 	return u.DB.Rewrite(ctx, u.Kind.At(u.ID), core.Rewriting{Queue: queue, Durable: func(*core.Machine) {
-		u.Rep.Base = s.After
-		u.Rep.Segments++
-		u.Rep.Records += len(s.Records)
-		u.Rep.Bytes += size
+		u.Report.Base = s.After
+		u.Report.Segments++
+		u.Report.Records += len(s.Records)
+		u.Report.Bytes += size
 	}})
 }
 
@@ -214,7 +214,7 @@ func CheckSegment(ctx context.Context, log core.StoredLog, s *archive.Segment, b
 	if err := before.Parse(s.Base, log.Key); err != nil {
 		return err
 	}
-	requested := s.Kind == log.Kind.Stored && s.ID == log.ID && s.To == base.Seq
+	requested := s.Kind == log.Kind.StoredName && s.ID == log.ID && s.To == base.Seq
 	consistent := before.Seq == s.After && s.After < s.To
 	if !requested || !consistent {
 		return fmt.Errorf("the archive returned the wrong segment, or an inconsistent one: segment %d to %d of %s %q, whose starting snapshot is at record %d", s.After, s.To, s.Kind, s.ID, before.Seq)

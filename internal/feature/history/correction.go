@@ -51,15 +51,15 @@ type Correction struct {
 	Stale bool
 	// Uncorrected lists the repairs on which the replay's state depends, and that may have kept a
 	// mistake. uncorrectedAt holds that list for the entries of states.
-	Uncorrected   []uncorrectedRepair
-	uncorrectedAt map[uint64][]uncorrectedRepair
+	Uncorrected   []UncorrectedRepair
+	uncorrectedAt map[uint64][]UncorrectedRepair
 	repairs       []replayedRepair // oldest first
 	// trusted supplies the stored states after nondeterministic events, which a replay cannot
 	// reproduce. If it is nil, those events are applied again like any others.
 	trusted *core.Outcomes
 }
 
-// A handedState is an olderBranch whose state is encoded.
+// A handedState is an OlderBranch whose state is encoded.
 type handedState struct {
 	enc   []byte
 	newer uint64
@@ -93,7 +93,7 @@ func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.
 	}
 	st, err := k.Decode(c.States[s.Seq])
 	if err == nil {
-		s.St = st
+		s.State = st
 	}
 	return err
 }
@@ -103,7 +103,7 @@ func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.
 // better than none: an operator may have no other state to go back to.
 func CorrectIfPossible(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) error {
 	err := correct(ctx, db, k, id, s)
-	if !core.Unreadable(err) && !errors.Is(err, savepoint.ErrCompacted) {
+	if !core.IsUnreadable(err) && !errors.Is(err, savepoint.ErrCompacted) {
 		return err
 	}
 	db.Log.Warn("an earlier state of a machine cannot be recomputed from the log, so it is used as it was stored: it may still contain mistakes that a later Store.Rebuild corrected", "kind", k.Name, "id", id, "seq", s.Seq, "error", err)
@@ -132,7 +132,7 @@ func (c *Correction) ReadLog(ctx context.Context, log core.StoredLog) error {
 		switch {
 		case s.Seq == h.Base:
 			c.base, found = s, true
-		case s.Seq < h.Base || s.Version != c.Kind.Packed:
+		case s.Seq < h.Base || s.Version != c.Kind.PackedVersion:
 			c.older[s.Seq] = &s
 		case len(s.Tags) > 0 || s.RollbackLabel() != "":
 			c.Tagged = append(c.Tagged, s)
@@ -183,7 +183,7 @@ func (c *Correction) next(ctx context.Context, e *machinelog.Entry) error {
 	omitted := c.omitted
 	c.omitted = nil
 	if converts && env.Version < c.version && env.Newer == nil {
-		c.omitted = append(omitted, c.Replay.St)
+		c.omitted = append(omitted, c.Replay.State)
 	}
 	switch rep, restored := RestoredBy(e); {
 	case c.Kind.Patched != nil: // Later patches fit only the state as it was stored.
@@ -195,7 +195,7 @@ func (c *Correction) next(ctx context.Context, e *machinelog.Entry) error {
 		c.Replay.ContinueAs(env.Version)
 		for _, st := range omitted {
 			if !c.differs(st, e.Seq, env.Version, env.Payload) { // The upgrade has continued from it.
-				c.Replay.St = st
+				c.Replay.State = st
 			}
 		}
 	case converts && !c.Kind.Upcasts(env.Version): // It hands the machine back, or stores the loss of fields.
@@ -214,7 +214,7 @@ func (c *Correction) next(ctx context.Context, e *machinelog.Entry) error {
 		c.Uncorrected = c.uncorrectedAt[rep.Seq]
 		err := c.Replay.Begin(e.Seq, c.keptFor(env.Version, rep.Seq))
 		if err == nil && c.Kind.Resume != nil && rep.Paused > 0 {
-			err = c.Kind.Resume(c.Kind.Value(c.Replay.St), rep.Paused)
+			err = c.Kind.Resume(c.Kind.Value(c.Replay.State), rep.Paused)
 		}
 		if err == nil && env.State.Shape == c.lacking {
 			err = c.dropLacked(env)
@@ -241,7 +241,7 @@ func (c *Correction) next(ctx context.Context, e *machinelog.Entry) error {
 func (c *Correction) dropLacked(e *record.Envelope) (err error) {
 	c.Replay.ContinueAs(e.Version)
 	if !e.HandsBack() {
-		c.Replay.St, err = c.Kind.Narrowed(c.Replay.St, e.State.Shape)
+		c.Replay.State, err = c.Kind.Narrowed(c.Replay.State, e.State.Shape)
 	}
 	return err
 }
@@ -251,17 +251,17 @@ func (c *Correction) nextRollback(e *machinelog.Entry) error {
 	n := e.Record.Newer
 	c.Replay.ContinueAs(n.Version)
 	c.compare(e.Seq, n.Version, n.State)
-	corrected := c.Replay.St
+	corrected := c.Replay.State
 	err := c.Replay.Next(e)
 	if c.Replay.Converted != nil {
-		c.Replay.St = corrected
+		c.Replay.State = corrected
 	}
 	return err
 }
 
 // compare sets c.stale if a stored state differs from the replay's current state.
 func (c *Correction) compare(seq, version uint64, state []byte) {
-	c.Stale = c.Stale || c.differs(cmp.Or(c.Replay.Converted, c.Replay.St), seq, version, state)
+	c.Stale = c.Stale || c.differs(cmp.Or(c.Replay.Converted, c.Replay.State), seq, version, state)
 }
 
 // differs reports whether a stored state differs from st. It ignores a stored state that cannot be
@@ -271,7 +271,7 @@ func (c *Correction) differs(st any, seq, version uint64, state []byte) bool {
 	if c.Kind.Patched != nil || stored.Start(&record.Snapshot{Seq: seq, Version: version, State: state}) != nil {
 		return false
 	}
-	a, b := c.Kind.EncodeOrNil(stored.St), c.Kind.EncodeOrNil(st)
+	a, b := c.Kind.EncodeOrNil(stored.State), c.Kind.EncodeOrNil(st)
 	return a != nil && b != nil && len(compare.Encoded(c.Kind, a, b)) > 0
 }
 
@@ -281,10 +281,10 @@ func (c *Correction) keep(seq uint64) error {
 	if _, needed := c.States[seq]; !needed {
 		return nil
 	}
-	enc, err := c.Kind.Encode(c.Kind.Value(c.Replay.St))
+	enc, err := c.Kind.Encode(c.Kind.Value(c.Replay.State))
 	c.States[seq] = enc
 	if c.uncorrectedAt == nil {
-		c.uncorrectedAt = map[uint64][]uncorrectedRepair{}
+		c.uncorrectedAt = map[uint64][]UncorrectedRepair{}
 	}
 	c.uncorrectedAt[seq] = c.Uncorrected
 	if err != nil || c.Replay.Converted == nil {

@@ -15,8 +15,8 @@ import (
 
 // This file repeats the records of the command set during a correction.
 
-// An uncorrectedRepair is a record of the command set that may keep mistakes of the earlier code.
-type uncorrectedRepair struct {
+// An UncorrectedRepair is a record of the command set that may keep mistakes of the earlier code.
+type UncorrectedRepair struct {
 	Seq  uint64
 	path string // of the doubtful value; "" if the entire state had to be used as it was stored
 	Why  error
@@ -34,11 +34,11 @@ type replayedRepair struct {
 func (c *Correction) nextRepair(e *machinelog.Entry) error {
 	k, env := c.Kind, e.Record
 	c.Replay.ContinueAs(0)
-	corrected := c.Replay.St
+	corrected := c.Replay.State
 	if err := c.Replay.Next(e); err != nil {
 		return err
 	}
-	stored, err := k.Encode(k.Value(c.Replay.St))
+	stored, err := k.Encode(k.Value(c.Replay.State))
 	if err != nil {
 		return err
 	}
@@ -65,15 +65,15 @@ func (c *Correction) nextRepair(e *machinelog.Entry) error {
 	case why == nil:
 		corrected, why = k.Decode(state)
 		if why == nil {
-			why = k.Valid(k.Value(corrected))
+			why = k.Validate(k.Value(corrected))
 		}
 	}
 	if why != nil {
-		c.Uncorrected = append(slices.Clip(c.Uncorrected), uncorrectedRepair{Seq: e.Seq, Why: why})
+		c.Uncorrected = append(slices.Clip(c.Uncorrected), UncorrectedRepair{Seq: e.Seq, Why: why})
 		return nil
 	}
 	c.listUndos(repeated)
-	c.Replay.St, c.Stale = corrected, true
+	c.Replay.State, c.Stale = corrected, true
 	return nil
 }
 
@@ -86,12 +86,12 @@ func (c *Correction) listUndos(r replayedRepair) {
 		if bytes.Equal(was, now) {
 			continue
 		}
-		c.Uncorrected = slices.DeleteFunc(slices.Clone(c.Uncorrected), func(u uncorrectedRepair) bool {
+		c.Uncorrected = slices.DeleteFunc(slices.Clone(c.Uncorrected), func(u UncorrectedRepair) bool {
 			return u.path != "" && covers(path, u.path)
 		})
 		if seq, value := c.unrepaired(path, was); seq != 0 && !bytes.Equal(value, now) {
 			why := fmt.Errorf("%s: it may undo the repair in record %d, and so restore a mistake: without these repairs, the value would be different", path, seq)
-			c.Uncorrected = append(c.Uncorrected, uncorrectedRepair{r.seq, path, why})
+			c.Uncorrected = append(c.Uncorrected, UncorrectedRepair{r.seq, path, why})
 		}
 	}
 	c.repairs = append(c.repairs, r)

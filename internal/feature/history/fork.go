@@ -26,13 +26,13 @@ func Fork(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, ne
 	if r.Head.Deleted {
 		return savepoint.Head{}, ErrDeletedAtPoint
 	}
-	if err := k.CheckSaved(r.St); err != nil {
+	if err := k.CheckSaved(r.State); err != nil {
 		return savepoint.Head{}, err
 	}
 	if err := CorrectIfPossible(ctx, db, k, id, r); err != nil {
 		return savepoint.Head{}, err
 	}
-	if r.Head.Phase, err = db.PhaseOfRebuilt(k, id, &r.St); err != nil { // The stored phase may be another version's.
+	if r.Head.Phase, err = db.PhaseOfRebuilt(k, id, &r.State); err != nil { // The stored phase may be another version's.
 		return savepoint.Head{}, err
 	}
 	saved, err := savedRevision(ctx, db, k, id, r.Seq)
@@ -55,7 +55,7 @@ func Fork(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, ne
 // startFork initializes the draft's new machine from r, a state of machine id. saved reports
 // whether the record at r saved a revision.
 func startFork(ctx context.Context, d *core.Draft, id string, r *core.RebuiltState, saved bool, origins record.Origins) error {
-	m := d.M
+	m := d.Machine
 	if m.Seq > 0 {
 		return &savepoint.ConflictError{Kind: m.Kind.Name, ID: m.ID, Want: 0, Have: m.Seq}
 	}
@@ -63,7 +63,7 @@ func startFork(ctx context.Context, d *core.Draft, id string, r *core.RebuiltSta
 	if err != nil {
 		return err
 	}
-	base := record.Head{Phase: r.Head.Phase, Version: m.Kind.Packed, Created: d.Now, Updated: d.Now, Base: r.Seq, Origins: origins,
+	base := record.Head{Phase: r.Head.Phase, Version: m.Kind.PackedVersion, Created: d.Now, Updated: d.Now, Base: r.Seq, Origins: origins,
 		Revision: r.Head.Revision, RevisionName: r.Head.RevisionName}
 	if resumed.Postponed != 0 { // RevertTo can return to the base, so the base must keep the timer's postponement.
 		base.Timing = record.Timing{Resumed: d.Now, Postponed: resumed.Postponed}
@@ -71,7 +71,7 @@ func startFork(ctx context.Context, d *core.Draft, id string, r *core.RebuiltSta
 	d.StartLogAt(base)
 	if savepoint.KeepsEvents(m.Kind.Strategy) {
 		d.BeginLog()
-		s := core.NewSnapshot(m, r.Seq, d.H.Version, &d.H, resumed.Enc)
+		s := core.NewSnapshot(m, r.Seq, d.Head.Version, &d.Head, resumed.Encoded)
 		s.Time = d.Now
 		s.Reason = record.Forked
 		s.Pinned = true

@@ -66,7 +66,7 @@ func At(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point) (sav
 	if err != nil {
 		return h, nil, err
 	}
-	return h, r.St, nil
+	return h, r.State, nil
 }
 
 var ErrDeletedAtPoint = fmt.Errorf("%w: the machine was deleted at or before the requested point", savepoint.ErrDeleted)
@@ -80,7 +80,7 @@ func RebuiltAt(ctx context.Context, db *core.DB, k *core.Kind, id string, p Poin
 		return h, nil, err
 	}
 	h = core.PublicHead(k, id, r.Seq, &r.Head)
-	db.RenamePhase(k, &h, &r.St)
+	db.RenamePhase(k, &h, &r.State)
 	h.Pos = r.Pos
 	if h.Pos == 0 && r.Seq > 0 { // A snapshot does not store its position.
 		env, pos, err := db.LogOf(k, id).Record(ctx, r.Seq)
@@ -90,7 +90,7 @@ func RebuiltAt(ctx context.Context, db *core.DB, k *core.Kind, id string, p Poin
 		// An import gives a snapshot the phase of its record, which a newer version may have named.
 		h.Pos = pos
 		if pos > 0 && env.Reason == record.Migrated && !h.Upcast && !h.Deleted {
-			if phase, err := db.PhaseOfRebuilt(k, id, &r.St); err == nil {
+			if phase, err := db.PhaseOfRebuilt(k, id, &r.State); err == nil {
 				h.Phase = phase
 			}
 		}
@@ -125,7 +125,7 @@ func RebuildAt(ctx context.Context, db *core.DB, k *core.Kind, id string, p Poin
 	return state, best, tried, err
 }
 
-// rebuild finds the point and rebuilds the state there. It returns errRewritten if the log was
+// rebuild finds the point and rebuilds the state there. It returns ErrRewritten if the log was
 // rewritten between those two steps, for example by a compaction.
 func (r *pointReader) rebuild(ctx context.Context, limit int) (state, best *core.RebuiltState, tried []report.Attempt, err error) {
 	seq, err := r.resolve(ctx)
@@ -222,7 +222,7 @@ func (r *pointReader) loadHead(ctx context.Context) error {
 func (r *pointReader) seqAtTime(ctx context.Context) (uint64, error) {
 	// Records after the base count even if the kind has changed to SnapshotOnly since. The strategy
 	// of a kind that is not registered is unknown.
-	if r.head.Base == r.top && (!savepoint.KeepsEvents(r.Kind.Strategy) || r.Kind.Fresh == nil) {
+	if r.head.Base == r.top && (!savepoint.KeepsEvents(r.Kind.Strategy) || r.Kind.NewState == nil) {
 		return r.snapshotAtTime(ctx)
 	}
 	limit := core.Micros(r.point.At)
@@ -341,7 +341,7 @@ func (r *pointReader) checkSnapshot(ctx context.Context) error {
 // beforeFailure returns the seq before the first record that prevents the latest state from being
 // rebuilt.
 func (r *pointReader) beforeFailure(ctx context.Context) (uint64, error) {
-	if r.Kind.Fresh == nil {
+	if r.Kind.NewState == nil {
 		return 0, notRegistered(r.Kind)
 	}
 	furthest, err := r.db.RebuildFromFile(ctx, r.Kind, r.ID)
@@ -355,7 +355,7 @@ func (r *pointReader) beforeFailure(ctx context.Context) (uint64, error) {
 	if core.IsOutage(why) {
 		return 0, why
 	}
-	if why != nil || best == nil || best.St == nil {
+	if why != nil || best == nil || best.State == nil {
 		return 0, errors.Join(err, why)
 	}
 	return best.Seq, nil
@@ -404,7 +404,7 @@ func (p Point) isRevision(number uint64, name string) bool {
 // notKept returns the error for a point that could not be rebuilt because the data it needs was
 // removed deliberately. It returns nil if err is nil or has another cause.
 func (r *pointReader) notKept(ctx context.Context, seq uint64, err error) error {
-	if err == nil || !core.Rebuildable(err) {
+	if err == nil || !core.IsRebuildable(err) {
 		return nil
 	}
 	// The base may have moved since the point was resolved.
@@ -439,7 +439,7 @@ func (r *pointReader) inGap(g record.Gap) error {
 func Revisions(ctx context.Context, db *core.DB, k *core.Kind, id string, yield func(savepoint.Head, error) bool) {
 	log := db.PagesOf(k, id, core.EventRange{})
 	give := func(e *core.LogEntry) error {
-		return core.StopUnless((e.Gap == nil && e.Env.Revision == 0) || yield(revisionHead(log, e)))
+		return core.StopUnless((e.Gap == nil && e.Envelope.Revision == 0) || yield(revisionHead(log, e)))
 	}
 	log.Check = func(error) error { // once, for the revision at the base
 		log.Check = nil
@@ -450,7 +450,7 @@ func Revisions(ctx context.Context, db *core.DB, k *core.Kind, id string, yield 
 		if err != nil || base == nil || !base.Saved {
 			return nil
 		}
-		return give(&core.LogEntry{Seq: base.Seq, Env: record.Envelope{Time: base.Updated, Version: base.Version,
+		return give(&core.LogEntry{Seq: base.Seq, Envelope: record.Envelope{Time: base.Updated, Version: base.Version,
 			To: base.Phase, Revision: base.Revision, RevisionName: base.RevisionName}})
 	}
 	_, err := db.AwaitDurable(ctx, k, id)
@@ -468,8 +468,8 @@ func revisionHead(log *core.LogPages, e *core.LogEntry) (savepoint.Head, error) 
 	if e.Gap != nil {
 		return savepoint.Head{Kind: log.Kind.Name, ID: log.ID, Seq: e.Gap.From}, e.Gap
 	}
-	h := core.PublicHead(log.Kind, log.ID, e.Seq, &record.Head{Phase: e.Env.To, Version: e.Env.Version, Created: log.ParsedHead.Created,
-		Updated: e.Env.Time, Revision: e.Env.Revision, RevisionName: e.Env.RevisionName})
+	h := core.PublicHead(log.Kind, log.ID, e.Seq, &record.Head{Phase: e.Envelope.To, Version: e.Envelope.Version, Created: log.ParsedHead.Created,
+		Updated: e.Envelope.Time, Revision: e.Envelope.Revision, RevisionName: e.Envelope.RevisionName})
 	h.Pos = e.Pos
 	return h, nil
 }
@@ -502,8 +502,8 @@ func ReadStates(ctx context.Context, db *core.DB, kind, id string, p Point, yiel
 // If asked is not nil, it is filled in before each call of yield.
 func States(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, asked *bridge.Stored, yield func(savepoint.State[savepoint.Doc], error) bool) (deleted savepoint.Head, err error) {
 	shape := ""
-	if k.Fresh != nil {
-		shape = kindnote.ShapeOf(k.State)
+	if k.NewState != nil {
+		shape = kindnote.ShapeOf(k.StateType)
 	}
 	give := func(head *savepoint.Head, enc []byte) error {
 		enc = k.WithoutOrigin(enc)
@@ -522,8 +522,8 @@ func States(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, 
 		}
 		return nil
 	}
-	if k.Fresh == nil {
-		if server, ok := contract.As[statesServer](db.Eng); ok {
+	if k.NewState == nil {
+		if server, ok := contract.As[statesServer](db.Engine); ok {
 			if head, err := statesOfServer(ctx, db, server, k, id, p, give); !errors.Is(err, savepoint.ErrUnsupported) { // An older server does not support it.
 				return head, err
 			}
@@ -551,7 +551,7 @@ func States(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, 
 
 // endAtDeletion returns an error for a record that deletes its machine.
 func endAtDeletion(e *core.LogEntry) error {
-	if e.Env.Name == record.Deleted {
+	if e.Envelope.Name == record.Deleted {
 		return fmt.Errorf("%w: record %d deleted the machine", savepoint.ErrDeleted, e.Seq)
 	}
 	return nil
@@ -577,7 +577,7 @@ func copier(k *core.Kind, value any, enc []byte) (reflect.Type, func() (any, err
 // the log is rewritten concurrently, for example by a redaction, it continues with the states that
 // the new log produces. It calls before with each record that it is about to apply.
 func StatesFrom(ctx context.Context, db *core.DB, k *core.Kind, head savepoint.Head, from *core.RebuiltState, before func(*core.LogEntry) error, give func(*savepoint.Head, any) error) error {
-	if err := give(&head, from.St); err != nil {
+	if err := give(&head, from.State); err != nil {
 		return err
 	}
 	number := from.Stored.Number
@@ -600,7 +600,7 @@ func StatesFrom(ctx context.Context, db *core.DB, k *core.Kind, head savepoint.H
 func statesAfter(ctx context.Context, db *core.DB, k *core.Kind, head *savepoint.Head, from *core.RebuiltState, before func(*core.LogEntry) error, give func(*savepoint.Head, any) error) error {
 	r := from.Continue(k, head.ID)
 	stored := db.LogOf(k, head.ID).Outcomes()
-	var checked playedSpan
+	var checked PlayedSpan
 	log := db.PagesOf(k, head.ID, core.EventRange{After: head.Seq})
 	log.Check = func(err error) error {
 		switch {
@@ -622,18 +622,18 @@ func statesAfter(ctx context.Context, db *core.DB, k *core.Kind, head *savepoint
 		if err := before(e); err != nil {
 			return err
 		}
-		if e.Seq > checked.Until && isEvent(&e.Env) && k.Patched == nil && !playedHere(db, k, e.Pos, e.Env.Version) {
+		if e.Seq > checked.Until && isEvent(&e.Envelope) && k.Patched == nil && !playedHere(db, k, e.Pos, e.Envelope.Version) {
 			if checked, err = CheckPlayed(ctx, db, k, head.ID, e.Seq, from.Version()); err != nil {
 				return err
 			}
 		}
-		if copied := record.StateTailEnd(e.Env.Payload); e.Env.Name == record.Replaced && copied > 0 && k.Patched == nil { // See checkPast.
+		if copied := record.StateTailEnd(e.Envelope.Payload); e.Envelope.Name == record.Replaced && copied > 0 && k.Patched == nil { // See CheckPast.
 			if _, err = CheckPlayed(ctx, db, k, head.ID, copied, from.Version()); err != nil {
 				return err
 			}
 		}
 		if end := checked.end; end == nil || end.Seq != e.Seq || r.Start(end) != nil {
-			err = stored.Apply(ctx, &r, e.Seq, &e.Env)
+			err = stored.Apply(ctx, &r, e.Seq, &e.Envelope)
 		}
 		if errors.As(err, new(core.ProgramFault)) {
 			return core.Corrupt(k, head.ID, "event", e.Seq, err)
@@ -641,26 +641,26 @@ func statesAfter(ctx context.Context, db *core.DB, k *core.Kind, head *savepoint
 			return err
 		}
 		advanceHead(head, k, e)
-		db.RenamePhase(k, head, &r.St)
-		return give(head, r.St)
+		db.RenamePhase(k, head, &r.State)
+		return give(head, r.State)
 	})
 }
 
 // advanceHead updates h to be the machine's head after the record e.
 func advanceHead(h *savepoint.Head, k *core.Kind, e *core.LogEntry) {
 	if h.Seq == 0 {
-		h.Created = core.Stored(e.Env.Time)
+		h.Created = core.TimeOf(e.Envelope.Time)
 	}
-	if e.Env.IsActivity() || h.Seq == 0 {
-		h.Updated = core.Stored(e.Env.Time)
+	if e.Envelope.IsActivity() || h.Seq == 0 {
+		h.Updated = core.TimeOf(e.Envelope.Time)
 	}
 	h.Seq = e.Seq
 	h.Pos = e.Pos
-	h.Phase = e.Env.To
-	h.Version = savepoint.UnpackVersion(e.Env.Version)
-	h.Upcast = k.Upcasts(e.Env.Version)
-	if e.Env.Revision > 0 {
-		h.Revision, h.RevisionName = e.Env.Revision, e.Env.RevisionName
+	h.Phase = e.Envelope.To
+	h.Version = savepoint.UnpackVersion(e.Envelope.Version)
+	h.Upcast = k.Upcasts(e.Envelope.Version)
+	if e.Envelope.Revision > 0 {
+		h.Revision, h.RevisionName = e.Envelope.Revision, e.Envelope.RevisionName
 	}
 }
 
@@ -746,15 +746,15 @@ func (r *storedReader) next(ctx context.Context, e *core.LogEntry) error {
 		}
 	}
 	switch {
-	case e.Gap == nil && e.Env.Name == record.Replaced && !record.IsStateTail(e.Env.Payload): // a StateTail cannot be read without Apply
-		r.enc = e.Env.Payload
+	case e.Gap == nil && e.Envelope.Name == record.Replaced && !record.IsStateTail(e.Envelope.Payload): // a StateTail cannot be read without Apply
+		r.enc = e.Envelope.Payload
 		r.lost = nil
 		r.head.Deleted = false
-	case e.Gap == nil && e.Env.Name == record.Deleted:
+	case e.Gap == nil && e.Envelope.Name == record.Deleted:
 		r.enc = encodedNil
 		r.lost = nil
 		r.head.Deleted = true
-	case e.Gap == nil && e.Env.Name == record.Marked && r.head.Seq == e.Seq-1 && r.lost == nil: // it changes nothing
+	case e.Gap == nil && e.Envelope.Name == record.Marked && r.head.Seq == e.Seq-1 && r.lost == nil: // it changes nothing
 	case r.given:
 		return r.snapshots(ctx, e.Seq)
 	default:

@@ -22,7 +22,7 @@ func LivesFrom(ctx context.Context, db *core.DB, k *core.Kind, id string, from u
 	return lives, err
 }
 
-// livesOf is one attempt of livesFrom.
+// livesOf is one attempt of LivesFrom.
 func livesOf(ctx context.Context, l core.StoredLog, from uint64) (bridge.Lives, error) {
 	top, h, err := l.ReadHead(ctx)
 	if err != nil {
@@ -50,7 +50,7 @@ func livesOf(ctx context.Context, l core.StoredLog, from uint64) (bridge.Lives, 
 	if err != nil {
 		return bridge.Lives{}, l.Explain(ctx, seen, core.WrapEngineError(l.Kind, l.ID, err))
 	}
-	lives := bridge.Lives{Created: core.Stored(h.Created), Base: h.Base, All: append(w.ended, w.current)}
+	lives := bridge.Lives{Created: core.TimeOf(h.Created), Base: h.Base, All: append(w.ended, w.current)}
 	if hidesLives {
 		lives.RemovedBefore = oldest
 	}
@@ -110,6 +110,6 @@ func SnapshotState(ctx context.Context, db *core.DB, k *core.Kind, id string, se
 		return nil, err
 	}
 	h := core.PublicHead(k, id, r.Seq, &r.Head)
-	k.SetHead(r.St, &h)
-	return r.St, nil
+	k.SetHead(r.State, &h)
+	return r.State, nil
 }

@@ -18,7 +18,7 @@ import (
 // A past state is usually computed by a replay, and so by today's rules. It is refused if anything
 // stored shows that the players saw another one.
 
-// reachPlayed is like reach, but returns errOtherRules for a state that is not what was played.
+// reachPlayed is like reach, but returns ErrOtherRules for a state that is not what was played.
 func reachPlayed(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point) (s *core.RebuiltState, err error) {
 	err = core.RetryRewritten(ctx, func() error {
 		if s, err = Reach(ctx, db, k, id, p); err != nil {
@@ -29,7 +29,7 @@ func reachPlayed(ctx context.Context, db *core.DB, k *core.Kind, id string, p Po
 	return s, err
 }
 
-// ExplainRejected adds errOtherRules to err, the failure of a replay up to a past point, if Apply
+// ExplainRejected adds ErrOtherRules to err, the failure of a replay up to a past point, if Apply
 // has rejected a move of other rules.
 func ExplainRejected(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, err error) error {
 	failed, ok := errors.AsType[*savepoint.ProgramError](err)
@@ -42,8 +42,8 @@ func ExplainRejected(ctx context.Context, db *core.DB, k *core.Kind, id string, 
 	return fmt.Errorf("%w: %w; %s", core.ErrOtherRules, err, errs.KeepOldRule)
 }
 
-// CheckPast returns errOtherRules if s is a past state that is not what was played. It returns
-// errRewritten if the log has changed since s was rebuilt.
+// CheckPast returns ErrOtherRules if s is a past state that is not what was played. It returns
+// ErrRewritten if the log has changed since s was rebuilt.
 func CheckPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) error {
 	if s.Seq == s.Stored.Seq { // Play continues from it, and the rebuild has reported any difference.
 		return nil
@@ -66,11 +66,11 @@ func CheckPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *cor
 // firstOfEarlierRun returns the first event that was applied to compute s, unless this process has
 // played them all.
 func firstOfEarlierRun(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) (*record.Envelope, error) {
-	if s.Applied == 0 || k.Patched != nil { // SnapshotOnly replays the records of an earlier strategy.
+	if s.FirstApplied == 0 || k.Patched != nil { // SnapshotOnly replays the records of an earlier strategy.
 		return nil, nil
 	}
-	env, pos, err := db.LogOf(k, id).Record(ctx, s.Applied)
-	if err != nil || (playedHere(db, k, pos, env.Version) && s.Head.Version == k.Packed) {
+	env, pos, err := db.LogOf(k, id).Record(ctx, s.FirstApplied)
+	if err != nil || (playedHere(db, k, pos, env.Version) && s.Head.Version == k.PackedVersion) {
 		return nil, core.WrapEngineError(k, id, err)
 	}
 	return &env, nil
@@ -89,33 +89,33 @@ func LogUnconfirmed(ctx context.Context, db *core.DB, k *core.Kind, id string, s
 	}
 }
 
-// A playedSpan is the result of checkPlayed. It holds for the records from the one in question up to
+// A PlayedSpan is the result of CheckPlayed. It holds for the records from the one in question up to
 // the next stored state.
-type playedSpan struct {
+type PlayedSpan struct {
 	Until     uint64           // the last record
 	end       *record.Snapshot // the state after that record, or nil
 	DiffersAt uint64           // the first record whose state differs, or 0
 	confirmed bool             // something stored at or after the record in question has matched
 }
 
-// CheckPlayed returns errOtherRules if a replay up to record seq does not give what the players saw.
+// CheckPlayed returns ErrOtherRules if a replay up to record seq does not give what the players saw.
 // It replays from the snapshot before seq to the next one, and compares the result with each stored
 // state and digest on the way. seen is the version of the log that the caller has read.
-func CheckPlayed(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64, seen core.LogVersion) (playedSpan, error) {
-	c := playedCheck{log: db.LogOf(k, id), seq: seq, playedSpan: playedSpan{Until: seq}}
+func CheckPlayed(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64, seen core.LogVersion) (PlayedSpan, error) {
+	c := playedCheck{log: db.LogOf(k, id), seq: seq, PlayedSpan: PlayedSpan{Until: seq}}
 	err := c.run(ctx, seen)
 	if !errors.Is(err, core.ErrOtherRules) {
 		err = core.WrapEngineError(k, id, err)
 	}
-	if err = c.log.Explain(ctx, seen, err); core.Damaged(err) { // Without the records there is no evidence.
+	if err = c.log.Explain(ctx, seen, err); core.IsDamaged(err) { // Without the records there is no evidence.
 		err = nil
 	}
-	return c.playedSpan, err
+	return c.PlayedSpan, err
 }
 
-// A playedCheck holds the state of one call of checkPlayed.
+// A playedCheck holds the state of one call of CheckPlayed.
 type playedCheck struct {
-	playedSpan
+	PlayedSpan
 	log  core.StoredLog
 	seq  uint64
 	head record.Head
@@ -204,8 +204,8 @@ func (c *playedCheck) replaySpan(ctx context.Context) error {
 		return nil
 	}
 	stored := k.Replay(log.ID)
-	if err == nil && c.end != nil && r.Applied > 0 && stored.Start(c.end) == nil {
-		c.compareStates(c.Until, r.St, stored.St, c.end.Shape)
+	if err == nil && c.end != nil && r.FirstApplied > 0 && stored.Start(c.end) == nil {
+		c.compareStates(c.Until, r.State, stored.State, c.end.Shape)
 	}
 	return err
 }
@@ -266,16 +266,16 @@ func (c *playedCheck) compareRecord(ctx context.Context, e *machinelog.Entry) {
 		}
 		switch {
 		case err != nil || (paused > 0 && k.Resume == nil):
-		case !k.ReadsShape(env.State.Shape) && sameInStoredFields(k, env.Payload, r.St, st): // See copiesFewerFields.
+		case !k.ReadsShape(env.State.Shape) && sameInStoredFields(k, env.Payload, r.State, st): // See copiesFewerFields.
 			c.note(source, core.SumEqual)
 		default:
-			c.compareStates(source, st, r.St, env.State.Shape)
+			c.compareStates(source, st, r.State, env.State.Shape)
 		}
-	case r.Applied > 0:
-		c.note(e.Seq, c.log.MatchSum(ctx, e.Seq, r.St, env.Version, c.sumAt(e)))
+	case r.FirstApplied > 0:
+		c.note(e.Seq, c.log.MatchSum(ctx, e.Seq, r.State, env.Version, c.sumAt(e)))
 	}
-	if _, needed := c.sources[e.Seq]; needed && r.Applied > 0 {
-		c.sources[e.Seq] = k.EncodeOrNil(r.St)
+	if _, needed := c.sources[e.Seq]; needed && r.FirstApplied > 0 {
+		c.sources[e.Seq] = k.EncodeOrNil(r.State)
 	}
 }
 
@@ -326,7 +326,7 @@ func (c *playedCheck) refuse(ctx context.Context) error {
 		return err
 	}
 	if later.Reason == record.Rebuilt && c.repeatsRebuild(ctx, last, &later) {
-		c.playedSpan = playedSpan{Until: last, confirmed: true}
+		c.PlayedSpan = PlayedSpan{Until: last, confirmed: true}
 		return nil
 	}
 	err = fmt.Errorf("%w: this release does not replay records %d to %d as they were played; %s", core.ErrOtherRules, c.from.Seq+1, c.Until, errs.KeepOldRule)
@@ -344,7 +344,7 @@ func (c *playedCheck) repeatsRebuild(ctx context.Context, seq uint64, rebuild *r
 	}
 	again := Correction{Kind: k, ID: c.log.ID, trusted: c.log.Outcomes()}
 	return again.ReadLog(ctx, c.log) == nil && again.ReplayTo(ctx, c.log, seq-1) == nil &&
-		!again.differs(again.Replay.St, seq, rebuild.Version, rebuild.Payload)
+		!again.differs(again.Replay.State, seq, rebuild.Version, rebuild.Payload)
 }
 
 // byNewerRules makes an error match ErrNewer without changing its text.
@@ -382,5 +382,5 @@ func CopiedFrom(seq uint64, env *record.Envelope) (source uint64, paused time.Du
 // playedHere reports whether this process has written the record with the given position and
 // version, so that the record follows its rules.
 func playedHere(db *core.DB, k *core.Kind, pos, version uint64) bool {
-	return pos > db.LastPos && version == k.Packed
+	return pos > db.PosAtOpen && version == k.PackedVersion
 }

@@ -22,21 +22,21 @@ func RevertTo(b *core.Borrowed, p Point) error {
 		return err
 	}
 	if err := revert(b.Ctx, b.Draft, p); err != nil {
-		return b.Fail(RevertError(b.Draft, p, err))
+		return b.Fail(revertError(b.Draft, p, err))
 	}
 	return nil
 }
 
-// RevertError describes why a draft cannot go back to a point.
-func RevertError(d *core.Draft, p Point, err error) error {
+// revertError describes why a draft cannot go back to a point.
+func revertError(d *core.Draft, p Point, err error) error {
 	err = fmt.Errorf("revert to %s: %w", p, err)
-	switch k := d.M.Kind; {
+	switch k := d.Machine.Kind; {
 	case nothingTo[p] == nil || !errors.Is(err, savepoint.ErrNoPoint) || !savepoint.KeepsEvents(k.Strategy):
 		return err
 	case errors.Is(err, core.ErrOtherRules):
-		return savepoint.Refusal(k.Name, d.M.ID, "", errRulesInTheWay, err)
+		return savepoint.Refusal(k.Name, d.Machine.ID, "", errRulesInTheWay, err)
 	default:
-		return savepoint.Refusal(k.Name, d.M.ID, "", nothingTo[p], err)
+		return savepoint.Refusal(k.Name, d.Machine.ID, "", nothingTo[p], err)
 	}
 }
 
@@ -49,8 +49,8 @@ var nothingTo = map[Point]error{BeforeLast(): errors.New("there is nothing to un
 // revert adds a record with the state that the machine had at a point.
 func revert(ctx context.Context, d *core.Draft, p Point) error {
 	start := time.Now()
-	m := d.M
-	k := d.M.Kind
+	m := d.Machine
+	k := d.Machine.Kind
 	s, seq, err := revertTarget(ctx, d, p)
 	if err == nil {
 		err = d.Migrate()
@@ -59,8 +59,8 @@ func revert(ctx context.Context, d *core.Draft, p Point) error {
 		return err
 	}
 	return AddRestored(ctx, d, s, &report.Recover{Kind: k.Name, ID: m.ID, To: p.StoredText(), Status: report.Restored, Source: s.Source, From: s.From,
-		Seq: seq, Time: core.Stored(s.Head.Updated), Head: m.Seq, Restored: d.Seq + 1, Replayed: s.Replayed,
-		Reason: d.Opt.Because, Took: time.Since(start)})
+		Seq: seq, Time: core.TimeOf(s.Head.Updated), Head: m.Seq, Restored: d.Seq + 1, Replayed: s.Replayed,
+		Reason: d.Options.Because, Took: time.Since(start)})
 }
 
 // revertTarget returns the state that RevertTo restores for p, and the seq of the record after
@@ -68,7 +68,7 @@ func revert(ctx context.Context, d *core.Draft, p Point) error {
 // added and that is not stored yet. The state is then read at a stored record that has the same
 // state.
 func revertTarget(ctx context.Context, d *core.Draft, p Point) (s *core.RebuiltState, seq uint64, err error) {
-	m, k := d.M, d.M.Kind
+	m, k := d.Machine, d.Machine.Kind
 	if m.Seq == 0 {
 		return nil, 0, core.NotFoundError(m)
 	}
@@ -94,32 +94,32 @@ func revertTarget(ctx context.Context, d *core.Draft, p Point) (s *core.RebuiltS
 	if err := correct(ctx, d.DB, k, m.ID, s); err != nil {
 		return nil, 0, err
 	}
-	return s, max(seq, s.Seq), k.CheckSaved(s.St)
+	return s, max(seq, s.Seq), k.CheckSaved(s.State)
 }
 
 // pointReaderOf returns a reader that also sees the draft's records.
 func pointReaderOf(d *core.Draft, p Point) *pointReader {
-	return &pointReader{db: d.DB, StoredLog: d.DB.LogOf(d.M.Kind, d.M.ID), point: p, draft: d}
+	return &pointReader{db: d.DB, StoredLog: d.DB.LogOf(d.Machine.Kind, d.Machine.ID), point: p, draft: d}
 }
 
 // stateAt returns the state of the draft's machine at a point. Under SnapshotOnly, the latest
 // writes by Store.Go may exist only in memory; the result is the same as if they had just been
 // stored.
 func stateAt(ctx context.Context, d *core.Draft, p Point) (*core.RebuiltState, error) {
-	m := d.M
+	m := d.Machine
 	queued, unsaved := m.UnsavedAfter()
 	if !unsaved {
 		return reachPlayed(ctx, d.DB, m.Kind, m.ID, p)
 	}
 	bySeq := p.What == PointSeq || p.What == PointSnapshot
 	atLatestSeq := bySeq && p.Seq == m.Seq
-	sinceLatestWrite := p.What == PointTime && core.Micros(p.At) >= m.H.Updated
+	sinceLatestWrite := p.What == PointTime && core.Micros(p.At) >= m.Head.Updated
 	if atLatestSeq || sinceLatestWrite {
 		r, err := m.Replayed()
 		if err != nil {
 			return nil, err
 		}
-		return &core.RebuiltState{Seq: m.Seq, Head: m.H, St: r.St, Source: record.SourceSnapshot, From: m.Seq}, nil
+		return &core.RebuiltState{Seq: m.Seq, Head: m.Head, State: r.State, Source: record.SourceSnapshot, From: m.Seq}, nil
 	}
 	notKept := fmt.Errorf("%w: the states between seq %d and seq %d were not kept, because SnapshotOnly does not store every state", savepoint.ErrNoPoint, queued, m.Seq)
 	if queued == 0 {
@@ -203,9 +203,9 @@ func (r *pointReader) notInLog(ctx context.Context, what string) error {
 // undone returns the seq to which an undo or a redo returns, and the seq of a stored record with
 // the same state. They can differ because the draft's own records are not stored yet.
 func (r *pointReader) undone(ctx context.Context) (seq, stored uint64, err error) {
-	m := r.draft.M
+	m := r.draft.Machine
 	if _, unsaved := m.UnsavedAfter(); unsaved { // as if these writes had just been stored
-		r.top, r.head = m.Seq, m.H
+		r.top, r.head = m.Seq, m.Head
 		r.head.Base = m.Seq
 	} else if err = r.loadHead(ctx); err != nil {
 		return 0, 0, err
@@ -215,7 +215,7 @@ func (r *pointReader) undone(ctx context.Context) (seq, stored uint64, err error
 	} else {
 		seq, err = r.beforeUndo(ctx)
 	}
-	for stored = seq; err == nil && stored > r.draft.M.Seq; {
+	for stored = seq; err == nil && stored > r.draft.Machine.Seq; {
 		var env record.Envelope
 		var rep *report.Recover
 		env, rep, err = r.record(ctx, stored)
@@ -255,7 +255,7 @@ func (r *pointReader) latest() uint64 {
 // it.
 func (r *pointReader) record(ctx context.Context, seq uint64) (env record.Envelope, rep *report.Recover, err error) {
 	pos := uint64(0)
-	if d := r.draft; d != nil && seq > d.M.Seq {
+	if d := r.draft; d != nil && seq > d.Machine.Seq {
 		err, pos = env.Parse(d.Record(seq), nil), seq
 	} else if env, pos, err = r.Record(ctx, seq); err == nil && pos == 0 {
 		err = r.lostBetween(seq, seq)
@@ -280,12 +280,12 @@ type Reversal struct {
 	State          any // a *State[S]
 }
 
-// PreviewRevert implements Machine.Preview.
-func PreviewRevert(b *core.Borrowed, p Point) (r Reversal, err error) {
+// Preview implements Machine.Preview.
+func Preview(b *core.Borrowed, p Point) (r Reversal, err error) {
 	if err := b.Usable(); err != nil {
 		return r, err
 	}
-	r.Head, r.State, err = Preview(b.Ctx, b.Draft, p, func(rec savepoint.AnyRecord, undone bool) {
+	r.Head, r.State, err = preview(b.Ctx, b.Draft, p, func(rec savepoint.AnyRecord, undone bool) {
 		if undone {
 			r.Undone = append(r.Undone, rec)
 		} else {
@@ -293,16 +293,16 @@ func PreviewRevert(b *core.Borrowed, p Point) (r Reversal, err error) {
 		}
 	})
 	if err != nil {
-		return Reversal{}, savepoint.Outward(RevertError(b.Draft, p, err))
+		return Reversal{}, savepoint.Outward(revertError(b.Draft, p, err))
 	}
 	return r, nil
 }
 
-// Preview implements [Machine.Preview], and returns the state at point p. It calls move for each
+// preview implements [Machine.Preview], and returns the state at point p. It calls move for each
 // move that reverting to p would undo (undone is true) or redo. Undos make the history a tree, so
 // preview follows the branch of the current state and the branch of p back to where they meet.
-func Preview(ctx context.Context, d *core.Draft, p Point, move func(rec savepoint.AnyRecord, undone bool)) (h savepoint.Head, st any, err error) {
-	k := d.M.Kind
+func preview(ctx context.Context, d *core.Draft, p Point, move func(rec savepoint.AnyRecord, undone bool)) (h savepoint.Head, st any, err error) {
+	k := d.Machine.Kind
 	if !savepoint.KeepsEvents(k.Strategy) {
 		return h, nil, fmt.Errorf("%w: a kind with strategy %s keeps no records", savepoint.ErrUnsupported, k.Strategy)
 	}
@@ -337,17 +337,17 @@ func Preview(ctx context.Context, d *core.Draft, p Point, move func(rec savepoin
 		move(rec, later == &now)
 		*later--
 	}
-	h = core.PublicHead(k, d.M.ID, s.Seq, &s.Head)
-	d.DB.RenamePhase(k, &h, &s.St)
-	return h, s.St, nil
+	h = core.PublicHead(k, d.Machine.ID, s.Seq, &s.Head)
+	d.DB.RenamePhase(k, &h, &s.State)
+	return h, s.State, nil
 }
 
 // readRecord returns a record of the draft's machine, whether it is stored or in the draft.
 func readRecord(ctx context.Context, d *core.Draft, seq uint64) (savepoint.AnyRecord, error) {
-	k, id := d.M.Kind, d.M.ID
+	k, id := d.Machine.Kind, d.Machine.ID
 	var b []byte
 	var pos uint64
-	if seq > d.M.Seq {
+	if seq > d.Machine.Seq {
 		b = bytes.Clone(d.Record(seq))
 	} else {
 		log := d.DB.LogOf(k, id)
@@ -365,14 +365,14 @@ func readRecord(ctx context.Context, d *core.Draft, seq uint64) (savepoint.AnyRe
 	if err := env.Parse(b, nil); err != nil {
 		return savepoint.AnyRecord{}, core.Corrupt(k, id, "event", seq, err)
 	}
-	env.Joint = env.Joint && seq <= d.M.Seq // In the draft it is only a guess.
+	env.Joint = env.Joint && seq <= d.Machine.Seq // In the draft it is only a guess.
 	return (&core.Upcaster{Kind: k, ID: id}).Record(seq, pos, &env)
 }
 
 // AddRestored adds the record of a recovery or a RevertTo, which holds an earlier state and the
 // report.
 func AddRestored(ctx context.Context, d *core.Draft, s *core.RebuiltState, rep *report.Recover) error {
-	r, err := timers.Resume(ctx, d, d.M.ID, s)
+	r, err := timers.Resume(ctx, d, d.Machine.ID, s)
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ type importer struct {
 }
 
 func (d importer) fill(ctx context.Context) error {
-	m := d.M
+	m := d.Machine
 	k := m.Kind
 	r := d.r
 	if m.Seq != r.After {
@@ -73,7 +73,7 @@ func (d importer) fill(ctx context.Context) error {
 	case r.Snapshot != nil:
 		return d.startAt(r.Seq, r.Snapshot)
 	}
-	version := cmp.Or(r.Version, k.Packed)
+	version := cmp.Or(r.Version, k.PackedVersion)
 	hasOwnStart := r.First != nil
 	if !hasOwnStart && d.Seq == 0 {
 		hasOwnStart = k.Upcasts(version) || (k.Patched != nil && d.verbatim(version))
@@ -117,8 +117,8 @@ func (d importer) fill(ctx context.Context) error {
 	if err := d.importRecord(&env); err != nil {
 		return err
 	}
-	if r.To != "" && r.To != d.H.Phase && r.To != env.To {
-		return d.reject(d.Seq, fmt.Errorf("record %d should end in phase %q, but applying it results in %q: correct the phase or omit it", d.Seq, r.To, d.H.Phase))
+	if r.To != "" && r.To != d.Head.Phase && r.To != env.To {
+		return d.reject(d.Seq, fmt.Errorf("record %d should end in phase %q, but applying it results in %q: correct the phase or omit it", d.Seq, r.To, d.Head.Phase))
 	}
 	if !d.verbatim(version) || d.HasSnapshot() {
 		return nil
@@ -138,8 +138,8 @@ func (d importer) fill(ctx context.Context) error {
 // Converting it to the current version would make it unreadable for the older release after a
 // rollback.
 func (d importer) verbatim(version uint64) bool {
-	k := d.M.Kind
-	historyOfOtherVersion := d.r.History && version != k.Packed
+	k := d.Machine.Kind
+	historyOfOtherVersion := d.r.History && version != k.PackedVersion
 	return k.Upcasts(version) || historyOfOtherVersion || d.detached()
 }
 
@@ -152,21 +152,21 @@ func (d importer) detached() bool {
 var errNoStateAfterGap = errors.New("the machine cannot be replayed: some of its records are missing, and no state follows them")
 
 func (d importer) importRecord(env *record.Envelope) error {
-	k, r := d.M.Kind, d.r
-	thirdVersion := env.Version != k.Packed && env.Version != d.H.Version // neither the kind's nor the machine's
+	k, r := d.Machine.Kind, d.r
+	thirdVersion := env.Version != k.PackedVersion && env.Version != d.Head.Version // neither the kind's nor the machine's
 	switch {
 	case r.Name == record.Replaced:
 		return d.importState(env)
-	case d.H.Deleted && !(r.History && r.Name == record.Deleted):
+	case d.Head.Deleted && !(r.History && r.Name == record.Deleted):
 		return fmt.Errorf("%w: after a deletion, the next record must contain a full state", savepoint.ErrDeleted)
 	case r.Unknown != nil && !d.verbatim(env.Version):
 		return r.Unknown
 	case r.Name == record.Deleted, r.Name == record.Marked:
 		return d.add(env)
-	case d.verbatim(env.Version), k.Untyped() && d.r.History && k.Upcasts(d.H.Version): // A minor version may have no migration.
+	case d.verbatim(env.Version), k.Untyped() && d.r.History && k.Upcasts(d.Head.Version): // A minor version may have no migration.
 		return d.importOther(env)
-	case d.Seq > 0 && (k.Upcasts(d.H.Version) || thirdVersion):
-		return fmt.Errorf("%w: the machine is at version %s: migrate it to the kind's current version before importing this event", savepoint.ErrConflict, savepoint.UnpackVersion(d.H.Version))
+	case d.Seq > 0 && (k.Upcasts(d.Head.Version) || thirdVersion):
+		return fmt.Errorf("%w: the machine is at version %s: migrate it to the kind's current version before importing this event", savepoint.ErrConflict, savepoint.UnpackVersion(d.Head.Version))
 	}
 	return d.importEvent(env)
 }
@@ -180,7 +180,7 @@ func (d importer) add(env *record.Envelope) error {
 	hasPhase := r.History || r.To != ""
 	asWritten := d.verbatim(env.Version) && hasPhase
 	if !asWritten && r.History {
-		asWritten = env.Reason == record.Migrated || env.Name != record.Replaced || d.M.Kind.Untyped()
+		asWritten = env.Reason == record.Migrated || env.Name != record.Replaced || d.Machine.Kind.Untyped()
 	}
 	tail := record.IsStateTail(env.Payload)
 	if !asWritten && !tail {
@@ -207,12 +207,12 @@ func (d importer) add(env *record.Envelope) error {
 // file, Register would reject that unknown name. It would also do so for an older version that
 // needs no migration.
 func (d importer) ownPhase() error {
-	k, version := d.M.Kind, d.H.Version
+	k, version := d.Machine.Kind, d.Head.Version
 	mayBeRollback := d.r.Reason == record.Migrated || d.r.Name == record.Marked || d.r.Snapshot != nil
-	mayBeNewer := d.H.Phase != "" && mayBeRollback
-	readAsOwn := version < k.Packed && !k.Upcasts(version) && d.r.Unknown == nil && !d.detached()
+	mayBeNewer := d.Head.Phase != "" && mayBeRollback
+	readAsOwn := version < k.PackedVersion && !k.Upcasts(version) && d.r.Unknown == nil && !d.detached()
 	recomputes := (mayBeNewer && readAsOwn) || !d.verbatim(version)
-	if recomputes && !d.H.Deleted && !k.Untyped() {
+	if recomputes && !d.Head.Deleted && !k.Untyped() {
 		phase, err := k.PhaseOf(d.Value())
 		d.SetPhase(phase)
 		return err
@@ -259,8 +259,8 @@ func (d importer) importEvent(env *record.Envelope) error {
 
 // eventOf decodes an event of this version.
 func (d importer) eventOf(env *record.Envelope) (*core.EventType, any, error) {
-	k := d.M.Kind
-	t := k.Types[env.Name]
+	k := d.Machine.Kind
+	t := k.Events[env.Name]
 	if t == nil {
 		return nil, nil, fmt.Errorf("%w: kind %q has no event %q", savepoint.ErrBadEvent, k.Name, env.Name)
 	}
@@ -293,14 +293,14 @@ func (d importer) keepsUnwalked() bool {
 // importOther adds an event that another version of the kind has stored, or that is detached.
 func (d importer) importOther(env *record.Envelope) error {
 	env.Seed, env.Unwalked = d.r.Seed, d.keepsUnwalked()
-	if isRejectedMove(d.r.Unknown) && env.Version == d.M.Kind.Packed {
+	if isRejectedMove(d.r.Unknown) && env.Version == d.Machine.Kind.PackedVersion {
 		if _, _, err := d.eventOf(env); err != nil {
 			return err
 		}
 	}
 	if d.r.Unknown == nil {
 		err := d.ReplayEvent(env)
-		if errors.As(err, new(core.ProgramFault)) && d.M.Kind.Types[env.Name] != nil && d.rulesMayDiffer() {
+		if errors.As(err, new(core.ProgramFault)) && d.Machine.Kind.Events[env.Name] != nil && d.rulesMayDiffer() {
 			return d.reject(d.Seq+1, err)
 		}
 		if err := d.tolerate(env.Version, err); err != nil {
@@ -312,7 +312,7 @@ func (d importer) importOther(env *record.Envelope) error {
 
 // importState adds a record that holds the full state.
 func (d importer) importState(env *record.Envelope) error {
-	k, r := d.M.Kind, d.r
+	k, r := d.Machine.Kind, d.r
 	st, enc, err := d.stateOf(d.Seq+1, env.Version, env.Payload)
 	if err != nil {
 		return err
@@ -327,7 +327,7 @@ func (d importer) importState(env *record.Envelope) error {
 		return d.Replace(record.Saved, enc)
 	}
 	migrated := env.Reason == record.Migrated
-	if migrated && env.Version > d.H.Version {
+	if migrated && env.Version > d.Head.Version {
 		d.KeepOlder() // does nothing if the export had that snapshot
 	}
 	stored := env.Payload
@@ -335,7 +335,7 @@ func (d importer) importState(env *record.Envelope) error {
 		env.Payload, env.Assigned = enc, edit.Surviving(env.Assigned, stored, enc)
 	}
 	env.Revision, env.RevisionName = r.Revision, r.RevisionName
-	gap := len(d.H.Gaps) > 0 && d.H.Gaps[len(d.H.Gaps)-1].To == d.Seq
+	gap := len(d.Head.Gaps) > 0 && d.Head.Gaps[len(d.Head.Gaps)-1].To == d.Seq
 	d.SetLive(st)
 	if err := d.add(env); err != nil {
 		return err
@@ -359,8 +359,8 @@ func (d importer) importState(env *record.Envelope) error {
 // version. If the state cannot be decoded but the import can continue (see tolerate), stateOf
 // returns the state of a new machine as a placeholder.
 func (d importer) stateOf(seq, version uint64, stored []byte) (st any, enc []byte, err error) {
-	k := d.M.Kind
-	up := core.Upcaster{Kind: k, ID: d.M.ID}
+	k := d.Machine.Kind
+	up := core.Upcaster{Kind: k, ID: d.Machine.ID}
 	if enc, err = up.State(seq, version, stored); err == nil {
 		st, err = k.Decode(enc)
 	}
@@ -371,7 +371,7 @@ func (d importer) stateOf(seq, version uint64, stored []byte) (st any, enc []byt
 		err = d.CheckStateSize(enc)
 	}
 	if err = d.tolerate(version, err); err == nil && d.r.Unknown != nil {
-		if enc, err = k.First(); err == nil {
+		if enc, err = k.EncodeInitial(); err == nil {
 			st, err = k.Decode(enc)
 		}
 	}
@@ -382,7 +382,7 @@ func (d importer) stateOf(seq, version uint64, stored []byte) (st any, enc []byt
 // state is Record.First if that is set. Otherwise it is the result of New, converted back to that
 // version.
 func (d importer) startFrom(version uint64) error {
-	m := d.M
+	m := d.Machine
 	k := m.Kind
 	r := d.r
 	if d.Seq != 0 {
@@ -393,7 +393,7 @@ func (d importer) startFrom(version uint64) error {
 		first = patch.Empty
 	}
 	if first == nil { // The record is from an older version, so its base should be too.
-		enc, err := k.First()
+		enc, err := k.EncodeInitial()
 		if err != nil {
 			return err
 		}
@@ -426,19 +426,19 @@ func (d importer) startFrom(version uint64) error {
 // startAt makes the imported snapshot s, at seq, the base of the machine's log. The machine must
 // not have any records yet, but earlier snapshots may have been imported.
 func (d importer) startAt(seq uint64, s *record.Snapshot) error {
-	m, k := d.M, d.M.Kind
-	if m.Seq != d.H.Base {
+	m, k := d.Machine, d.Machine.Kind
+	if m.Seq != d.Head.Base {
 		return fmt.Errorf("%w: the machine already has records", savepoint.ErrConflict)
 	}
 	if s.Version == 0 {
-		s.Version = k.Packed
+		s.Version = k.PackedVersion
 	}
 	st, enc, err := d.stateOf(seq, s.Version, s.State)
 	if err != nil {
 		return err
 	}
 	if !d.verbatim(s.Version) {
-		if err := k.Valid(k.Value(st)); err != nil && !s.Deleted {
+		if err := k.Validate(k.Value(st)); err != nil && !s.Deleted {
 			return fmt.Errorf("the state is not valid: %w", err)
 		}
 		if !record.IsStateTail(s.State) {
@@ -461,7 +461,7 @@ func (d importer) startAt(seq uint64, s *record.Snapshot) error {
 	if err := d.ownPhase(); err != nil {
 		return err
 	}
-	made := core.NewSnapshot(m, seq, s.Version, &d.H, s.State)
+	made := core.NewSnapshot(m, seq, s.Version, &d.Head, s.State)
 	if d.r.History {
 		made.Phase = s.Phase
 	}
@@ -480,12 +480,12 @@ func (d importer) startAt(seq uint64, s *record.Snapshot) error {
 // importSnapshot stores an imported snapshot of the state after the machine's latest record. If s
 // has no State, that state is computed from the machine.
 func (d importer) importSnapshot(ctx context.Context, s *record.Snapshot) error {
-	m, k := d.M, d.M.Kind
+	m, k := d.Machine, d.Machine.Kind
 	d.Backdate(s.Time)
 	if s.State == nil && d.r.AfterGap {
 		return errors.New("a snapshot after missing records must include its state")
 	}
-	if s.State == nil && !d.verbatim(d.H.Version) {
+	if s.State == nil && !d.verbatim(d.Head.Version) {
 		return d.Snapshot(s.Reason, s.Tags)
 	}
 	if s.State == nil { // Only the record's own version can compute it.
@@ -496,11 +496,11 @@ func (d importer) importSnapshot(ctx context.Context, s *record.Snapshot) error 
 		if err != nil {
 			return err
 		}
-		s.Version, s.State = d.H.Version, core.EncodedStateTail(t)
+		s.Version, s.State = d.Head.Version, core.EncodedStateTail(t)
 	}
-	s.Version = cmp.Or(s.Version, k.Packed)
-	ofRecord := d.verbatim(s.Version) && s.Version == d.H.Version
-	readable := k.ReplaysApply() && s.Version <= k.Packed
+	s.Version = cmp.Or(s.Version, k.PackedVersion)
+	ofRecord := d.verbatim(s.Version) && s.Version == d.Head.Version
+	readable := k.ReplaysApply() && s.Version <= k.PackedVersion
 	if d.detached() || ofRecord || readable {
 		if err := d.continueFrom(ctx, s); err != nil {
 			return err

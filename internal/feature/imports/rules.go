@@ -23,7 +23,7 @@ func (m rejectedMove) Unwrap() []error { return []error{m.error, savepoint.ErrPr
 func isRejectedMove(err error) bool { return errors.As(err, new(rejectedMove)) }
 
 // rulesMayDiffer reports whether the record comes from an export, and its kind has rules in Apply.
-func (d importer) rulesMayDiffer() bool { return d.r.History && d.M.Kind.ReplaysApply() }
+func (d importer) rulesMayDiffer() bool { return d.r.History && d.Machine.Kind.ReplaysApply() }
 
 // reject returns err, the failure of record seq. If that is an exported move, reject notes it in
 // Record.Unknown, so that the next attempt stores the record as it is.
@@ -40,16 +40,16 @@ const keepRuleAdvice = "if a rule has changed, keep the old one in a branch on M
 // continueFrom makes the state in s the machine's state, because a load would start from it. If the
 // replay has reached another one, the snapshots that were computed on the way are false, and removed.
 func (d importer) continueFrom(ctx context.Context, s *record.Snapshot) error {
-	k, r := d.M.Kind, d.r
+	k, r := d.Machine.Kind, d.r
 	replayed, rejected := r.Unknown == nil, isRejectedMove(r.Unknown)
 	st, enc, err := d.stateOf(d.Seq, s.Version, s.State)
 	if err != nil {
 		return err
 	}
 	readable := r.Unknown == nil
-	differs := replayed && readable && k.ReplaysApply() && !k.HasValues(d.M.Live, enc)
+	differs := replayed && readable && k.ReplaysApply() && !k.HasValues(d.Machine.Live, enc)
 	if differs || rejected {
-		r.Differs, r.OtherRules = differs, !k.SameRules(d.H.Version) || k.Upcasts(d.H.Version)
+		r.Differs, r.OtherRules = differs, !k.SameRules(d.Head.Version) || k.Upcasts(d.Head.Version)
 		if err := d.DropSnapshotsBetween(ctx, r.Confirmed, d.Seq); err != nil {
 			return err
 		}
@@ -69,14 +69,14 @@ func (d importer) continueFrom(ctx context.Context, s *record.Snapshot) error {
 // checkStoredPhase sets Record.Unknown if the state is not in the phase of the head, so that the
 // import fails unless a later state is. Another version may have its own names for the phases.
 func (d importer) checkStoredPhase() error {
-	k := d.M.Kind
-	if d.H.Version != k.Packed || d.H.Deleted {
+	k := d.Machine.Kind
+	if d.Head.Version != k.PackedVersion || d.Head.Deleted {
 		return nil
 	}
 	phase, err := k.PhaseOf(d.Value())
-	if err == nil && phase != d.H.Phase {
+	if err == nil && phase != d.Head.Phase {
 		d.r.Unknown = rejectedMove{fmt.Errorf("record %d ends in phase %q, but its stored state is in phase %q: import the unchanged export with the release that wrote it, and rename phases in a state migration",
-			d.Seq, d.H.Phase, phase)}
+			d.Seq, d.Head.Phase, phase)}
 	}
 	return err
 }
@@ -86,8 +86,8 @@ func (d importer) checkStoredPhase() error {
 // the past compare the two, but only if no snapshot lies between, and they trust every snapshot.
 func (d importer) dropComputedSnapshots(ctx context.Context, version uint64) error {
 	r := d.r
-	upgrades := r.Reason == record.Migrated && version > d.H.Version // A rollback needs the snapshot before it.
-	if r.Name != record.Replaced || !d.rulesMayDiffer() || d.H.Snapshot <= r.Confirmed || upgrades {
+	upgrades := r.Reason == record.Migrated && version > d.Head.Version // A rollback needs the snapshot before it.
+	if r.Name != record.Replaced || !d.rulesMayDiffer() || d.Head.Snapshot <= r.Confirmed || upgrades {
 		return nil
 	}
 	return d.DropSnapshotsBetween(ctx, r.Confirmed, d.Seq+1)

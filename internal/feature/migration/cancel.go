@@ -32,7 +32,7 @@ func takenBackBy(d *core.Draft, r *kindnote.Rollback) bool {
 func (m *Migrator) reinstate(ctx context.Context, d *core.Draft, r *kindnote.Rollback) (played bool, err error) {
 	d.IgnoreRollback()
 	if d.Seq == 0 {
-		return false, core.NotFoundError(d.M)
+		return false, core.NotFoundError(d.Machine)
 	}
 	k := m.Kind
 	n, played, err := takeSetAside(ctx, d, r)
@@ -43,32 +43,32 @@ func (m *Migrator) reinstate(ctx context.Context, d *core.Draft, r *kindnote.Rol
 	switch {
 	case err != nil:
 		return false, err
-	case n != nil && n.Version > k.Packed:
+	case n != nil && n.Version > k.PackedVersion:
 	case n != nil && n.TakenBack == r.ID():
 		return played, m.restoreNewer(d, n)
-	case hasDroppedValues && !m.starting && k.Upcasts(d.H.Version):
-		return played, d.MigrateHere(savepoint.By(m.Opt.Actor), savepoint.Because(m.Opt.Reason)) // Otherwise the older release could still drop it.
+	case hasDroppedValues && !m.starting && k.Upcasts(d.Head.Version):
+		return played, d.MigrateHere(savepoint.By(m.Options.Actor), savepoint.Because(m.Options.Reason)) // Otherwise the older release could still drop it.
 	}
-	existedAtRollback := !d.H.Deleted && d.H.Created <= r.Time
-	playedSinceRestore := r.Restore && existedAtRollback && d.H.Active() > r.Time
+	existedAtRollback := !d.Head.Deleted && d.Head.Created <= r.Time
+	playedSinceRestore := r.Restore && existedAtRollback && d.Head.Active() > r.Time
 	return played || playedSinceRestore, nil
 }
 
 // restoreNewer adds the record that makes n the machine's state again.
 func (m *Migrator) restoreNewer(d *core.Draft, n *record.Newer) error {
 	k := m.Kind
-	enc, st, err := (&core.Upcaster{Kind: k, ID: d.M.ID}).Live(n.Seq, n.Version, n.State)
+	enc, st, err := (&core.Upcaster{Kind: k, ID: d.Machine.ID}).Live(n.Seq, n.Version, n.State)
 	if err != nil {
 		return err
 	}
-	if k.Upcasts(d.H.Version) {
+	if k.Upcasts(d.Head.Version) {
 		d.KeepOlder()
 	}
-	cause := fmt.Sprintf(record.CauseMigrated, savepoint.UnpackVersion(d.H.Version), k.Version) + record.CauseCanceled + record.CauseRestored + strconv.FormatUint(n.Seq, 10)
+	cause := fmt.Sprintf(record.CauseMigrated, savepoint.UnpackVersion(d.Head.Version), k.Version) + record.CauseCanceled + record.CauseRestored + strconv.FormatUint(n.Seq, 10)
 	d.SetOptions(m.writeOptions(cause))
 	env := d.Envelope(record.Replaced)
-	then := d.H
-	resumed := timers.Resumption{Enc: k.WithoutOrigin(enc)}
+	then := d.Head
+	resumed := timers.Resumption{Encoded: k.WithoutOrigin(enc)}
 	env.Reason = record.Migrated
 	then.Deleted = false
 	then.Updated = n.Active + n.Timing.Idle
@@ -76,8 +76,8 @@ func (m *Migrator) restoreNewer(d *core.Draft, n *record.Newer) error {
 	if then.Phase, err = k.PhaseOf(k.Value(st)); err != nil {
 		return err
 	}
-	if d.H.Deleted || d.H.Active() != n.Active || d.H.Timing.Postponed != n.Timing.Postponed { // TakeBack has restarted the clock.
-		resumed.Postponed = timers.RestartPostponement(d, &core.RebuiltState{Seq: n.Seq, Head: then, St: st})
+	if d.Head.Deleted || d.Head.Active() != n.Active || d.Head.Timing.Postponed != n.Timing.Postponed { // TakeBack has restarted the clock.
+		resumed.Postponed = timers.RestartPostponement(d, &core.RebuiltState{Seq: n.Seq, Head: then, State: st})
 	}
 	if err := timers.AddResumed(d, &env, resumed); err != nil || k.Strategy == savepoint.EventSourced {
 		return err
@@ -89,12 +89,12 @@ func (m *Migrator) restoreNewer(d *core.Draft, n *record.Newer) error {
 // nil. After an error, the remaining machines reject writes until the next attempt.
 func (m *Migrator) cancelRollback(ctx context.Context, r *kindnote.Rollback) error {
 	db, k := m.DB, m.Kind
-	if r != nil && r.From <= k.Packed { // The older release has nothing to cancel.
-		setRollback(db, k, &rollback{To: k.Version, StoredNote: r, Canceling: true})
+	if r != nil && r.From <= k.PackedVersion { // The older release has nothing to cancel.
+		setRollback(db, k, &rollback{to: k.Version, storedNote: r, canceling: true})
 		_ = db.FlushUnchecked(ctx) // See rollBack.
 		err := m.reinstateAll(ctx, r)
 		if err == nil {
-			err = kindnote.EndRollback(ctx, db.Notes, k.Stored, r)
+			err = kindnote.EndRollback(ctx, db.Notes, k.StoredName, r)
 		}
 		if err != nil {
 			return fmt.Errorf("cancel the rollback: %w; call Migrate without To to finish canceling it", err)
@@ -113,7 +113,7 @@ func (m *Migrator) cancelRollback(ctx context.Context, r *kindnote.Rollback) err
 // reinstateAll calls reinstate for the machines that were written since r began.
 func (m *Migrator) reinstateAll(ctx context.Context, r *kindnote.Rollback) error {
 	var ids []string
-	for h, err := range heads.Scan(ctx, m.DB.Eng, m.Kind.KeyOf(""), "", 0) {
+	for h, err := range heads.Scan(ctx, m.DB.Engine, m.Kind.KeyOf(""), "", 0) {
 		if err != nil {
 			return err
 		}
@@ -126,7 +126,7 @@ func (m *Migrator) reinstateAll(ctx context.Context, r *kindnote.Rollback) error
 		_, err = core.WaitForWrite(ctx, func() *core.Ack {
 			return m.DB.Write(ctx, m.Kind.At(ids[i]), core.OpMigrate, savepoint.DefaultWriteOptions, func(d *core.Draft) (err error) {
 				res.played, err = m.reinstate(ctx, d, r)
-				res.reinstated = d.Seq > d.M.Seq
+				res.reinstated = d.Seq > d.Machine.Seq
 				return err
 			})
 		})
@@ -155,13 +155,13 @@ func (m *Migrator) reinstateAll(ctx context.Context, r *kindnote.Rollback) error
 // was not played, or nil. It removes the labels up to that state. played reports that there is an
 // earlier state, which cannot return.
 func takeSetAside(ctx context.Context, d *core.Draft, r *kindnote.Rollback) (n *record.Newer, played bool, err error) {
-	m, label := d.M, r.Label()
+	m, label := d.Machine, r.Label()
 	if err := m.AwaitQueued(ctx); err != nil {
 		return nil, false, err
 	}
 	var aside []*record.Snapshot
 	_, _, err = d.DB.LogOf(m.Kind, m.ID).Read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
-		if e.Err == nil && e.Snapshot.RollbackLabel() == label && e.Snapshot.Version <= m.Kind.Packed {
+		if e.Err == nil && e.Snapshot.RollbackLabel() == label && e.Snapshot.Version <= m.Kind.PackedVersion {
 			aside = append(aside, e.KeepSnapshot())
 		}
 		return nil
@@ -172,15 +172,15 @@ func takeSetAside(ctx context.Context, d *core.Draft, r *kindnote.Rollback) (n *
 	next := m.Seq
 	for _, s := range slices.Backward(aside) {
 		then := core.HeadOf(s)
-		deleted := m.H.Deleted && m.H.Life == s.Life+1 && slices.Contains(s.Tags, record.TagRollback) // by TakeBack
+		deleted := m.Head.Deleted && m.Head.Life == s.Life+1 && slices.Contains(s.Tags, record.TagRollback) // by TakeBack
 		unplayed := next == s.Seq+1 || deleted
 		if !unplayed {
 			if unplayed, err = d.OnlyMaintainedSince(ctx, core.StampOf(s.Seq, &then)); errors.Is(err, savepoint.ErrCompacted) {
-				unplayed, err = m.H.Active() == then.Active(), nil
+				unplayed, err = m.Head.Active() == then.Active(), nil
 			}
 		}
 		if !unplayed {
-			return n, err == nil && !m.H.Deleted, err
+			return n, err == nil && !m.Head.Deleted, err
 		}
 		next = s.Seq
 		n = &record.Newer{Version: s.Version, State: s.State, TakenBack: r.ID(), Seq: s.Seq, Active: then.Active(), Timing: s.Timing}
@@ -199,15 +199,15 @@ func NoteRelease(db *core.DB, k *core.Kind) {
 	}
 	if k.IsNew || (len(k.Migrations.Starts) == 0 && !k.RolledBack) {
 		// No other version has written a machine, but one may have been rolled back before it did.
-		if releases, err := kindnote.ReadReleases(db.Background, db.Notes, k.Stored); err == nil && releases.Rollback == nil {
+		if releases, err := kindnote.ReadReleases(db.Background, db.Notes, k.StoredName); err == nil && releases.Rollback == nil {
 			return
 		}
 	}
-	r, err := kindnote.NoteStart(db.Background, db.Eng, db.Notes, k.Stored, k.KeyOf(""), k.Number, kindnote.Upgrade{Version: k.Packed, Time: core.Micros(db.Opt.Now())}, Resumed(db))
+	r, err := kindnote.NoteStart(db.Background, db.Engine, db.Notes, k.StoredName, k.KeyOf(""), k.Number, kindnote.Upgrade{Version: k.PackedVersion, Time: core.Micros(db.Options.Now())}, Resumed(db))
 	if err != nil {
 		db.Log.Warn("cannot record the start of a kind's version: if it was being rolled back, run migrate without -to", "kind", k.Name, "error", err)
 	}
-	if r == nil || db.Opt.Shared || leavesRollbacks(db) {
+	if r == nil || db.Options.Shared || leavesRollbacks(db) {
 		return
 	}
 	m := &Migrator{DB: db, Kind: k, rep: new(savepoint.MigrateReport), starting: true}
@@ -219,8 +219,8 @@ func NoteRelease(db *core.DB, k *core.Kind) {
 		return
 	}
 	db.Log.Warn("the newer version has started again, which cancels its rollback: repeat the rollback before you start the older release", "kind", k.Name, "reinstated", m.rep.Reinstated)
-	if pos, err := db.Catalog.LastPosition(db.Background); err == nil && r.From == k.Packed && !Resumed(db) {
-		core.Attached[kindStart](k).suspended.Store(&suspendedRollback{opt: MigrateOptions{To: savepoint.UnpackVersion(r.To), Restore: r.Restore, TakeBack: r.Restore, AcceptLoss: r.AcceptLoss}, pos: pos})
+	if pos, err := db.Catalog.LastPosition(db.Background); err == nil && r.From == k.PackedVersion && !Resumed(db) {
+		core.Attached[kindStart](k).suspended.Store(&suspendedRollback{opt: Options{To: savepoint.UnpackVersion(r.To), Restore: r.Restore, TakeBack: r.Restore, AcceptLoss: r.AcceptLoss}, pos: pos})
 	}
 }
 
@@ -238,13 +238,13 @@ func CloseRollbacks(ctx context.Context, db *core.DB, handsOver bool) {
 
 // repeatRollback rolls the kind back again, unless it has been written to.
 func repeatRollback(ctx context.Context, db *core.DB, k *core.Kind, s *suspendedRollback) error {
-	setRollback(db, k, &rollback{To: s.opt.To, NoDown: true}) // TakeBack must not discard a late move.
+	setRollback(db, k, &rollback{to: s.opt.To, noDown: true}) // TakeBack must not discard a late move.
 	_ = db.FlushUnchecked(ctx)                                // See rollBack.
-	for h, err := range heads.Scan(ctx, db.Eng, k.KeyOf(""), "", 0) {
+	for h, err := range heads.Scan(ctx, db.Engine, k.KeyOf(""), "", 0) {
 		if err != nil || h.Raw.Pos > s.pos {
 			setRollback(db, k, nil)
 			return err
 		}
 	}
-	return (&Migrator{DB: db, Kind: k, Opt: s.opt, rep: new(savepoint.MigrateReport)}).run(ctx)
+	return (&Migrator{DB: db, Kind: k, Options: s.opt, rep: new(savepoint.MigrateReport)}).run(ctx)
 }

@@ -30,7 +30,7 @@ import (
 // call runs the migration, and returns the results of [Store.Migrate].
 func (m *Migrator) call(ctx context.Context) (*savepoint.MigrateReport, error) {
 	k := m.Kind
-	m.rep = &savepoint.MigrateReport{Kind: k.Name, To: m.Opt.To, DryRun: m.Opt.DryRun}
+	m.rep = &savepoint.MigrateReport{Kind: k.Name, To: m.Options.To, DryRun: m.Options.DryRun}
 	resume := feed.ExpectStale(k)
 	defer resume()
 	start := time.Now()
@@ -42,12 +42,12 @@ func (m *Migrator) call(ctx context.Context) (*savepoint.MigrateReport, error) {
 	return m.rep, err
 }
 
-func MigrationStatus(ctx context.Context, db *core.DB, k *core.Kind) (savepoint.MigrationStatus, error) {
+func Status(ctx context.Context, db *core.DB, k *core.Kind) (savepoint.MigrationStatus, error) {
 	st := savepoint.MigrationStatus{Kind: k.Name, Version: k.Version}
 	if db.Closed.Load() {
 		return st, savepoint.ErrClosed
 	}
-	counts, err := engine.Versions(ctx, db.Eng, k.Number, k.Packed)
+	counts, err := engine.Versions(ctx, db.Engine, k.Number, k.PackedVersion)
 	if err != nil {
 		return st, savepoint.Outwardf("count the machines of kind %s by version: %w", k.Name, err)
 	}
@@ -75,10 +75,10 @@ const maxChanges = 100
 
 // Migrator holds the state of one Migrate call.
 type Migrator struct {
-	DB   *core.DB
-	Kind *core.Kind
-	Opt  MigrateOptions
-	rep  *savepoint.MigrateReport
+	DB      *core.DB
+	Kind    *core.Kind
+	Options Options
+	rep     *savepoint.MigrateReport
 
 	releases kindnote.Releases    // as they were when the call began
 	previous *repair.PreviousKind // set by the command rollback
@@ -103,17 +103,17 @@ func (m *Migrator) run(ctx context.Context) (err error) {
 	if err := m.DB.Callbacks.Check(); err != nil { // The worker goroutines cannot detect a callback.
 		return err
 	}
-	if err := m.DB.Writable(); err != nil && !m.Opt.DryRun {
+	if err := m.DB.Writable(); err != nil && !m.Options.DryRun {
 		return err
 	}
-	if m.releases, err = kindnote.ReadReleases(ctx, m.DB.Notes, m.Kind.Stored); err != nil {
+	if m.releases, err = kindnote.ReadReleases(ctx, m.DB.Notes, m.Kind.StoredName); err != nil {
 		return err
 	}
-	if !m.Opt.DryRun {
+	if !m.Options.DryRun {
 		core.Attached[kindStart](m.Kind).suspended.Store(nil)
 	}
 	switch {
-	case m.Opt.DryRun:
+	case m.Options.DryRun:
 	case !m.upgrades():
 		return m.rollBack(ctx)
 	default: // Machines reject writes until this is complete, so ctx must not end it.
@@ -129,7 +129,7 @@ func (m *Migrator) run(ctx context.Context) (err error) {
 }
 
 // upgrades reports whether the call migrates to the kind's version, and is not a rollback.
-func (m *Migrator) upgrades() bool { return m.Opt.To == m.Kind.Version && m.previous == nil }
+func (m *Migrator) upgrades() bool { return m.Options.To == m.Kind.Version && m.previous == nil }
 
 // sweep migrates all machines that need it.
 func (m *Migrator) sweep(ctx context.Context) error {
@@ -142,7 +142,7 @@ func (m *Migrator) sweep(ctx context.Context) error {
 
 // checkTarget returns an error if the kind's machines cannot be migrated to version To.
 func (m *Migrator) checkTarget() error {
-	to := m.Opt.To
+	to := m.Options.To
 	if to == m.Kind.Version {
 		return nil
 	}
@@ -160,7 +160,7 @@ func (m *Migrator) checkTarget() error {
 // head, so that the attempt to migrate them reports the corruption.
 func (m *Migrator) machines(ctx context.Context) (ids []string, err error) {
 	var finished []string // They need migrating only if they would be listed differently.
-	for h, err := range heads.Scan(ctx, m.DB.Eng, m.Kind.KeyOf(""), "", 0) {
+	for h, err := range heads.Scan(ctx, m.DB.Engine, m.Kind.KeyOf(""), "", 0) {
 		if err != nil {
 			return ids, err
 		}
@@ -190,7 +190,7 @@ func (m *Migrator) listedSame(ctx context.Context, id string) (same bool) {
 		return false
 	}
 	err = m.DB.Callbacks.Run(func() error {
-		want, err := feed.ListedAs(m.DB, k, id, r.Seq, &r.Latest, &r.St)
+		want, err := feed.ListedAs(m.DB, k, id, r.Seq, &r.Latest, &r.State)
 		same = want.Problem(k.Catalog, &r.Latest) == "" && (k.Labels == nil || want.Labels != nil)
 		return err
 	})
@@ -198,10 +198,10 @@ func (m *Migrator) listedSame(ctx context.Context, id string) (same bool) {
 }
 
 func (m *Migrator) workers() int {
-	if m.Opt.Workers <= 0 {
+	if m.Options.Workers <= 0 {
 		return migrateWorkers
 	}
-	return m.Opt.Workers
+	return m.Options.Workers
 }
 
 // changes reports whether Migrate may have to migrate the machine with head h.
@@ -209,7 +209,7 @@ func (m *Migrator) changes(h *record.Head) bool {
 	if m.upgrades() {
 		return m.Kind.Upcasts(h.Version) || m.Kind.Catalog.TrustsOlder(h)
 	}
-	return h.Version > savepoint.PackVersion(m.Opt.To) && !(m.Opt.Restore && h.Deleted)
+	return h.Version > savepoint.PackVersion(m.Options.To) && !(m.Options.Restore && h.Deleted)
 }
 
 // migrateAll migrates the machines concurrently and fills in the report.
@@ -218,12 +218,12 @@ func (m *Migrator) migrateAll(ctx context.Context, ids []string) error {
 	rep.Machines = rep.Migrated + len(ids)
 	m.skipped = nil
 	changes := make([]*savepoint.MachineChange, len(ids))
-	if !m.Opt.Restore {
+	if !m.Options.Restore {
 		changes = changes[:min(len(ids), maxChanges)]
 	}
 	done := 0
 	err := parallel.Do(ctx, m.workers(), len(ids), func(i int) (*savepoint.MachineChange, error) {
-		if m.Opt.DryRun {
+		if m.Options.DryRun {
 			return m.try(ctx, ids[i])
 		}
 		return m.Migrate(ctx, ids[i])
@@ -243,7 +243,7 @@ func (m *Migrator) migrateAll(ctx context.Context, ids []string) error {
 		default:
 			rep.Failed = append(rep.Failed, savepoint.Outward(err))
 		}
-		return ReportProgress(m.Opt.Progress, done, len(ids))
+		return ReportProgress(m.Options.Progress, done, len(ids))
 	})
 	for _, c := range changes {
 		if c != nil {
@@ -271,10 +271,10 @@ func (m *Migrator) Migrate(ctx context.Context, id string) (change *savepoint.Ma
 	}
 	own := savepoint.NewWriteOptions([]savepoint.WriteOption{savepoint.OriginSystem})
 	ack := m.DB.Write(ctx, m.Kind.At(id), core.OpMigrate, own, func(d *core.Draft) error {
-		if d.M.Seq == 0 {
-			return core.NotFoundError(d.M)
+		if d.Machine.Seq == 0 {
+			return core.NotFoundError(d.Machine)
 		}
-		if !m.changes(&d.H) && (m.previous == nil || d.H.HandedBack) {
+		if !m.changes(&d.Head) && (m.previous == nil || d.Head.HandedBack) {
 			return nil
 		}
 		if !m.upgrades() {
@@ -282,11 +282,11 @@ func (m *Migrator) Migrate(ctx context.Context, id string) (change *savepoint.Ma
 			change, err = m.migrateBack(ctx, d)
 			return err
 		}
-		deleted, from := d.H.Deleted, savepoint.UnpackVersion(d.H.Version)
-		err := d.MigrateHere(savepoint.By(m.Opt.Actor), savepoint.Because(m.Opt.Reason))
+		deleted, from := d.Head.Deleted, savepoint.UnpackVersion(d.Head.Version)
+		err := d.MigrateHere(savepoint.By(m.Options.Actor), savepoint.Because(m.Options.Reason))
 		if err == nil && deleted { // The record with the migrated state has undeleted the machine.
 			d.SetOptions(m.writeOptions(fmt.Sprintf(record.CauseMigrated, from, m.Kind.Version)))
-			err = d.Tombstone(m.Kind.Packed, nil)
+			err = d.Tombstone(m.Kind.PackedVersion, nil)
 		}
 		return err
 	})
@@ -296,7 +296,7 @@ func (m *Migrator) Migrate(ctx context.Context, id string) (change *savepoint.Ma
 
 // writeOptions returns the options of a record that the migration adds.
 func (m *Migrator) writeOptions(cause string) *savepoint.WriteOptions {
-	return savepoint.NewWriteOptions([]savepoint.WriteOption{savepoint.OriginSystem, savepoint.Cause(cause), savepoint.By(m.Opt.Actor), savepoint.Because(m.Opt.Reason)})
+	return savepoint.NewWriteOptions([]savepoint.WriteOption{savepoint.OriginSystem, savepoint.Cause(cause), savepoint.By(m.Options.Actor), savepoint.Because(m.Options.Reason)})
 }
 
 // checkHistory upcasts all stored records and snapshots of a machine, and returns an error if a
@@ -348,7 +348,7 @@ func (m *Migrator) tryFrom(ctx context.Context, id string, r *core.RebuiltState)
 // two versions; see MachineChange.FieldsOnly.
 func (m *Migrator) tryUp(ctx context.Context, u *core.Upcaster, r *core.RebuiltState) (*savepoint.MachineChange, error) {
 	k, version := m.Kind, r.Head.Version
-	now, err := k.Encode(k.Value(r.St))
+	now, err := k.Encode(k.Value(r.State))
 	if err != nil {
 		return nil, err
 	}
@@ -394,7 +394,7 @@ func (m *Migrator) tryUp(ctx context.Context, u *core.Upcaster, r *core.RebuiltS
 func (m *Migrator) validate(u *core.Upcaster, seq, version uint64, up []byte) error {
 	st, err := m.Kind.Decode(up)
 	if err == nil {
-		err = m.Kind.Valid(m.Kind.Value(st))
+		err = m.Kind.Validate(m.Kind.Value(st))
 	}
 	if err != nil {
 		return u.Failed(seq, version, "", err)
@@ -412,7 +412,7 @@ func ReportProgress(progress func(done, total int), done, total int) (err error)
 	return nil
 }
 
-func CheckMigration(m upcast.Migration, d savepoint.Doc) error {
+func Check(m upcast.Migration, d savepoint.Doc) error {
 	if p := m.Problem(); p != "" {
 		return fmt.Errorf("%s: %s", &m, p)
 	}
@@ -463,10 +463,10 @@ func twice(m *upcast.Migration, b []byte, way func(*upcast.Migration, savepoint.
 	return out, nil
 }
 
-// MigrateKind implements Store.Migrate.
-func MigrateKind(ctx context.Context, db *core.DB, k *core.Kind, o MigrateOptions) (*savepoint.MigrateReport, error) {
+// Migrate implements Store.Migrate.
+func Migrate(ctx context.Context, db *core.DB, k *core.Kind, o Options) (*savepoint.MigrateReport, error) {
 	config.OrDefault(&o.To, k.Version)
-	return (&Migrator{DB: db, Kind: k, Opt: o}).call(ctx)
+	return (&Migrator{DB: db, Kind: k, Options: o}).call(ctx)
 }
 
 // checkSame returns an error if a and b, two results of migrating the same state, differ.
@@ -483,7 +483,7 @@ func checkSame(u *core.Upcaster, seq, version uint64, a, b []byte) error {
 // or changed field, or for a field inside a slice or a map, shows types instead.
 func fieldDifferences(u *core.Upcaster, version uint64, now []byte) (lines []string, err error) {
 	shapes := u.Kind.Fields.Shapes("", version)
-	shape := kindnote.ShapeOf(u.Kind.State)
+	shape := kindnote.ShapeOf(u.Kind.StateType)
 	if len(shapes) == 0 {
 		return nil, nil
 	}

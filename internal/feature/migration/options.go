@@ -2,8 +2,8 @@ package migration
 
 import "github.com/liap-tui/savepoint/internal/savepoint"
 
-// MigrateOptions is converted from the type of the root package, which documents it.
-type MigrateOptions struct {
+// Options is converted from the type of the root package, which documents it.
+type Options struct {
 	To            savepoint.Version
 	AcceptLoss    bool
 	Restore       bool

@@ -29,7 +29,7 @@ import (
 // then hands the machines back: each gets a record with its full state, so that the previous release
 // need not replay the newer one's moves. That is the rollback of Migrate, which here needs no
 // migration. Last, the operator's consent is stored; see DB.storeConsent. The rollback is complete
-// when the previous release starts; see kindRegister.recordRollbackTime.
+// when the previous release starts; see KindRegister.recordRollbackTime.
 
 // A handback prepares one stored kind for the previous release.
 type handback struct {
@@ -54,7 +54,7 @@ func HandBack(ctx context.Context, db *core.DB, q *repair.Request) (prepared []r
 	for i := 0; i < len(begun) && err == nil; i++ {
 		kind := begun[i].Kind
 		var n kindnote.Note
-		if n, _, err = kindnote.Read(ctx, db.Eng, kind); err == nil {
+		if n, _, err = kindnote.Read(ctx, db.Engine, kind); err == nil {
 			undo = append(undo, func() error { return storeConsent(context.WithoutCancel(ctx), db, kind, n.Consent()) })
 			err = storeConsent(ctx, db, kind, begun[i].consent().With(n.Consent()))
 		}
@@ -93,9 +93,9 @@ func planHandbacks(ctx context.Context, db *core.DB, q *repair.Request) (all []*
 		}
 		h.previous = &q.Previous[i]
 		switch k := db.Kinds.Find(info.Name); {
-		case k == nil || db.Opt.ReadOnly: // In a read-only database, it is the previous release's kind.
+		case k == nil || db.Options.ReadOnly: // In a read-only database, it is the previous release's kind.
 			err = planUnserved(ctx, db, h, k)
-		case k.Packed < h.previous.Lacks.Version:
+		case k.PackedVersion < h.previous.Lacks.Version:
 			continue
 		default:
 			err = h.planServed(db, k, &info, q)
@@ -118,9 +118,9 @@ func (h *handback) planServed(db *core.DB, k *core.Kind, info *savepoint.KindInf
 	default:
 		return fmt.Errorf(`%w: nothing was changed, because no Down leads from version %s of kind %q to %s: see "If the migration has no Down" in docs/CHANGING.md`, savepoint.ErrNoMigration, k.Version, k.Name, to)
 	}
-	h.From, h.Reopened = k.Packed, map[string]int{}
+	h.From, h.Reopened = k.PackedVersion, map[string]int{}
 	h.migrator = &Migrator{DB: db, Kind: k, previous: h.previous,
-		Opt: MigrateOptions{To: to, AcceptLoss: true, DryRun: q.DryRun, Reason: q.Reason, Actor: q.Actor}}
+		Options: Options{To: to, AcceptLoss: true, DryRun: q.DryRun, Reason: q.Reason, Actor: q.Actor}}
 	for phase := range k.Final {
 		if n := info.Phases[phase]; n > 0 && to.Major == k.Version.Major && !slices.Contains(h.previous.Final, phase) {
 			h.Reopened[phase] = int(n)
@@ -132,12 +132,12 @@ func (h *handback) planServed(db *core.DB, k *core.Kind, info *savepoint.KindInf
 // planUnserved checks a kind whose machines no newer release can convert. If k is not nil, it is the
 // previous release's kind, and planUnserved finds the machines whose moves that has to replay.
 func planUnserved(ctx context.Context, db *core.DB, h *handback, k *core.Kind) error {
-	n, _, err := kindnote.Read(ctx, db.Eng, h.Kind)
+	n, _, err := kindnote.Read(ctx, db.Engine, h.Kind)
 	if err != nil {
 		return err
 	}
 	own := savepoint.UnpackVersion(h.previous.Lacks.Version)
-	counts, err := engine.Versions(ctx, db.Eng, n.Number, savepoint.PackVersion(own))
+	counts, err := engine.Versions(ctx, db.Engine, n.Number, savepoint.PackVersion(own))
 	for _, v := range core.InOrder(counts) {
 		if savepoint.UnpackVersion(v).Major > own.Major {
 			return fmt.Errorf(`%w: kind %q has machines of version %s, and only that release can convert them: start it and repeat this command, or run "migrate <file.db> -kind %[2]s -to %[4]s" with its binary first`, savepoint.ErrNewer, h.Kind, savepoint.UnpackVersion(v), own)
@@ -146,11 +146,11 @@ func planUnserved(ctx context.Context, db *core.DB, h *handback, k *core.Kind) e
 	if err != nil || k == nil || k.Patched != nil {
 		return err
 	}
-	for m, err := range heads.Scan(ctx, db.Eng, k.KeyOf(""), "", 0) {
+	for m, err := range heads.Scan(ctx, db.Engine, k.KeyOf(""), "", 0) {
 		switch {
 		case err != nil:
 			return err
-		case m.Err != nil || m.Head.Deleted || m.Head.HandedBack || m.Head.Version < k.Packed:
+		case m.Err != nil || m.Head.Deleted || m.Head.HandedBack || m.Head.Version < k.PackedVersion:
 		case replaysLacked(ctx, db, k, m, h.previous):
 			h.Unloadable = append(h.Unloadable, m.ID)
 		case m.Head.Snapshot < m.Raw.Seq && !k.Ended(&m.Head):
@@ -172,7 +172,7 @@ func (h *handback) convert(ctx context.Context) error {
 	h.Passed = m.passed
 	h.Skipped = m.skipped
 	h.Behind = rep.Behind
-	if err == nil && m.Opt.DryRun && len(rep.Failed) > 0 {
+	if err == nil && m.Options.DryRun && len(rep.Failed) > 0 {
 		err = fmt.Errorf("roll back %s: %w", m.Kind.Name, m.refusal())
 	}
 	return err
@@ -196,7 +196,7 @@ func (h *handback) consent() *kindnote.Consent {
 // readsAnyway reports whether the call is for a previous release that can read machines which were
 // not converted.
 func (m *Migrator) readsAnyway() bool {
-	return m.previous != nil && m.Opt.To.Major == m.Kind.Version.Major
+	return m.previous != nil && m.Options.To.Major == m.Kind.Version.Major
 }
 
 // handsBack reports whether the command rollback stores the state of a machine whose version need
@@ -207,15 +207,15 @@ func (m *Migrator) handsBack(ctx context.Context, h *heads.Stored) bool {
 	k := m.Kind
 	p := m.previous
 	head := &h.Head
-	if p == nil || m.Opt.To != k.Version || head.HandedBack || head.Deleted {
+	if p == nil || m.Options.To != k.Version || head.HandedBack || head.Deleted {
 		return false
 	}
 	finished := k.Final[head.Phase] && slices.Contains(p.Final, head.Phase)
 	replayed := k.ReplaysApply() && head.Snapshot != h.Raw.Seq
 	switch {
-	case head.Version != k.Packed && head.Version <= p.Lacks.Version:
+	case head.Version != k.PackedVersion && head.Version <= p.Lacks.Version:
 		return false
-	case h.Raw.Pos > m.DB.LastPos || head.Version > p.Lacks.Version:
+	case h.Raw.Pos > m.DB.PosAtOpen || head.Version > p.Lacks.Version:
 		return !finished || k.Patched == nil // With keep, the state contains the phase and the labels.
 	case finished && !replayed:
 		return false
@@ -225,7 +225,7 @@ func (m *Migrator) handsBack(ctx context.Context, h *heads.Stored) bool {
 	other := false
 	_ = m.DB.Callbacks.Run(func() error { // The attempt to hand it back reports an error.
 		r, err := m.DB.RebuildUnchecked(ctx, k, h.ID, h.Raw.Seq)
-		other = err == nil && writtenByOther(k, r.St, h.Raw.Seq, head)
+		other = err == nil && writtenByOther(k, r.State, h.Raw.Seq, head)
 		return err
 	})
 	return !other
@@ -253,14 +253,14 @@ func lacksFieldsOfShape(k *core.Kind, number uint32) bool {
 	if other == nil {
 		return true
 	}
-	changes, err := codec.CompareShapes(other.Text, kindnote.ShapeOf(k.State))
+	changes, err := codec.CompareShapes(other.Text, kindnote.ShapeOf(k.StateType))
 	return err != nil || slices.ContainsFunc(changes, func(c codec.Change) bool { return c.What != codec.Added })
 }
 
 // skips reports whether the command rollback continues after err, the failure of one machine. That
 // this release cannot load some machines may be the reason for the rollback.
 func (m *Migrator) skips(ctx context.Context, id string, err error) bool {
-	if !m.readsAnyway() || (!core.Unreadable(err) && !errors.As(err, new(*savepoint.PanicError))) {
+	if !m.readsAnyway() || (!core.IsUnreadable(err) && !errors.As(err, new(*savepoint.PanicError))) {
 		return false
 	}
 	return parallel.Contain(func() error {
@@ -287,20 +287,20 @@ func replaysLacked(ctx context.Context, db *core.DB, k *core.Kind, h *heads.Stor
 // TryFunctions calls the kind's functions that a server would call on a loaded machine, such as
 // Phase, Timer and Labels, and encodes the state. It returns the first error.
 func TryFunctions(db *core.DB, k *core.Kind, h savepoint.Head, s *core.RebuiltState) error {
-	if _, err := db.PhaseOfRebuilt(k, h.ID, &s.St); err != nil {
+	if _, err := db.PhaseOfRebuilt(k, h.ID, &s.State); err != nil {
 		return err
 	}
 	if k.Timer != nil {
-		if _, _, err := timers.TimerOf(db, k, &s.St, h, s.Head.Timing); err != nil {
+		if _, _, err := timers.TimerOf(db, k, &s.State, h, s.Head.Timing); err != nil {
 			return err
 		}
 	}
 	if k.Labels != nil {
-		if _, err := db.LabelsOfState(k, h.ID, &s.St); err != nil {
+		if _, err := db.LabelsOfState(k, h.ID, &s.State); err != nil {
 			return err
 		}
 	}
-	enc, err := k.Encode(k.Value(s.St))
+	enc, err := k.Encode(k.Value(s.State))
 	if err == nil && k.Patched != nil && !k.Untyped() { // The state is a document: decode the game.
 		doc, _ := patch.SplitOrigin(enc)
 		_, err = k.Patched.Normalize(doc)
@@ -317,7 +317,7 @@ func AwaitsPrevious(k *core.Kind, c *kindnote.Consent) bool {
 		return false
 	}
 	own := cmp.Or(Consent(k), &kindnote.Consent{})
-	return c.Version < k.Packed || len(c.Fields) > len(own.Fields) || len(c.Events) > len(own.Events)
+	return c.Version < k.PackedVersion || len(c.Fields) > len(own.Fields) || len(c.Events) > len(own.Events)
 }
 
 // storeConsent replaces the consent in the note of the kind with the given stored name.
@@ -332,17 +332,17 @@ func storeConsent(ctx context.Context, db *core.DB, kind string, c *kindnote.Con
 
 // withdrawConsent reduces the stored consent of a kind to what this release needs itself.
 func withdrawConsent(ctx context.Context, db *core.DB, k *core.Kind) error {
-	n, _, err := kindnote.Read(ctx, db.Eng, k.Stored)
+	n, _, err := kindnote.Read(ctx, db.Engine, k.StoredName)
 	if err != nil || k.Untyped() || n.Consent() == nil || reflect.DeepEqual(n.Consent(), Consent(k)) {
 		return err
 	}
 	prior := core.Attached[kindStart](k).priorRollbackTime
 	if leavesRollbacks(db) && k.RollbackTime != prior { // Register has taken this tool for the previous release.
-		if err := kindnote.RollbackTime.Of(k.Stored).Write(ctx, db.Notes, prior); err != nil {
+		if err := kindnote.RollbackTime.Of(k.StoredName).Write(ctx, db.Notes, prior); err != nil {
 			return err
 		}
 	}
-	return storeConsent(ctx, db, k.Stored, Consent(k))
+	return storeConsent(ctx, db, k.StoredName, Consent(k))
 }
 
 // PendingRollbacks names the registered kinds that wait for an older release. It skips a note that
@@ -351,14 +351,14 @@ func PendingRollbacks(ctx context.Context, db *core.DB) map[string]string {
 	names := map[string]string{}
 	for _, k := range db.Kinds.All() {
 		pending := rollbackOf(k) != nil
-		if r, err := kindnote.ReadReleases(ctx, db.Notes, k.Stored); err == nil && r.Rollback != nil {
-			pending = pending || r.Rollback.From <= k.Packed
+		if r, err := kindnote.ReadReleases(ctx, db.Notes, k.StoredName); err == nil && r.Rollback != nil {
+			pending = pending || r.Rollback.From <= k.PackedVersion
 		}
-		if n, _, err := kindnote.Read(ctx, db.Eng, k.Stored); err == nil && !k.Untyped() {
+		if n, _, err := kindnote.Read(ctx, db.Engine, k.StoredName); err == nil && !k.Untyped() {
 			pending = pending || AwaitsPrevious(k, n.Consent())
 		}
 		if pending {
-			names[k.Stored] = k.Name
+			names[k.StoredName] = k.Name
 		}
 	}
 	return names

@@ -27,14 +27,14 @@ import (
 // tryAll is the dry run that precedes a rollback. It returns an error if any machine fails.
 func (m *Migrator) tryAll(ctx context.Context) error {
 	_ = m.DB.FlushUnchecked(ctx) // A write that fails is reported to its own caller.
-	asked := m.Opt
-	m.Opt.DryRun, m.Opt.Progress = true, nil
+	asked := m.Options
+	m.Options.DryRun, m.Options.Progress = true, nil
 	err := m.sweep(ctx)
-	m.Opt, m.rep.Migrated = asked, 0
+	m.Options, m.rep.Migrated = asked, 0
 	if err == nil && len(m.rep.Failed) > 0 {
 		err = m.refusal()
 	}
-	if err == nil || !m.Opt.Restore {
+	if err == nil || !m.Options.Restore {
 		m.rep.Changes = nil
 	}
 	return err
@@ -47,15 +47,15 @@ func (m *Migrator) rollBack(ctx context.Context) (err error) {
 	if err := m.tryAll(ctx); err != nil {
 		return err
 	}
-	begun := &kindnote.Rollback{From: k.Packed, To: savepoint.PackVersion(m.Opt.To), Time: core.Micros(db.Opt.Now()), Restore: m.Opt.Restore, AcceptLoss: m.Opt.AcceptLoss}
-	if m.Opt.To != k.Version { // The note tells releases apart by their versions.
-		if begun, err = kindnote.BeginRollback(ctx, db.Eng, db.Notes, k.Stored, k.KeyOf(""), *begun); err != nil {
+	begun := &kindnote.Rollback{From: k.PackedVersion, To: savepoint.PackVersion(m.Options.To), Time: core.Micros(db.Options.Now()), Restore: m.Options.Restore, AcceptLoss: m.Options.AcceptLoss}
+	if m.Options.To != k.Version { // The note tells releases apart by their versions.
+		if begun, err = kindnote.BeginRollback(ctx, db.Engine, db.Notes, k.StoredName, k.KeyOf(""), *begun); err != nil {
 			return err
 		}
 	}
-	path, _ := k.Path(m.Opt.To) // checkTarget has reported an error.
-	r := &rollback{To: m.Opt.To, StoredNote: begun, AcceptLoss: m.Opt.AcceptLoss, Restore: m.Opt.Restore, Previous: m.previous != nil,
-		NoDown: m.Opt.Restore || !hasDown(path)}
+	path, _ := k.Path(m.Options.To) // checkTarget has reported an error.
+	r := &rollback{to: m.Options.To, storedNote: begun, acceptLoss: m.Options.AcceptLoss, restore: m.Options.Restore, previous: m.previous != nil,
+		noDown: m.Options.Restore || !hasDown(path)}
 	m.back, m.before = r, setRollback(db, k, r)
 	defer func() {
 		if err != nil {
@@ -76,7 +76,7 @@ func (m *Migrator) rollBack(ctx context.Context) (err error) {
 		return err
 	}
 	m.rep.Behind = append(unread, db.Projections.CatchUp(ctx)...)
-	db.Log.Info("a kind was rolled back: start the older release, or migrate to the current version to cancel the rollback", "kind", k.Name, "to", r.To)
+	db.Log.Info("a kind was rolled back: start the older release, or migrate to the current version to cancel the rollback", "kind", k.Name, "to", r.to)
 	return nil
 }
 
@@ -84,18 +84,18 @@ func (m *Migrator) rollBack(ctx context.Context) (err error) {
 func (m *Migrator) abandon(ctx context.Context) error {
 	switch k := m.Kind; {
 	case rollbackOf(k) != m.back:
-	case m.before != nil && !m.before.Canceling, m.Opt.To == k.Version:
+	case m.before != nil && !m.before.canceling, m.Options.To == k.Version:
 		setRollback(m.DB, k, m.before)
 	default:
-		return m.cancelRollback(context.WithoutCancel(ctx), m.back.StoredNote)
+		return m.cancelRollback(context.WithoutCancel(ctx), m.back.storedNote)
 	}
 	return nil
 }
 
 // cause returns the start of Meta.Cause for the rollback's records.
 func cause(r *rollback, k *core.Kind) string {
-	cause := fmt.Sprintf(record.CauseMigrated, k.Version, r.To)
-	if r.Previous {
+	cause := fmt.Sprintf(record.CauseMigrated, k.Version, r.to)
+	if r.previous {
 		cause += record.CauseForPrevious
 	}
 	return cause
@@ -109,17 +109,17 @@ func hasDown(path []*upcast.Hop) bool {
 // migrateBack rolls a draft's machine back to the older version m.opt.To. It adds a record with the
 // state in that version's form.
 func (m *Migrator) migrateBack(ctx context.Context, d *core.Draft) (*savepoint.MachineChange, error) {
-	k, to := m.Kind, m.Opt.To
-	u := &core.Upcaster{Kind: k, ID: d.M.ID}
+	k, to := m.Kind, m.Options.To
+	u := &core.Upcaster{Kind: k, ID: d.Machine.ID}
 	now, err := k.Encode(d.Value())
 	if err != nil {
 		return nil, err
 	}
-	if err := d.M.AwaitQueued(ctx); err != nil { // Restore reads the engine
+	if err := d.Machine.AwaitQueued(ctx); err != nil { // Restore reads the engine
 		return nil, err
 	}
 	c := &savepoint.MachineChange{ID: u.ID, Seq: d.Seq, From: k.Version, To: to}
-	old, err := m.olderState(ctx, u, c, &d.H, now)
+	old, err := m.olderState(ctx, u, c, &d.Head, now)
 	if err != nil {
 		return c, err
 	}
@@ -133,22 +133,22 @@ func (m *Migrator) migrateBack(ctx context.Context, d *core.Draft) (*savepoint.M
 	}
 	newer := newerState(d, m.back, now, st, c.TakenBack > 0)
 	if newer != nil && newer.TakenBack == 0 {
-		up, st = now, d.M.Live
+		up, st = now, d.Machine.Live
 	}
 	cause := cause(m.back, k)
-	if m.Opt.Restore {
+	if m.Options.Restore {
 		cause += record.CauseRestored + strconv.FormatUint(c.Restored, 10)
 	}
 	d.SetOptions(m.writeOptions(cause))
 	d.BeginOlder(m.olderPhase(ctx, u, &old, st))
-	deleted := d.H.Deleted
+	deleted := d.Head.Deleted
 	env := d.Envelope(record.Replaced)
 	env.Version = old.version
 	env.Reason = record.Migrated
 	env.Payload = old.state
 	env.Newer = newer
 	if c.TakenBack > 0 { // Kind.Resume cannot change the state of an older version.
-		env.Postponed = timers.RestartPostponement(d, &core.RebuiltState{Seq: old.seq, Head: old.head, St: st})
+		env.Postponed = timers.RestartPostponement(d, &core.RebuiltState{Seq: old.seq, Head: old.head, State: st})
 	}
 	if err := d.AddState(&env, st, up, false); err != nil {
 		return nil, err
@@ -164,7 +164,7 @@ func (m *Migrator) migrateBack(ctx context.Context, d *core.Draft) (*savepoint.M
 			d.StateSnapshot(old.version, old.state, record.Migrated, nil)
 		}
 	}
-	if !m.Opt.Restore {
+	if !m.Options.Restore {
 		return nil, nil
 	}
 	return c, nil
@@ -173,7 +173,7 @@ func (m *Migrator) migrateBack(ctx context.Context, d *core.Draft) (*savepoint.M
 // removeCreated deletes a machine that a rollback cannot keep because a newer version created it.
 // It first stores a tagged snapshot, because no snapshot of another version follows.
 func (m *Migrator) removeCreated(ctx context.Context, d *core.Draft, now []byte) error {
-	newer := newerState(d, m.back, now, d.M.Live, true)
+	newer := newerState(d, m.back, now, d.Machine.Live, true)
 	err := d.Migrate()
 	if err == nil {
 		err = d.ReplaceSnapshot(ctx, record.SnapshotBeforeRollback, []string{record.TagRollback})
@@ -181,30 +181,30 @@ func (m *Migrator) removeCreated(ctx context.Context, d *core.Draft, now []byte)
 	if err != nil {
 		return err
 	}
-	return d.Tombstone(m.Kind.Packed, newer)
+	return d.Tombstone(m.Kind.PackedVersion, newer)
 }
 
 // newerState returns what a record of rollback r keeps of the encoded state now, or nil if Up
 // reproduces that state. up is the result of Up, and takesBack means that r discards moves. In a
 // game of package keep, Up cannot reproduce the IDs of the objects.
 func newerState(d *core.Draft, r *rollback, now []byte, up any, takesBack bool) *record.Newer {
-	k := d.M.Kind
-	if takenBackBy(d, r.StoredNote) { // This is a further rollback.
+	k := d.Machine.Kind
+	if takenBackBy(d, r.storedNote) { // This is a further rollback.
 		return d.Newer
 	}
-	n := &record.Newer{Version: k.Packed, State: k.WithoutOrigin(now), Differs: takesBack || !k.HasValues(up, now)}
-	if d.H.Deleted {
+	n := &record.Newer{Version: k.PackedVersion, State: k.WithoutOrigin(now), Differs: takesBack || !k.HasValues(up, now)}
+	if d.Head.Deleted {
 		return nil
 	}
-	needed := n.Differs || (k.Patched != nil && k.Upcasts(savepoint.PackVersion(r.To)))
+	needed := n.Differs || (k.Patched != nil && k.Upcasts(savepoint.PackVersion(r.to)))
 	if !needed {
 		return nil
 	}
-	if r.Restore && n.Differs {
-		n.TakenBack = r.StoredNote.ID()
+	if r.restore && n.Differs {
+		n.TakenBack = r.storedNote.ID()
 		n.Seq = d.Seq
-		n.Active = d.H.Active()
-		n.Timing = d.H.Timing
+		n.Active = d.Head.Active()
+		n.Timing = d.Head.Timing
 	}
 	return n
 }
@@ -215,8 +215,8 @@ func newerState(d *core.Draft, r *rollback, now []byte, up any, takesBack bool) 
 // With the option Restore, olderState instead returns the stored state that lastOfVersion finds. It
 // then sets c.Restored to the seq of that state, or sets c.Deleted if there is no such state.
 func (m *Migrator) olderState(ctx context.Context, u *core.Upcaster, c *savepoint.MachineChange, h *record.Head, now []byte) (p olderPoint, err error) {
-	if !m.Opt.Restore {
-		converted, err := RollBack(u, c.Seq, m.Opt.To, now)
+	if !m.Options.Restore {
+		converted, err := RollBack(u, c.Seq, m.Options.To, now)
 		if err != nil {
 			return p, err
 		}
@@ -224,13 +224,13 @@ func (m *Migrator) olderState(ctx context.Context, u *core.Upcaster, c *savepoin
 		if !h.Deleted {
 			err = m.checkLoss(u.ID, converted.lost)
 		}
-		return olderPoint{version: savepoint.PackVersion(m.Opt.To), state: converted.old}, err
+		return olderPoint{version: savepoint.PackVersion(m.Options.To), state: converted.old}, err
 	}
-	if p, err = lastOfVersion(ctx, m.DB, m.Kind, u.ID, savepoint.PackVersion(m.Opt.To)); err != nil {
+	if p, err = lastOfVersion(ctx, m.DB, m.Kind, u.ID, savepoint.PackVersion(m.Options.To)); err != nil {
 		return p, err
 	}
 	if p.version == 0 && !m.createdByNewer(h) {
-		return p, fmt.Errorf("%w: %s %q may be from before the upgrade, but no state of version %s is kept: roll back with a Down instead of Restore, or delete the machine first%s", savepoint.ErrCompacted, m.Kind.Name, u.ID, m.Opt.To, history.UnarchiveAdvice(ctx, m.DB.LogOf(m.Kind, u.ID), h.Base))
+		return p, fmt.Errorf("%w: %s %q may be from before the upgrade, but no state of version %s is kept: roll back with a Down instead of Restore, or delete the machine first%s", savepoint.ErrCompacted, m.Kind.Name, u.ID, m.Options.To, history.UnarchiveAdvice(ctx, m.DB.LogOf(m.Kind, u.ID), h.Base))
 	}
 	if p.later == 0 && p.state != nil && p.uncertain && !h.Deleted {
 		_, st, err := u.Live(c.Seq, p.version, p.state)
@@ -246,9 +246,9 @@ func (m *Migrator) olderState(ctx context.Context, u *core.Upcaster, c *savepoin
 	c.Deleted = p.state == nil
 	why := fmt.Errorf("the records were written by version %s", m.Kind.Version)
 	if c.Deleted {
-		why = fmt.Errorf("no state of version %s is kept, so the machine would be deleted", m.Opt.To)
+		why = fmt.Errorf("no state of version %s is kept, so the machine would be deleted", m.Options.To)
 	}
-	if (p.later > 0 || c.Deleted) && !m.Opt.TakeBack {
+	if (p.later > 0 || c.Deleted) && !m.Options.TakeBack {
 		err = &savepoint.LossError{Kind: m.Kind.Name, ID: u.ID, From: p.seq + 1, To: c.Seq, Records: p.later, Why: why}
 	}
 	return p, err
@@ -260,14 +260,14 @@ const olderStateKept = 24 * time.Hour
 // createdByNewer reports whether a machine that has no state of version To or an older one is known
 // never to have had one.
 func (m *Migrator) createdByNewer(h *record.Head) bool {
-	return h.Base == 0 || len(stateShapes(m.Kind, savepoint.Version{}, m.Opt.To.Major)) == 0 ||
-		m.DB.Opt.Now().Sub(core.Stored(h.Created)) < olderStateKept || m.releases.NewerRanAt(savepoint.PackVersion(m.Opt.To), h.Created)
+	return h.Base == 0 || len(stateShapes(m.Kind, savepoint.Version{}, m.Options.To.Major)) == 0 ||
+		m.DB.Options.Now().Sub(core.TimeOf(h.Created)) < olderStateKept || m.releases.NewerRanAt(savepoint.PackVersion(m.Options.To), h.Created)
 }
 
 // tryBack is the dry run of migrateBack. It works on a copy of the state.
 func (m *Migrator) tryBack(ctx context.Context, u *core.Upcaster, r *core.RebuiltState) (*savepoint.MachineChange, error) {
-	k, to := m.Kind, m.Opt.To
-	now, err := k.Encode(k.Value(r.St))
+	k, to := m.Kind, m.Options.To
+	now, err := k.Encode(k.Value(r.State))
 	if err != nil {
 		return nil, err
 	}
@@ -295,7 +295,7 @@ func (m *Migrator) tryBack(ctx context.Context, u *core.Upcaster, r *core.Rebuil
 	if err := m.checkSize(u.ID, len(old.state)+newer, 0); err != nil {
 		return c, err
 	}
-	if m.Opt.Restore { // Show what the players lose, in the current version's form.
+	if m.Options.Restore { // Show what the players lose, in the current version's form.
 		old.state = up
 	}
 	c.Differences = compare.Documents(k.WithoutOrigin(now), old.state)
@@ -311,7 +311,7 @@ func (m *Migrator) checkSize(id string, states, more int) error {
 	if savepoint.KeepsEvents(m.Kind.Strategy) && m.Kind.Strategy != savepoint.EventSourced { // There is a snapshot too.
 		states *= 2
 	}
-	if size, most := states+more+core.WriteOverhead, m.DB.Eng.Limits().MaxStep; most > 0 && size > most {
+	if size, most := states+more+core.WriteOverhead, m.DB.Engine.Limits().MaxStep; most > 0 && size > most {
 		return fmt.Errorf("%w: rolling %s %q back needs a write of about %d bytes, but the engine's limit is %d: raise that limit, or delete the machine", savepoint.ErrTooLarge, m.Kind.Name, id, size, most)
 	}
 	return nil
@@ -320,14 +320,14 @@ func (m *Migrator) checkSize(id string, states, more int) error {
 // checkOlderProgram returns an error if machines of newer versions remain, which would prevent a
 // build with version To from registering the kind.
 func (m *Migrator) checkOlderProgram(ctx context.Context) error {
-	to := m.Opt.To
+	to := m.Options.To
 	if m.readsAnyway() {
 		if n := len(m.rep.Failed); n > 0 {
 			return m.remainingError(int64(n))
 		}
 		return nil
 	}
-	counts, err := engine.Versions(ctx, m.DB.Eng, m.Kind.Number, savepoint.PackVersion(to))
+	counts, err := engine.Versions(ctx, m.DB.Engine, m.Kind.Number, savepoint.PackVersion(to))
 	if err != nil {
 		return err
 	}
@@ -352,7 +352,7 @@ func (m *Migrator) remainingError(left int64) error {
 	if m.previous != nil && len(m.rep.Failed) > 0 {
 		return fmt.Errorf("%s cannot be rolled back: repair or delete what the error names, and repeat the command: %w", plural.Count(len(m.rep.Failed), "machine"), m.rep.Failed[0])
 	}
-	return fmt.Errorf("%s still %s a version newer than %s; %s", plural.Count(left, "machine"), plural.Pick(left, "has", "have"), m.Opt.To, why)
+	return fmt.Errorf("%s still %s a version newer than %s; %s", plural.Count(left, "machine"), plural.Pick(left, "has", "have"), m.Options.To, why)
 }
 
 // An olderPoint is the state to which a rollback returns a machine: the latest state that the
@@ -465,7 +465,7 @@ func countsAsLaterMove(env *record.Envelope) bool {
 // that the older version stored for the machine. If this build puts that state and up in the same
 // phase, it returns the name that was stored then. Otherwise it returns "". See [maintained.Correct].
 func (m *Migrator) olderPhase(ctx context.Context, u *core.Upcaster, old *olderPoint, up any) string {
-	if m.Opt.Restore {
+	if m.Options.Restore {
 		return old.phase
 	}
 	k := m.Kind
@@ -489,7 +489,7 @@ func (m *Migrator) olderPhase(ctx context.Context, u *core.Upcaster, old *olderP
 	if then.Start(&record.Snapshot{Seq: last.seq, Version: last.version, State: last.state}) != nil {
 		return ""
 	}
-	before, err1 := k.PhaseOf(k.Value(then.St))
+	before, err1 := k.PhaseOf(k.Value(then.State))
 	now, err2 := k.PhaseOf(k.Value(up))
 	if err1 != nil || err2 != nil || before != now {
 		return ""
@@ -497,22 +497,22 @@ func (m *Migrator) olderPhase(ctx context.Context, u *core.Upcaster, old *olderP
 	return last.phase
 }
 
-// A conversion is a state in the form of an older version.
-type conversion struct {
-	old  []byte   // as the older version loads it
-	St   any      // as the kind's version reads old
-	lost []string // the fields whose values it lacks although no Down has dropped them
+// A Conversion is a state in the form of an older version.
+type Conversion struct {
+	old   []byte   // as the older version loads it
+	State any      // as the kind's version reads old
+	lost  []string // the fields whose values it lacks although no Down has dropped them
 }
 
 // RollBack converts the encoded state now for an older version to load.
-func RollBack(u *core.Upcaster, seq uint64, to savepoint.Version, now []byte) (c conversion, err error) {
+func RollBack(u *core.Upcaster, seq uint64, to savepoint.Version, now []byte) (c Conversion, err error) {
 	if c.old, err = u.Downcast(seq, to, now); err == nil {
 		c.old, c.lost, err = omitAdded(u.Kind, to, c.old)
 	}
 	if err == nil {
-		_, c.St, err = u.Live(seq, savepoint.PackVersion(to), c.old)
+		_, c.State, err = u.Live(seq, savepoint.PackVersion(to), c.old)
 	}
-	if err == nil && len(c.lost) > 0 && u.Kind.HasValues(c.St, now) {
+	if err == nil && len(c.lost) > 0 && u.Kind.HasValues(c.State, now) {
 		c.lost = nil // Only its type tells that an array or a value with its own encoding is zero.
 	}
 	return c, err
@@ -544,7 +544,7 @@ func omitAdded(k *core.Kind, to savepoint.Version, b []byte) (_ []byte, lost []s
 	}
 	newer := stateShapes(k, savepoint.Version{Major: to.Major + 1}, reached.Major) // They know the former names.
 	if reached == k.Version || len(newer) == 0 {
-		newer = slices.Insert(newer, 0, kindnote.ShapeOf(k.State))
+		newer = slices.Insert(newer, 0, kindnote.ShapeOf(k.StateType))
 	}
 	return codec.NarrowToAny(b, newer, older)
 }
@@ -571,7 +571,7 @@ func (m *Migrator) checkLoss(id string, lost []string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.rep.Lost = slices.Compact(slices.Sorted(slices.Values(append(m.rep.Lost, lost...))))
-	if m.Opt.AcceptLoss {
+	if m.Options.AcceptLoss {
 		return nil
 	}
 	return fmt.Errorf("%s %q would lose %s", m.Kind.Name, id, strings.Join(lost, ", "))
@@ -579,8 +579,8 @@ func (m *Migrator) checkLoss(id string, lost []string) error {
 
 // refusal returns the error of a rollback whose trial has failed for some machines.
 func (m *Migrator) refusal() error {
-	if len(m.rep.Lost) > 0 && !m.Opt.AcceptLoss {
-		return fmt.Errorf("nothing was changed: the rollback would lose the values of %s, which version %s lacks: add a migration of the state with a Down, or accept the loss with -accept-loss (MigrateOptions.AcceptLoss)", strings.Join(m.rep.Lost, ", "), m.Opt.To)
+	if len(m.rep.Lost) > 0 && !m.Options.AcceptLoss {
+		return fmt.Errorf("nothing was changed: the rollback would lose the values of %s, which version %s lacks: add a migration of the state with a Down, or accept the loss with -accept-loss (MigrateOptions.AcceptLoss)", strings.Join(m.rep.Lost, ", "), m.Options.To)
 	}
 	return fmt.Errorf("nothing was changed: %w", m.remainingError(int64(m.rep.Machines)))
 }
@@ -593,12 +593,12 @@ func (m *Migrator) warnOfExtraField(id string, state []byte) {
 	if m.warned.Load() {
 		return
 	}
-	dryRunToOlderMajor := m.Opt.DryRun && m.Opt.To.Major != m.Kind.Version.Major
+	dryRunToOlderMajor := m.Options.DryRun && m.Options.To.Major != m.Kind.Version.Major
 	if m.previous != nil && !dryRunToOlderMajor {
 		return
 	}
 	var extra []string
-	for _, shape := range stateShapes(m.Kind, savepoint.Version{Major: m.Opt.To.Major}, m.Opt.To.Major) {
+	for _, shape := range stateShapes(m.Kind, savepoint.Version{Major: m.Options.To.Major}, m.Options.To.Major) {
 		known, err := codec.Narrow(state, shape, shape)
 		if err != nil {
 			return

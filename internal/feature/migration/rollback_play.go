@@ -22,16 +22,16 @@ import (
 // from that state; see [record.Newer]. So nothing is lost until the older release writes to the
 // machine, and a rollback can simply end, as it does with the process.
 type rollback struct {
-	To         savepoint.Version
-	StoredNote *kindnote.Rollback // nil if all writes are rejected
-	NoDown     bool               // Down is missing or is not used, so no write can be converted
-	AcceptLoss bool
-	Restore    bool
-	Previous   bool // the command rollback has begun it, so to may be the kind's version
-	Canceling  bool // to is the kind's version, and machines are being reinstated
+	to         savepoint.Version
+	storedNote *kindnote.Rollback // nil if all writes are rejected
+	noDown     bool               // Down is missing or is not used, so no write can be converted
+	acceptLoss bool
+	restore    bool
+	previous   bool // the command rollback has begun it, so to may be the kind's version
+	canceling  bool // to is the kind's version, and machines are being reinstated
 
-	Closing atomic.Bool  // only the handlers of projections may still write
-	Writes  atomic.Int64 // counts the writes that were admitted
+	closing atomic.Bool  // only the handlers of projections may still write
+	writes  atomic.Int64 // counts the writes that were admitted
 }
 
 // rollbackOf returns the kind's rollback, or nil.
@@ -61,11 +61,11 @@ func blocks(r *rollback) bool {
 	if r == nil {
 		return false
 	}
-	return r.NoDown || (r.Canceling && r.StoredNote.Restore)
+	return r.noDown || (r.canceling && r.storedNote.Restore)
 }
 
 // Target implements [core.Rollback].
-func (r *rollback) Target() uint64 { return savepoint.PackVersion(r.To) }
+func (r *rollback) Target() uint64 { return savepoint.PackVersion(r.to) }
 
 // Admit implements [core.Rollback].
 func (r *rollback) Admit(d *core.Draft, wentBack bool) (goesBack bool, err error) {
@@ -77,23 +77,23 @@ func (r *rollback) Admit(d *core.Draft, wentBack bool) (goesBack bool, err error
 
 // goesBack reports whether the rollback applies to the draft's records.
 func (r *rollback) goesBack(d *core.Draft, wentBack bool) bool {
-	addsRecords := d.Seq > d.M.Seq
-	if !addsRecords || d.M.Live == nil {
+	addsRecords := d.Seq > d.Machine.Seq
+	if !addsRecords || d.Machine.Live == nil {
 		return false
 	}
-	newerThanTarget := d.H.Version > savepoint.PackVersion(r.To)
-	notYetHandedBack := r.Previous && !wentBack
+	newerThanTarget := d.Head.Version > savepoint.PackVersion(r.to)
+	notYetHandedBack := r.previous && !wentBack
 	return newerThanTarget || notYetHandedBack
 }
 
 // checkReinstated rejects a write to a machine that a canceled rollback has yet to reinstate.
 func (r *rollback) checkReinstated(d *core.Draft) error {
-	addsRecords := d.Seq > d.M.Seq
-	if !r.Canceling || !addsRecords {
+	addsRecords := d.Seq > d.Machine.Seq
+	if !r.canceling || !addsRecords {
 		return nil
 	}
-	n := d.M.Newer
-	awaitsReinstatement := n != nil && n.TakenBack == r.StoredNote.ID()
+	n := d.Machine.Newer
+	awaitsReinstatement := n != nil && n.TakenBack == r.storedNote.ID()
 	if awaitsReinstatement {
 		return fmt.Errorf("%w: a rollback is being canceled: retry the write, and if this lasts, call Migrate without To", savepoint.ErrUnavailable)
 	}
@@ -103,35 +103,35 @@ func (r *rollback) checkReinstated(d *core.Draft) error {
 // GoBack ends a write during a rollback with a record of the state in the older version. A deleted
 // machine needs none, because it does not keep the older release from starting.
 func (r *rollback) GoBack(ctx context.Context, d *core.Draft) error {
-	k := d.M.Kind
-	if r.Closing.Load() && !projection.InHandler(ctx) {
+	k := d.Machine.Kind
+	if r.closing.Load() && !projection.InHandler(ctx) {
 		return savepoint.ErrClosed
 	}
-	r.Writes.Add(1)
-	if d.H.Deleted {
-		if d.M.H.Version == savepoint.PackVersion(r.To) && d.H.Snapshot < d.M.Seq {
+	r.writes.Add(1)
+	if d.Head.Deleted {
+		if d.Machine.Head.Version == savepoint.PackVersion(r.to) && d.Head.Snapshot < d.Machine.Seq {
 			d.KeepStored(record.SnapshotBeforeMigration) // No later state of that version follows.
 		}
 		return nil
 	}
-	if r.NoDown || (d.M.Newer != nil && d.M.Newer.TakenBack == r.StoredNote.ID()) {
-		return fmt.Errorf("%w: the kind was rolled back to version %s without Down: retry the write in the older release", savepoint.ErrUnavailable, r.To)
+	if r.noDown || (d.Machine.Newer != nil && d.Machine.Newer.TakenBack == r.storedNote.ID()) {
+		return fmt.Errorf("%w: the kind was rolled back to version %s without Down: retry the write in the older release", savepoint.ErrUnavailable, r.to)
 	}
 	enc, err := d.Encoded()
 	if err != nil {
 		return err
 	}
-	u := &core.Upcaster{Kind: k, ID: d.M.ID}
-	c, err := RollBack(u, d.Seq, r.To, enc)
+	u := &core.Upcaster{Kind: k, ID: d.Machine.ID}
+	c, err := RollBack(u, d.Seq, r.to, enc)
 	if err != nil {
 		return err
 	}
-	if len(c.lost) > 0 && !r.AcceptLoss {
-		return fmt.Errorf("%w: the kind was rolled back to version %s without Down, and the write would lose %s: retry it in the older release", savepoint.ErrUnavailable, r.To, strings.Join(c.lost, ", "))
+	if len(c.lost) > 0 && !r.acceptLoss {
+		return fmt.Errorf("%w: the kind was rolled back to version %s without Down, and the write would lose %s: retry it in the older release", savepoint.ErrUnavailable, r.to, strings.Join(c.lost, ", "))
 	}
-	env := record.Envelope{Time: d.Now, Version: savepoint.PackVersion(r.To), Name: record.Replaced, Reason: record.Migrated, From: d.H.Phase,
+	env := record.Envelope{Time: d.Now, Version: savepoint.PackVersion(r.to), Name: record.Replaced, Reason: record.Migrated, From: d.Head.Phase,
 		Origin: uint8(savepoint.OriginSystem), Cause: cause(r, k) + record.CauseAfterWrite, Payload: c.old,
-		Newer: newerState(d, r, enc, c.St, false)}
+		Newer: newerState(d, r, enc, c.State, false)}
 	return d.EndWithOlder(&env)
 }
 
@@ -141,7 +141,7 @@ func RollingBack(db *core.DB) bool { return len(rollbacks(db)) > 0 }
 // rollbacks returns the rollbacks of all kinds that have one.
 func rollbacks(db *core.DB) (all []*rollback) {
 	for _, k := range db.Kinds.All() {
-		if r := rollbackOf(k); r != nil && !r.Canceling {
+		if r := rollbackOf(k); r != nil && !r.canceling {
 			all = append(all, r)
 		}
 	}
@@ -159,7 +159,7 @@ func finishRollbacks(ctx context.Context, db *core.DB) {
 	ctx, cancel := db.Projections.Closing(ctx)
 	defer cancel()
 	for _, r := range all {
-		r.Closing.Store(true)
+		r.closing.Store(true)
 	}
 	for written := true; written; {
 		_ = db.FlushUnchecked(ctx) // Shutdown flushes again, and reports an error then.
@@ -169,7 +169,7 @@ func finishRollbacks(ctx context.Context, db *core.DB) {
 		}
 		written = false
 		for _, r := range all {
-			written = (r.Writes.Swap(0) > 0 && ctx.Err() == nil) || written
+			written = (r.writes.Swap(0) > 0 && ctx.Err() == nil) || written
 		}
 	}
 }

@@ -40,6 +40,6 @@ func RememberRollbackTime(k *core.Kind, stored int64) {
 // A suspendedRollback is a Restore that Register has canceled. Close repeats it unless the process
 // has written to the kind, because the older release must still start after a tool has run.
 type suspendedRollback struct {
-	opt MigrateOptions
+	opt Options
 	pos uint64 // the database's last position after that
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-func RebuildMachine(ctx context.Context, db *core.DB, k *core.Kind, id string, o RebuildOptions) (*report.Rebuild, error) {
+func Rebuild(ctx context.Context, db *core.DB, k *core.Kind, id string, o RebuildOptions) (*report.Rebuild, error) {
 	var r *rebuilder
 	var err error
 	for n := 1; n == 1 || core.ReadAgain(ctx, n-1, err); n++ {
@@ -52,7 +52,7 @@ func (r *rebuilder) run(ctx context.Context) error {
 func (r *rebuilder) rebuildHeld(ctx context.Context, m *core.Machine) (*core.Ack, error) {
 	latest, err := r.db.RebuildUnchecked(ctx, r.Kind, r.ID, engine.All)
 	if err == nil && (latest.Stored.Number == 0 || latest.Head.Deleted) {
-		err = core.NotFoundError(&core.Machine{Kind: r.Kind, ID: r.ID, Seq: latest.Seq, H: latest.Head})
+		err = core.NotFoundError(&core.Machine{Kind: r.Kind, ID: r.ID, Seq: latest.Seq, Head: latest.Head})
 	}
 	if err != nil {
 		return nil, err
@@ -67,21 +67,21 @@ func (r *rebuilder) rebuildHeld(ctx context.Context, m *core.Machine) (*core.Ack
 	if err != nil {
 		return nil, log.ExplainHeld(ctx, latest.Version(), core.WrapEngineError(r.Kind, r.ID, err))
 	}
-	served := latest.St
+	served := latest.State
 	if m.Live != nil { // what callers see now
 		served = m.Live
 	} else if m.Known {
 		if cached, err := m.Replayed(); err == nil { // Only a load may put it in the cache, after its check.
-			served = cached.St
+			served = cached.State
 		}
 	}
 	old, err := r.Kind.Encode(r.Kind.Value(served))
 	if err != nil {
 		return nil, err
 	}
-	enc, err := r.Kind.Encode(r.Kind.Value(r.Replay.St))
+	enc, err := r.Kind.Encode(r.Kind.Value(r.Replay.State))
 	if err == nil {
-		err = r.Kind.Valid(r.Kind.Value(r.Replay.St))
+		err = r.Kind.Validate(r.Kind.Value(r.Replay.State))
 	}
 	if err != nil {
 		return nil, err
@@ -107,13 +107,13 @@ func (r *rebuilder) store(ctx context.Context, m *core.Machine, latest *core.Reb
 	m.SetRebuilt(r.db, latest)
 	d := core.NewDraft(r.db, m, savepoint.NewWriteOptions([]savepoint.WriteOption{savepoint.By(r.opt.Actor), savepoint.OriginRecovery, savepoint.Because(r.opt.Reason)}), time.Time{})
 	changed := len(r.rep.Differences) > 0 || r.Stale
-	if h := &latest.Head; !changed && latest.Applied > 0 && h.StateSeq == latest.Seq { // The players may have seen another state.
-		changed = r.db.LogOf(r.Kind, r.ID).MatchSum(ctx, latest.Seq, r.Replay.St, h.Version, h.State) == core.SumDiffers
+	if h := &latest.Head; !changed && latest.FirstApplied > 0 && h.StateSeq == latest.Seq { // The players may have seen another state.
+		changed = r.db.LogOf(r.Kind, r.ID).MatchSum(ctx, latest.Seq, r.Replay.State, h.Version, h.State) == core.SumDiffers
 	}
-	if !changed && m.Kind.DropsFieldsOf(&d.H) { // A new snapshot would lose the fields.
+	if !changed && m.Kind.DropsFieldsOf(&d.Head) { // A new snapshot would lose the fields.
 		return nil, nil
 	}
-	if changed && m.Kind.Upcasts(d.H.Version) { // Restore counts the first record as the upgrade.
+	if changed && m.Kind.Upcasts(d.Head.Version) { // Restore counts the first record as the upgrade.
 		if err := d.MigrateHere(); err != nil {
 			return nil, err
 		}
@@ -156,11 +156,11 @@ func (r *rebuilder) store(ctx context.Context, m *core.Machine, latest *core.Reb
 // postponed, so that the players get the time that they would have had.
 func (r *rebuilder) addRebuilt(d *core.Draft, faulty *core.RebuiltState, enc []byte) (err error) {
 	var resumed timers.Resumption
-	if resumed.Enc, err = r.Kind.Adopt(enc); err != nil {
+	if resumed.Encoded, err = r.Kind.Adopt(enc); err != nil {
 		return err
 	}
-	if corrected := (&core.RebuiltState{Seq: faulty.Seq, Head: faulty.Head, St: r.Replay.St}); r.Kind.Timer != nil {
-		if corrected.Head.Phase, err = r.db.PhaseOfRebuilt(r.Kind, r.ID, &corrected.St); err != nil {
+	if corrected := (&core.RebuiltState{Seq: faulty.Seq, Head: faulty.Head, State: r.Replay.State}); r.Kind.Timer != nil {
+		if corrected.Head.Phase, err = r.db.PhaseOfRebuilt(r.Kind, r.ID, &corrected.State); err != nil {
 			return err
 		}
 		if timers.DueOf(d, corrected) <= d.Now && timers.DueOf(d, faulty) > d.Now {

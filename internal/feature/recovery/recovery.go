@@ -27,11 +27,11 @@ func Recoveries(ctx context.Context, db *core.DB, k *core.Kind, id string, yield
 	_, err := db.AwaitDurable(ctx, k, id)
 	if err == nil {
 		err = db.PagesOf(k, id, core.EventRange{}).Each(ctx, func(e *core.LogEntry) error {
-			if e.Gap != nil || e.Env.Reason != record.Restored {
+			if e.Gap != nil || e.Envelope.Reason != record.Restored {
 				return nil
 			}
-			rep, err := history.ReportOf(&e.Env)
-			r := savepoint.Recovery{Meta: core.MetaOf(k, id, e.Seq, e.Pos, &e.Env), Report: rep}
+			rep, err := history.ReportOf(&e.Envelope)
+			r := savepoint.Recovery{Meta: core.MetaOf(k, id, e.Seq, e.Pos, &e.Envelope), Report: rep}
 			if err != nil {
 				yield(r, fmt.Errorf("decode the recovery report in record %d: %w", e.Seq, err))
 				return engine.Stop
@@ -49,11 +49,11 @@ func Mark(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64,
 	return core.WaitForWrite(ctx, func() *core.Ack {
 		o := savepoint.NewWriteOptions(opts)
 		return db.Write(ctx, k.At(id), core.OpMark, o, func(d *core.Draft) error {
-			if !d.M.Exists() {
-				return core.NotFoundError(d.M)
+			if !d.Machine.Exists() {
+				return core.NotFoundError(d.Machine)
 			}
-			if seq == 0 || seq > d.M.Seq {
-				return fmt.Errorf("%w: record %d does not exist: the machine is at seq %d", savepoint.ErrNoPoint, seq, d.M.Seq)
+			if seq == 0 || seq > d.Machine.Seq {
+				return fmt.Errorf("%w: record %d does not exist: the machine is at seq %d", savepoint.ErrNoPoint, seq, d.Machine.Seq)
 			}
 			text := "error"
 			if problem != nil {
@@ -64,8 +64,8 @@ func Mark(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64,
 	})
 }
 
-// RecoverMachine is Recover for any kind.
-func RecoverMachine(ctx context.Context, db *core.DB, k *core.Kind, id string, o RecoverOptions) (*report.Recover, error) {
+// Recover is Recover for any kind.
+func Recover(ctx context.Context, db *core.DB, k *core.Kind, id string, o Options) (*report.Recover, error) {
 	var r *recoverer
 	var err error
 	ctx = offsite.OnRequest(ctx)
@@ -104,7 +104,7 @@ type recoverer struct {
 	db    *core.DB
 	kind  *core.Kind
 	id    string
-	opt   RecoverOptions
+	opt   Options
 	rep   *report.Recover
 	start time.Time
 
@@ -127,7 +127,7 @@ func (r *recoverer) recoverHeld(ctx context.Context, m *core.Machine) (ack *core
 	found, err := r.search(ctx)
 	r.rep.Took = time.Since(r.start)
 	if err == nil && r.rep.Status != report.Healthy && r.rep.LostTo == 0 { // With Partial, the only valid state may be the empty one before the first save.
-		err = r.kind.CheckSaved(found.St)
+		err = r.kind.CheckSaved(found.State)
 	}
 	if err != nil {
 		return nil, err
@@ -171,15 +171,15 @@ func (r *recoverer) recoverHeld(ctx context.Context, m *core.Machine) (ack *core
 
 // noteViolations calls the Violations hooks on a state, and adds their results to the report.
 func (r *recoverer) noteViolations(s *core.RebuiltState) error {
-	for _, h := range r.db.Opt.Hooks {
+	for _, h := range r.db.Options.Hooks {
 		if h.Violations == nil {
 			continue
 		}
 		state := savepoint.State[savepoint.Doc]{Head: core.PublicHead(r.kind, r.id, s.Seq, &s.Head)}
-		r.db.RenamePhase(r.kind, &state.Head, &s.St)
-		enc, err := r.kind.Encode(r.kind.Value(s.St))
+		r.db.RenamePhase(r.kind, &state.Head, &s.State)
+		enc, err := r.kind.Encode(r.kind.Value(s.State))
 		if err == nil {
-			state.Value, err = core.Document(r.kind.WithoutOrigin(enc), kindnote.ShapeOf(r.kind.State))
+			state.Value, err = core.Document(r.kind.WithoutOrigin(enc), kindnote.ShapeOf(r.kind.StateType))
 		}
 		if err != nil {
 			return err
@@ -229,7 +229,7 @@ func (r *recoverer) search(ctx context.Context) (*core.RebuiltState, error) {
 	if err != nil {
 		return nil, errors.Join(first, err)
 	}
-	if best == nil || best.St == nil || best.Head.Deleted {
+	if best == nil || best.State == nil || best.Head.Deleted {
 		return nil, first
 	}
 	r.report(report.Partial, best)
@@ -263,11 +263,11 @@ func (r *recoverer) rebuildAt(ctx context.Context, p history.Point) (state, best
 // checkChosen refuses a past state that is not what was played, unless the machine cannot be loaded.
 // Any state is then better than none.
 func (r *recoverer) checkChosen(ctx context.Context, s *core.RebuiltState) error {
-	if (s.Applied == 0 && s.TailEnd == 0) || s.Seq == s.Stored.Seq {
+	if (s.FirstApplied == 0 && s.TailEnd == 0) || s.Seq == s.Stored.Seq {
 		return nil
 	}
 	_, err := r.db.RebuildUnchecked(ctx, r.kind, r.id, s.Stored.Seq)
-	r.unloadable = core.Unreadable(err)
+	r.unloadable = core.IsUnreadable(err)
 	if r.unloadable {
 		return nil
 	}
@@ -286,7 +286,7 @@ func (r *recoverer) report(status report.Status, s *core.RebuiltState) {
 	rep.Seq = s.Seq
 	rep.Replayed = s.Replayed
 	rep.Head = s.Stored.Seq
-	rep.Time = core.Stored(s.Head.Updated)
+	rep.Time = core.TimeOf(s.Head.Updated)
 }
 
 // rebuildWithoutHead rebuilds a machine whose head is corrupt. It returns the latest state that can
@@ -370,7 +370,7 @@ func (r *recoverer) laterRecords(ctx context.Context, seq, top uint64) (l laterR
 // values at the restored point. It fails only because of an outage.
 func (r *recoverer) latestKeys(ctx context.Context, m *core.Machine, found *core.RebuiltState) ([]core.KnownKey, uint64, error) {
 	if m.Known {
-		return m.Keys, m.H.Life, nil
+		return m.Keys, m.Head.Life, nil
 	}
 	latest, _, _, err := r.db.Rebuild(ctx, r.kind, r.id, engine.All, r.opt.MaxReplay)
 	switch {
@@ -410,8 +410,8 @@ func (r *recoverer) restore(ctx context.Context, m *core.Machine, s *core.Rebuil
 // one. If its latest state can be rebuilt, it gets a migration record as with any write, because
 // Restore counts the first record as the upgrade.
 func (r *recoverer) upgrade(ctx context.Context, d *core.Draft) error {
-	m := d.M
-	if !m.Kind.Upcasts(d.H.Version) {
+	m := d.Machine
+	if !m.Kind.Upcasts(d.Head.Version) {
 		return nil
 	}
 	latest, _, _, err := r.db.Rebuild(ctx, r.kind, r.id, engine.All, r.opt.MaxReplay)
@@ -434,20 +434,20 @@ type MachineID struct {
 
 // AllRecoverer holds the state of one RecoverAll call.
 type AllRecoverer struct {
-	DB  *core.DB
-	Opt RecoverAllOptions
+	DB      *core.DB
+	Options AllOptions
 }
 
 // machines returns the machines of the given kinds whose latest record lies between Since and
 // Until, and also every machine of those kinds whose head is corrupt.
 func (r *AllRecoverer) machines(ctx context.Context, kinds []*core.Kind) (out []MachineID, err error) {
-	since, until := r.Opt.Since, r.Opt.Until
+	since, until := r.Options.Since, r.Options.Until
 	for _, k := range kinds {
-		for h, err := range heads.Scan(ctx, r.DB.Eng, k.KeyOf(""), "", 0) {
+		for h, err := range heads.Scan(ctx, r.DB.Engine, k.KeyOf(""), "", 0) {
 			if err != nil {
 				return nil, err
 			}
-			at := core.Stored(h.Head.Updated)
+			at := core.TimeOf(h.Head.Updated)
 			tooEarly := !since.IsZero() && at.Before(since)
 			tooLate := !until.IsZero() && at.After(until)
 			inRange := !tooEarly && !tooLate
@@ -461,7 +461,7 @@ func (r *AllRecoverer) machines(ctx context.Context, kinds []*core.Kind) (out []
 
 // Rebuild checks the given machines and adds the results to rep.
 func (r *AllRecoverer) Rebuild(ctx context.Context, machines []MachineID, rep *report.RecoverAll) error {
-	db, o := r.DB, &r.Opt
+	db, o := r.DB, &r.Options
 	workers := o.Workers
 	if workers <= 0 {
 		workers = runtime.GOMAXPROCS(0)
@@ -502,7 +502,7 @@ func (r *AllRecoverer) check(ctx context.Context, k *core.Kind, id string) (*rep
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil && ctx.Err() != nil {
 		return nil, err
 	}
-	if r.Opt.Warm {
+	if r.Options.Warm {
 		if m, err := db.Acquire(ctx, k.At(id), callback.Library); err == nil {
 			db.Release(m)
 			return nil, nil
@@ -521,23 +521,23 @@ func (r *AllRecoverer) check(ctx context.Context, k *core.Kind, id string) (*rep
 	if errors.Is(err, savepoint.ErrNotFound) { // it was purged concurrently
 		return nil, nil
 	}
-	if !core.Unreadable(err) {
+	if !core.IsUnreadable(err) {
 		return nil, err
 	}
-	if r.Opt.Partial && core.Damaged(err) {
-		rep, err := RecoverMachine(ctx, db, k, id, RecoverOptions{Partial: true, DryRun: r.Opt.DryRun, Reason: record.BecauseRecoverAll})
+	if r.Options.Partial && core.IsDamaged(err) {
+		rep, err := Recover(ctx, db, k, id, Options{Partial: true, DryRun: r.Options.DryRun, Reason: record.BecauseRecoverAll})
 		if err == nil {
 			return rep, nil
 		}
 	}
 	_ = db.CannotRebuild(k, id, err)
-	rep := &report.Recover{Kind: k.Name, ID: id, To: record.PointLatest, Status: report.Failed, Tried: tried, DryRun: r.Opt.DryRun}
+	rep := &report.Recover{Kind: k.Name, ID: id, To: record.PointLatest, Status: report.Failed, Tried: tried, DryRun: r.Options.DryRun}
 	db.Hooks.Recovered(rep)
 	return rep, nil
 }
 
-// RecoverOptions is converted from the type of the root package, which documents it.
-type RecoverOptions struct {
+// Options is converted from the type of the root package, which documents it.
+type Options struct {
 	To            history.Point
 	Else          []history.Point
 	Partial       bool
@@ -548,8 +548,8 @@ type RecoverOptions struct {
 	MaxReplay     int
 }
 
-// RecoverAllOptions is converted from the type of the root package, which documents it.
-type RecoverAllOptions struct {
+// AllOptions is converted from the type of the root package, which documents it.
+type AllOptions struct {
 	Kinds        []string
 	Since, Until time.Time
 	Workers      int
@@ -560,7 +560,7 @@ type RecoverAllOptions struct {
 }
 
 // RecoverAll implements DB.RecoverAll of the root package.
-func RecoverAll(ctx context.Context, db *core.DB, o RecoverAllOptions) (*report.RecoverAll, error) {
+func RecoverAll(ctx context.Context, db *core.DB, o AllOptions) (*report.RecoverAll, error) {
 	if db.Closed.Load() {
 		return nil, savepoint.ErrClosed
 	}
@@ -572,7 +572,7 @@ func RecoverAll(ctx context.Context, db *core.DB, o RecoverAllOptions) (*report.
 	if err != nil {
 		return nil, err
 	}
-	r := &AllRecoverer{DB: db, Opt: o}
+	r := &AllRecoverer{DB: db, Options: o}
 	machines, err := r.machines(ctx, kinds)
 	if err != nil {
 		return nil, savepoint.Outwardf("recover all: %w", err)

@@ -26,7 +26,7 @@ func PreviewSet(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Reques
 	var st any
 	var before []byte
 	err = db.ReadDurable(ctx, k.At(q.ID), func(m *core.Machine) (err error) {
-		r.Game = repair.Game{Created: m.H.Created, Life: m.H.Life}
+		r.Game = repair.Game{Created: m.Head.Created, Life: m.Head.Life}
 		st, before, err = m.CopyLatest()
 		return err
 	}, func(savepoint.Head) (err error) {
@@ -55,12 +55,12 @@ func SetFields(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Request
 }
 
 func setFields(ctx context.Context, d *core.Draft, q *repair.Request, r *repair.Result) error {
-	k := d.M.Kind
-	r.Game = repair.Game{Created: d.H.Created, Life: d.H.Life}
+	k := d.Machine.Kind
+	r.Game = repair.Game{Created: d.Head.Created, Life: d.Head.Life}
 	if q.Game != (repair.Game{}) && q.Game != r.Game {
 		return fmt.Errorf("%w: a new machine has taken the ID", edit.ErrChanged)
 	}
-	before, err := core.EncodeProven(d.DB, d.M, d, nil)
+	before, err := core.EncodeProven(d.DB, d.Machine, d, nil)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func setFields(ctx context.Context, d *core.Draft, q *repair.Request, r *repair.
 	if !anyChange || bytes.Equal(before, after) {
 		return nil
 	}
-	own := *d.Opt
+	own := *d.Options
 	for _, c := range r.Changes {
 		own.Assigned = append(own.Assigned, c.Path)
 	}
@@ -84,11 +84,11 @@ func setFields(ctx context.Context, d *core.Draft, q *repair.Request, r *repair.
 		err = d.Replace(record.Saved, after)
 	} else {
 		var ev any
-		if ev, err = UnmarshalAs(k.Types[record.Changed].Typ, patch.Diff(before, after)); err == nil {
+		if ev, err = UnmarshalAs(k.Events[record.Changed].GoType, patch.Diff(before, after)); err == nil {
 			err = d.Append(ev)
 		}
 		if err == nil {
-			k.Patched.Corrections.Add(d.M.ID, core.StampOf(d.M.Seq, &d.M.H), core.StampOf(d.Seq, &d.H), own.Assigned)
+			k.Patched.Corrections.Add(d.Machine.ID, core.StampOf(d.Machine.Seq, &d.Machine.Head), core.StampOf(d.Seq, &d.Head), own.Assigned)
 		}
 	}
 	r.Seq = d.Seq
@@ -99,7 +99,7 @@ func setFields(ctx context.Context, d *core.Draft, q *repair.Request, r *repair.
 // describes the changes in r.
 func assign(ctx context.Context, k *core.Kind, before []byte, q *repair.Request, r *repair.Result) (after []byte, err error) {
 	defer savepoint.Guard("a function of the kind", &err)
-	t := edit.Type{Normalize: k.Reencode, Go: reflect.TypeOf(k.Value(k.Fresh())), Canceled: ctx.Err}
+	t := edit.Type{Normalize: k.Reencode, Go: reflect.TypeOf(k.Value(k.NewState())), Canceled: ctx.Err}
 	switch {
 	case k.Untyped():
 		return nil, fmt.Errorf("%w: the game's Go types are needed to compute its phase, labels and deadline: run this command while the server is running, or from your own binary, with cli.KeepKind", savepoint.ErrUnsupported)
@@ -134,7 +134,7 @@ func assign(ctx context.Context, k *core.Kind, before []byte, q *repair.Request,
 	if err != nil {
 		return nil, err
 	}
-	if err := k.Valid(k.Value(now)); err != nil {
+	if err := k.Validate(k.Value(now)); err != nil {
 		return nil, fmt.Errorf("the kind's Validate rejects the new state: %w", err)
 	}
 	if r.From, err = k.PhaseOf(k.Value(was)); err != nil {

@@ -23,9 +23,9 @@ import (
 // kind cannot read what is stored, the error is usually a *KindError. The caller holds
 // db.Kinds.Registering.
 func Check(db *core.DB, k *core.Kind) error {
-	r := &checker{db: db, accepted: db.Opt.Acceptance(), probe: core.Attached[probing](db).notes}
+	r := &checker{db: db, accepted: db.Options.Acceptance(), probe: core.Attached[probing](db).notes}
 	for n := 1; ; n++ {
-		err := r.compareAndNote(db.Committing, k)
+		err := r.compareAndNote(db.CommitContext, k)
 		changedByOtherProcess := errors.Is(err, kindnote.ErrChanged)
 		if !changedByOtherProcess || n >= core.MaxConflicts {
 			return err
@@ -45,11 +45,11 @@ type checker struct {
 // the note are stored with the first write to a machine of the kind.
 func (r *checker) compareAndNote(ctx context.Context, k *core.Kind) error {
 	n, there, err := r.findNote(ctx, k)
-	if next := r.probe[k.Stored]; err == nil && next != nil {
+	if next := r.probe[k.StoredName]; err == nil && next != nil {
 		n, err = kindnote.Parse(next)
 	}
 	if err == nil && n.Number == 0 {
-		n.Number, err = kindnote.NextNumber(ctx, r.db.Notes, r.db.Opt.ReadOnly)
+		n.Number, err = kindnote.NextNumber(ctx, r.db.Notes, r.db.Options.ReadOnly)
 	}
 	if err != nil {
 		if _, refused := errors.AsType[*savepoint.KindError](err); refused {
@@ -59,14 +59,14 @@ func (r *checker) compareAndNote(ctx context.Context, k *core.Kind) error {
 	}
 	k.Number = n.Number
 	k.IsNew = !there
-	k.RolledBack = n.Version > k.Packed || importedUntyped(&n)
+	k.RolledBack = n.Version > k.PackedVersion || importedUntyped(&n)
 	k.Fields.Old = n.Old
 	k.Fields.Log = r.db.Log
 	k.Fields.Waiver = r.waiverFor(k, &n)
 	k.Fields.Accept = r.accepted.All || r.accepted.Mentions(k.Name) || k.Fields.Waiver != nil
 	k.Fields.AnyPhase = r.accepted.All
 	trimmed := r.withoutObsolete(ctx, k, n)
-	retired := trimmed != nil && !r.db.Opt.Shared
+	retired := trimmed != nil && !r.db.Options.Shared
 	if retired {
 		n = *trimmed
 	}
@@ -85,7 +85,7 @@ func (r *checker) compareAndNote(ctx context.Context, k *core.Kind) error {
 	}
 	if len(problems) > 0 {
 		r.completeAdvice(k, problems)
-		if trimmed != nil && r.db.Opt.Shared {
+		if trimmed != nil && r.db.Options.Shared {
 			problems[len(problems)-1] += ifSharedAndEmpty
 		}
 		return &savepoint.KindError{Kind: k.Name, Problems: problems, Mismatch: !k.IsNew}
@@ -99,15 +99,15 @@ func (r *checker) compareAndNote(ctx context.Context, k *core.Kind) error {
 	if !k.Untyped() {
 		changed = n.SetWriter(ownShapes(k), k.Fields.Lost, migration.Consent(k)) || changed
 	} else if !there {
-		n.AddGraph(core.UnknownGraph, k.Packed)
+		n.AddGraph(core.UnknownGraph, k.PackedVersion)
 	}
 	k.Fields.Stored = n.Shapes
-	if r.db.Opt.ReadOnly {
+	if r.db.Options.ReadOnly {
 		return nil
 	}
 	if changed || retired || !there {
-		err = r.db.Kinds.Unnoted.Add(k.Stored, &n)
-		if err == nil && r.db.Opt.Shared {
+		err = r.db.Kinds.Unnoted.Add(k.StoredName, &n)
+		if err == nil && r.db.Options.Shared {
 			err = r.db.Kinds.Unnoted.StoreKind(ctx, r.db.Notes.Engine, k.Number)
 		}
 	}
@@ -124,12 +124,12 @@ func (r *checker) compareAndNote(ctx context.Context, k *core.Kind) error {
 // and reports whether the note changed.
 func addShapes(k *core.Kind, n *kindnote.Note) (shape uint32, changed bool) {
 	events := map[string]reflect.Type{}
-	for name, t := range k.Types {
-		events[name] = t.Typ
+	for name, t := range k.Events {
+		events[name] = t.GoType
 	}
-	shape, changed = n.Add(k.Packed, k.State, events)
+	shape, changed = n.Add(k.PackedVersion, k.StateType, events)
 	if k.Patched != nil && !k.Patched.Untyped {
-		changed = n.AddGraph(k.Patched.Shape, k.Packed) || changed
+		changed = n.AddGraph(k.Patched.Shape, k.PackedVersion) || changed
 	}
 	return shape, changed
 }
@@ -144,7 +144,7 @@ func ownShapes(k *core.Kind) *kindnote.Note {
 // checkVersions rejects a kind if stored machines have a newer version than the kind, or an older
 // version from which there is no migration path.
 func (r *checker) checkVersions(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
-	counts, err := engine.Versions(ctx, r.db.Kinds.Engine, k.Number, k.Packed)
+	counts, err := engine.Versions(ctx, r.db.Kinds.Engine, k.Number, k.PackedVersion)
 	for _, v := range core.InOrder(counts) {
 		_, err := k.Path(savepoint.UnpackVersion(v))
 		if errors.Is(err, savepoint.ErrNewer) && k.Fields.Waiver.Probes() { // The running release will convert them.
@@ -190,11 +190,11 @@ func (r *checker) newerMinor(ctx context.Context, k *core.Kind, n *kindnote.Note
 func (r *checker) checkEvents(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
 	counts := map[string]int{}
 	for name := range n.Events {
-		if k.Types[name] != nil {
+		if k.Events[name] != nil {
 			continue
 		}
 		outgrown := hasOutgrown(k, name, n.Last[name])
-		if waived := (!outgrown || n.Last[name] > k.Packed) && k.Fields.Waiver.Event(name); !outgrown && !waived {
+		if waived := (!outgrown || n.Last[name] > k.PackedVersion) && k.Fields.Waiver.Event(name); !outgrown && !waived {
 			counts[name] = 0
 		}
 	}
@@ -263,7 +263,7 @@ func (r *checker) checkPhases(ctx context.Context, k *core.Kind, n *kindnote.Not
 		if c.Kind != k.Number || c.Deleted || k.KnowsPhase(c.Phase) || k.Upcasts(c.Schema) {
 			continue
 		}
-		if !k.Fields.Waiver.Phase(c.Phase) && !(k.RolledBack && c.Schema <= k.Packed) {
+		if !k.Fields.Waiver.Phase(c.Phase) && !(k.RolledBack && c.Schema <= k.PackedVersion) {
 			stuck[c.Phase] += c.Machines
 		}
 	}

@@ -111,7 +111,7 @@ func (r *checker) checkSuccession(ctx context.Context, k *core.Kind, n *kindnote
 				"choose a different name, or add a migration of %[1]s", what, field))
 		}
 	}
-	if len(problems) > 0 && !r.db.Opt.Shared && r.isEmpty(ctx, k) {
+	if len(problems) > 0 && !r.db.Options.Shared && r.isEmpty(ctx, k) {
 		return nil, nil
 	}
 	return problems, nil
@@ -194,7 +194,7 @@ func (r *checker) checkGraphs(_ context.Context, k *core.Kind, n *kindnote.Note)
 			switch {
 			case loss.Severity == graph.Unnamed:
 				k.Patched.Codec.WatchExternal(loss.Name)
-			case loss.Severity == graph.Notable && version != k.Packed:
+			case loss.Severity == graph.Notable && version != k.PackedVersion:
 			case loss.Severity != graph.Fatal:
 				k.Warnings = append(k.Warnings, loss)
 			case loss.Name != "" && r.acceptLoss(k, loss.Name):

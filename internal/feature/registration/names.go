@@ -19,18 +19,18 @@ func (r *checker) findNote(ctx context.Context, k *core.Kind) (n kindnote.Note, 
 	case err != nil:
 		return n, there, err
 	case n.StoredAs != "":
-		k.Stored = n.StoredAs
-	case len(k.Former) > 0:
+		k.StoredName = n.StoredAs
+	case len(k.FormerNames) > 0:
 		if err := r.findFormer(ctx, k, n.Number); err != nil {
 			return n, there, err
 		}
 	}
-	if other := r.db.Kinds.FindStored(k.Stored); other != nil {
+	if other := r.db.Kinds.FindStored(k.StoredName); other != nil {
 		return n, there, &savepoint.KindError{Kind: k.Name, Problems: []string{fmt.Sprintf(
-			"the machines stored under %q belong to the registered kind %q, because one name is a former name of the other: register only one of them, or remove the name from FormerNames", k.Stored, other.Name)}}
+			"the machines stored under %q belong to the registered kind %q, because one name is a former name of the other: register only one of them, or remove the name from FormerNames", k.StoredName, other.Name)}}
 	}
-	if k.Stored != k.Name {
-		n, there, err = kindnote.Read(ctx, r.db.Kinds.Engine, k.Stored)
+	if k.StoredName != k.Name {
+		n, there, err = kindnote.Read(ctx, r.db.Kinds.Engine, k.StoredName)
 	}
 	return n, there, err
 }
@@ -55,7 +55,7 @@ func (r *checker) findFormer(ctx context.Context, k *core.Kind, number uint32) e
 	if n := machines[number]; n > 0 {
 		found[k.Name] = n
 	}
-	for _, name := range k.Former {
+	for _, name := range k.FormerNames {
 		n, _, err := kindnote.Read(ctx, r.db.Kinds.Engine, name)
 		if err == nil && n.StoredAs != "" {
 			name = n.StoredAs
@@ -77,10 +77,10 @@ func (r *checker) findFormer(ctx context.Context, k *core.Kind, number uint32) e
 			"the database has machines under several of its names, %s: register each name as a kind without FormerNames, and move or purge the machines of all but one", strings.Join(each, ", "))}}
 	}
 	if len(found) == 0 && number == 0 {
-		k.Stored = k.Former[len(k.Former)-1]
+		k.StoredName = k.FormerNames[len(k.FormerNames)-1]
 	}
 	for name := range found {
-		k.Stored = name
+		k.StoredName = name
 	}
 	return nil
 }
@@ -88,13 +88,13 @@ func (r *checker) findFormer(ctx context.Context, k *core.Kind, number uint32) e
 // noteRenamed records the stored name of a renamed kind, so that the kind can later be found
 // without Kind.FormerNames.
 func (r *checker) noteRenamed(ctx context.Context, k *core.Kind) error {
-	if k.Stored == k.Name {
+	if k.StoredName == k.Name {
 		return nil
 	}
 	n, _, err := kindnote.Read(ctx, r.db.Kinds.Engine, k.Name)
-	if err != nil || n.StoredAs == k.Stored {
+	if err != nil || n.StoredAs == k.StoredName {
 		return err
 	}
-	r.db.Log.Info("a kind was renamed", "kind", k.Name, "stored as", k.Stored)
-	return kindnote.WriteRenamed(ctx, r.db.Notes, k.Name, k.Stored)
+	r.db.Log.Info("a kind was renamed", "kind", k.Name, "stored as", k.StoredName)
+	return kindnote.WriteRenamed(ctx, r.db.Notes, k.Name, k.StoredName)
 }

@@ -12,7 +12,7 @@ func NoteProcessor(db *core.DB, k *core.Kind) {
 	}
 	var now *processor.Point
 	if db.Writable() == nil {
-		now = &processor.Point{Pos: db.LastPos, Time: core.Micros(db.Opt.Now())}
+		now = &processor.Point{Pos: db.PosAtOpen, Time: core.Micros(db.Options.Now())}
 	}
 	if err := db.Processors.Start(db.Background, db.Notes, now); err != nil {
 		db.Log.Info("cannot record the processor architecture, which serves only for messages", "error", err)

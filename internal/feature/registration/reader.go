@@ -27,7 +27,7 @@ func (r reader) readsUnchanged(event string, version uint64) (string, reflect.Ty
 		if slices.ContainsFunc(path, func(h *upcast.Hop) bool { return h.State != nil }) {
 			return "", nil
 		}
-		return "", k.State
+		return "", k.StateType
 	}
 	for _, h := range path {
 		m := h.Events[event]
@@ -39,8 +39,8 @@ func (r reader) readsUnchanged(event string, version uint64) (string, reflect.Ty
 			event = m.Rename
 		}
 	}
-	if t := k.Types[event]; t != nil {
-		return event, t.Typ
+	if t := k.Events[event]; t != nil {
+		return event, t.GoType
 	}
 	return "", nil
 }
@@ -51,7 +51,7 @@ func (r reader) readsUnchanged(event string, version uint64) (string, reflect.Ty
 func (r reader) readsMessages(event string, version uint64) (string, reflect.Type) {
 	k := r.kind
 	if event == "" && savepoint.UnpackVersion(version).Major > k.Version.Major {
-		return "", k.State
+		return "", k.StateType
 	}
 	return r.readsUnchanged(event, version)
 }

@@ -37,7 +37,7 @@ func Probe(db *core.DB, notes map[string][]byte, register func() error) (all []r
 		return nil, err
 	}
 	for _, k := range db.Kinds.All() {
-		p := repair.PreviousKind{Name: k.Stored, Final: slices.Sorted(maps.Keys(k.Final)), Lacks: k.Fields.Waiver.Needed}
+		p := repair.PreviousKind{Name: k.StoredName, Final: slices.Sorted(maps.Keys(k.Final)), Lacks: k.Fields.Waiver.Needed}
 		p.Nil = slices.DeleteFunc(slices.Clone(p.Lacks.Fields), func(name string) bool { return isField(k, name) })
 		p.Replays, p.NewerMajor = k.ReplaysApply(), savepoint.KeepsEvents(k.Strategy) && hadNewerMajor(k)
 		all = append(all, p)
@@ -55,8 +55,8 @@ func hadNewerMajor(k *core.Kind) bool {
 func LackedUnused(ctx context.Context, db *core.DB, notes map[string][]byte) map[string][]string {
 	all := map[string][]string{}
 	for _, k := range db.Kinds.All() {
-		n, _, err := kindnote.Read(ctx, db.Eng, k.Stored)
-		if next := notes[k.Stored]; next != nil {
+		n, _, err := kindnote.Read(ctx, db.Engine, k.StoredName)
+		if next := notes[k.StoredName]; next != nil {
 			n, err = kindnote.Parse(next)
 		}
 		if err != nil { // Register has read the note.
@@ -64,7 +64,7 @@ func LackedUnused(ctx context.Context, db *core.DB, notes map[string][]byte) map
 		}
 		var lacked []string
 		for _, name := range slices.Sorted(maps.Keys(n.Events)) {
-			if k.Types[name] == nil && !hasOutgrown(k, name, n.Last[name]) && !k.Fields.Waiver.LacksEvent(name) {
+			if k.Events[name] == nil && !hasOutgrown(k, name, n.Last[name]) && !k.Fields.Waiver.LacksEvent(name) {
 				lacked = append(lacked, fmt.Sprintf("the event %q", name))
 			}
 		}
@@ -72,7 +72,7 @@ func LackedUnused(ctx context.Context, db *core.DB, notes map[string][]byte) map
 			for _, version := range s.Versions {
 				s.Versions = []uint64{version}
 				unreadableGraph := s.Event == record.GraphShape && (k.Patched == nil || s.Text == core.UnknownGraph)
-				if notes[k.Stored] == nil || unreadableGraph {
+				if notes[k.StoredName] == nil || unreadableGraph {
 					continue
 				}
 				for _, field := range goneSince(k, s) {
@@ -80,7 +80,7 @@ func LackedUnused(ctx context.Context, db *core.DB, notes map[string][]byte) map
 				}
 			}
 		}
-		if notes[k.Stored] != nil && n.Version > k.Packed && !k.RolledBack {
+		if notes[k.StoredName] != nil && n.Version > k.PackedVersion && !k.RolledBack {
 			lacked = append(lacked, "version "+savepoint.UnpackVersion(n.Version).String())
 		}
 		if len(lacked) > 0 {
@@ -96,7 +96,7 @@ func NextNotes(db *core.DB) map[string][]byte {
 	notes := map[string][]byte{}
 	for _, k := range db.Kinds.All() {
 		if b := db.Kinds.Unnoted.Encoded(k.Number); b != nil {
-			notes[k.Stored] = b
+			notes[k.StoredName] = b
 		}
 	}
 	return notes
@@ -105,23 +105,23 @@ func NextNotes(db *core.DB) map[string][]byte {
 // waiverFor returns what a kind with the note n may lack, or nil.
 func (r *checker) waiverFor(k *core.Kind, n *kindnote.Note) *kindnote.Waiver {
 	if r.probe != nil {
-		return &kindnote.Waiver{Needed: kindnote.Consent{Version: k.Packed}}
+		return &kindnote.Waiver{Needed: kindnote.Consent{Version: k.PackedVersion}}
 	}
-	return n.WaiverFor(k.Packed)
+	return n.WaiverFor(k.PackedVersion)
 }
 
 // recordRollbackTime returns the time up to which a rollback has declared that records may follow
 // other rules. If k is the release that a rollback waits for, that covers all records so far, and
 // is stored. So a rollback that fails or is abandoned declares nothing.
 func (r *checker) recordRollbackTime(ctx context.Context, k *core.Kind, n *kindnote.Note) (int64, error) {
-	note := kindnote.RollbackTime.Of(k.Stored)
+	note := kindnote.RollbackTime.Of(k.StoredName)
 	earlier, err := note.Read(ctx, r.db.Notes)
 	migration.RememberRollbackTime(k, earlier)
 	if err != nil || !r.completesRollback(ctx, k, n) {
 		return earlier, err
 	}
 	latest, err := r.lastRecordTime(ctx, k)
-	if err == nil && latest > earlier && !r.db.Opt.ReadOnly {
+	if err == nil && latest > earlier && !r.db.Options.ReadOnly {
 		err = note.Write(ctx, r.db.Notes, latest)
 	}
 	if err != nil { // A full disk must not keep the previous release from starting.
@@ -133,7 +133,7 @@ func (r *checker) recordRollbackTime(ctx context.Context, k *core.Kind, n *kindn
 // lastRecordTime returns a time after which k's kind has no record. A rollback by a running server
 // has noted one when it began, so that the previous release need not read all heads.
 func (r *checker) lastRecordTime(ctx context.Context, k *core.Kind) (int64, error) {
-	if releases, err := kindnote.ReadReleases(ctx, r.db.Notes, k.Stored); err == nil && releases.Rollback != nil {
+	if releases, err := kindnote.ReadReleases(ctx, r.db.Notes, k.StoredName); err == nil && releases.Rollback != nil {
 		return max(releases.Rollback.Time, core.Micros(r.db.Catalog.Now())), nil
 	}
 	return kindnote.LatestRecordTime(ctx, r.db.Kinds.Engine, k.KeyOf(""))
@@ -151,8 +151,8 @@ func (r *checker) completesRollback(ctx context.Context, k *core.Kind, n *kindno
 	if !k.RolledBack {
 		return false
 	}
-	releases, err := kindnote.ReadReleases(ctx, r.db.Notes, k.Stored) // DB.noteRelease reports an error.
-	return err == nil && releases.Rollback != nil && k.Packed < releases.Rollback.From
+	releases, err := kindnote.ReadReleases(ctx, r.db.Notes, k.StoredName) // DB.NoteRelease reports an error.
+	return err == nil && releases.Rollback != nil && k.PackedVersion < releases.Rollback.From
 }
 
 // checkWaived lets a kind with a waiver drop the fields and registered types of newer major
@@ -203,7 +203,7 @@ func lacksOfNewerMajor(k *core.Kind, n *kindnote.Note) (names []string, err erro
 			if event != "" || !newer(version) {
 				return "", nil
 			}
-			return "", k.State
+			return "", k.StateType
 		}, k.Fields.Without)
 		for _, f := range fields {
 			if f.What == codec.Gone {

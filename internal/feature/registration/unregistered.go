@@ -17,14 +17,14 @@ import (
 // that case, k may be one of those kinds under a mistyped or changed name.
 func WarnIfNew(db *core.DB, k *core.Kind) {
 	r := &db.Kinds
-	names, err := r.StoredNames(db.Committing)
+	names, err := r.StoredNames(db.CommitContext)
 	names = slices.DeleteFunc(names, r.Has)
 	if err != nil || len(names) == 0 || db.Closed.Load() {
 		return // WarnUnregistered looks again, and reports an error.
 	}
 	db.Tasks.Go("look for a mistyped kind", func(ctx context.Context) {
 		_ = pace.Rest(ctx, newKindGrace) // Close ends the wait, not the check.
-		known := func(name string) bool { return r.Has(name) || db.LeftByRollback(db.Committing, name) }
+		known := func(name string) bool { return r.Has(name) || db.LeftByRollback(db.CommitContext, name) }
 		names = slices.DeleteFunc(names, known)
 		if len(names) > 0 {
 			db.Log.Warn("a new kind was registered, but the database has machines of unregistered kinds: was the name mistyped, or the kind renamed without Kind.FormerNames?",

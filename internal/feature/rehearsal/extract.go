@@ -41,11 +41,11 @@ func Extract(ctx context.Context, db *core.DB, path string) error {
 	ctx, cancel := db.Tasks.Bind(ctx)
 	defer cancel(nil)
 
-	idSecret, err := db.Eng.Note(ctx, record.NoteIDs)
+	idSecret, err := db.Engine.Note(ctx, record.NoteIDs)
 	if err != nil {
 		return savepoint.Outwardf("extract: %w", err)
 	}
-	file, err := core.OpenFile(path, &config.Options{Encryption: db.Opt.Encryption, HideIDs: idSecret != nil, NoCompression: db.Opt.NoCompression, Journal: -1}, nil)
+	file, err := core.OpenFile(path, &config.Options{Encryption: db.Options.Encryption, HideIDs: idSecret != nil, NoCompression: db.Options.NoCompression, Journal: -1}, nil)
 	if err != nil {
 		return savepoint.Outwardf("extract: %w", err)
 	}
@@ -59,10 +59,10 @@ func Extract(ctx context.Context, db *core.DB, path string) error {
 // SealedEngine returns the engine below the layer that encrypts erasable machines. Reading from it
 // returns those machines still encrypted.
 func SealedEngine(db *core.DB) engine.Engine {
-	if db.Erasure != nil {
-		return db.Erasure.Inner()
+	if db.Shredding != nil {
+		return db.Shredding.Inner()
 	}
-	return db.Eng
+	return db.Engine
 }
 
 // An extractor holds the state of one call of extract.
@@ -81,17 +81,17 @@ func (x *extractor) run(ctx context.Context) error {
 		if err := x.kind(ctx, k); err != nil {
 			return err
 		}
-		x.manifest.Unsteady[k.Stored] = k.NondeterministicEvents()
+		x.manifest.Unsteady[k.StoredName] = k.NondeterministicEvents()
 		notes[kindnote.Name(k.Name)] = true
-		notes[kindnote.Name(k.Stored)] = true
-		notes[record.NoteRules+k.Stored] = true
+		notes[kindnote.Name(k.StoredName)] = true
+		notes[record.NoteRules+k.StoredName] = true
 	}
 	// The notes are read last, so that they describe every write that was copied or counted.
 	var err error
-	if x.manifest.Counts, err = db.Eng.Counts(ctx); err != nil {
+	if x.manifest.Counts, err = db.Engine.Counts(ctx); err != nil {
 		return err
 	}
-	if c, ok := contract.As[engine.Contents](db.Eng); ok {
+	if c, ok := contract.As[engine.Contents](db.Engine); ok {
 		all, err := c.Notes(ctx)
 		if err != nil {
 			return err
@@ -107,12 +107,12 @@ func (x *extractor) run(ctx context.Context) error {
 
 // kind copies the machines in play of one kind.
 func (x *extractor) kind(ctx context.Context, k *core.Kind) error {
-	ids, err := IdsToRehearse(ctx, x.db, k, true, false)
+	ids, err := IDs(ctx, x.db, k, true, false)
 	if err != nil {
 		return err
 	}
 	if k.Tails != nil {
-		x.manifest.Closing[k.Stored] = map[string]extract.Loaded{}
+		x.manifest.Closing[k.StoredName] = map[string]extract.Loaded{}
 	}
 	for len(ids) > 0 {
 		// Contain runs the loop in its own goroutine, because a function of the kind may call
@@ -128,7 +128,7 @@ func (x *extractor) kind(ctx context.Context, k *core.Kind) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case core.Unreadable(err), errors.Is(err, engine.ErrDamaged), errors.Is(err, parallel.ErrEnded):
+		case core.IsUnreadable(err), errors.Is(err, engine.ErrDamaged), errors.Is(err, parallel.ErrEnded):
 			x.manifest.Omitted = append(x.manifest.Omitted, extract.Omission{Kind: k.Name, ID: ids[0], Why: err.Error()})
 		case !errors.Is(err, savepoint.ErrNotFound):
 			return err
@@ -143,7 +143,7 @@ func (x *extractor) kind(ctx context.Context, k *core.Kind) error {
 // is not blamed for the failure.
 func (x *extractor) machine(ctx context.Context, k *core.Kind, id string) error {
 	db := x.db
-	m := extract.Machine{Key: k.KeyOf(id), Kind: k.Number, Schema: k.Packed}
+	m := extract.Machine{Key: k.KeyOf(id), Kind: k.Number, Schema: k.PackedVersion}
 	stored, h, err := db.LogOf(k, id).ReadHead(ctx)
 	if err == nil {
 		if phase, _ := k.Catalog.Phase(id, &h); h.Deleted || k.Final[phase] {
@@ -170,14 +170,14 @@ func (x *extractor) machine(ctx context.Context, k *core.Kind, id string) error 
 
 // noteClosing adds a machine to the manifest if Close will not store its state.
 func (x *extractor) noteClosing(ctx context.Context, k *core.Kind, id string, stored *engine.Head, h *record.Head) error {
-	if stores, err := (closing.Closing{DB: x.db, Kind: k}).EnsureNoTailAtClose(ctx, id, stored, h); stores || err != nil {
+	if stores, err := (closing.Machines{DB: x.db, Kind: k}).EnsureNoTailAtClose(ctx, id, stored, h); stores || err != nil {
 		return err
 	}
-	loaded := extract.Loaded{Seq: stored.Seq, Version: k.Packed}
+	loaded := extract.Loaded{Seq: stored.Seq, Version: k.PackedVersion}
 	err := withStateAt(ctx, x.db, k, id, stored.Seq, h.Digest, func(state any) {
 		loaded.State, _ = core.SumState(k, k.EncodeOrNil(state))
 	})
-	x.manifest.Closing[k.Stored][id] = loaded
+	x.manifest.Closing[k.StoredName][id] = loaded
 	return err
 }
 
@@ -188,7 +188,7 @@ func latestSnapshot(ctx context.Context, db *core.DB, k *core.Kind, id string, s
 	var enc []byte
 	err := withStateAt(ctx, db, k, id, seq, h.Digest, func(state any) {
 		hasTail := savepoint.KeepsEvents(k.Strategy) && h.Snapshot != seq
-		if !hasTail || h.Version != k.Packed || k.DropsFieldsOf(h) {
+		if !hasTail || h.Version != k.PackedVersion || k.DropsFieldsOf(h) {
 			return
 		}
 		if k.Undecodable(k.Value(state)) == nil {
@@ -199,7 +199,7 @@ func latestSnapshot(ctx context.Context, db *core.DB, k *core.Kind, id string, s
 		return nil, err
 	}
 	m := core.NewMachine(k, id)
-	s := core.NewSnapshot(m, seq, k.Packed, h, enc)
+	s := core.NewSnapshot(m, seq, k.PackedVersion, h, enc)
 	s.Time = h.Updated
 	b := s.Append(nil, m.Key)
 	secret, err := db.SecretOf(ctx, m.Key)
@@ -228,7 +228,7 @@ func withStateAt(ctx context.Context, db *core.DB, k *core.Kind, id string, seq 
 			return nil
 		}
 		if err == nil && r.Head.Digest == digest {
-			fn(r.St)
+			fn(r.State)
 		}
 		return err
 	})
@@ -241,7 +241,7 @@ func withLiveState(ctx context.Context, db *core.DB, m *core.Machine, seq uint64
 		return false, err
 	}
 	defer m.Release()
-	if !m.HasLiveState() || m.Seq != seq || m.H.Digest != digest {
+	if !m.HasLiveState() || m.Seq != seq || m.Head.Digest != digest {
 		return false, nil
 	}
 	return true, db.Callbacks.Run(func() error {

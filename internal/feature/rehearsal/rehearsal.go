@@ -55,7 +55,7 @@ type rehearser struct {
 }
 
 func (r *rehearser) run(ctx context.Context) error {
-	m, err := extract.ReadManifest(ctx, r.db.Eng)
+	m, err := extract.ReadManifest(ctx, r.db.Engine)
 	if err != nil {
 		return err
 	}
@@ -116,15 +116,15 @@ func (r *rehearser) unregistered(ctx context.Context, info *savepoint.KindInfo) 
 func (r *rehearser) registered(ctx context.Context, k *core.Kind) error {
 	if hidden := k.Fields.Hidden; len(hidden) > 0 {
 		r.problem(k.Name, "", fmt.Errorf("this release would lose %s: unset %s (Options.AcceptLostFields) to see how to keep the values, "+
-			"or accept the loss%s", strings.Join(hidden, ", "), kindnote.AcceptVariable, r.db.Opt.Acceptance().Advice(k.Name, k.Fields.Lost)))
+			"or accept the loss%s", strings.Join(hidden, ", "), kindnote.AcceptVariable, r.db.Options.Acceptance().Advice(k.Name, k.Fields.Lost)))
 	}
-	ids, err := IdsToRehearse(ctx, r.db, k, r.db.Opt.ReadOnly, true)
+	ids, err := IDs(ctx, r.db, k, r.db.Options.ReadOnly, true)
 	if err != nil {
 		return err
 	}
 	trials := make([]trial, len(ids))
 	unsteady := map[string]bool{}
-	for _, name := range slices.Concat(k.NondeterministicEvents(), r.unsteady[k.Stored]) {
+	for _, name := range slices.Concat(k.NondeterministicEvents(), r.unsteady[k.StoredName]) {
 		unsteady[name] = true
 	}
 	keyFailures := 0
@@ -135,7 +135,7 @@ func (r *rehearser) registered(ctx context.Context, k *core.Kind) error {
 		if errors.Is(err, parallel.ErrEnded) {
 			err = fmt.Errorf("%w: %w", savepoint.ErrProgram, err)
 		}
-		if err != nil && !core.Unreadable(err) && !errors.Is(err, savepoint.ErrNotFound) {
+		if err != nil && !core.IsUnreadable(err) && !errors.Is(err, savepoint.ErrNotFound) {
 			return err
 		}
 		if core.KeyStoreFailed(err) {
@@ -160,17 +160,17 @@ func (r *rehearser) registered(ctx context.Context, k *core.Kind) error {
 
 // finished warns of what the release means for the finished machines of a kind.
 func (r *rehearser) finished(ctx context.Context, k *core.Kind) error {
-	if k.AsStored && r.db.Opt.ReadOnly { // A writable database runs this check in the background.
+	if k.FinalAsStored && r.db.Options.ReadOnly { // A writable database runs this check in the background.
 		id, problem, err := k.Catalog.FirstStaleFinished(ctx)
 		if problem != "" {
 			r.warn(k.Name, id, errors.New(problem+" once this release runs"))
 		}
 		return err
 	}
-	counts, err := extract.WithSourceCounts(r.db.Eng).Counts(ctx)
+	counts, err := extract.WithSourceCounts(r.db.Engine).Counts(ctx)
 	if n := k.Catalog.LongWait(counts); n > 0 {
 		r.warn(k.Name, "", fmt.Errorf("the first lists of version %s may wait until %d finished machines have been rebuilt: set Kind.FinalAsStored", k.Version, n))
-		r.db.Catalog.MarkAdvised(k.Stored)
+		r.db.Catalog.MarkAdvised(k.StoredName)
 	}
 	return err
 }
@@ -195,7 +195,7 @@ func (r *rehearser) judge(k *core.Kind, ids []string, trials []trial, unsteady m
 		case errors.Is(t.err, keystore.ErrNoKey):
 			keyless = append(keyless, i)
 			continue
-		case core.Damaged(t.err):
+		case core.IsDamaged(t.err):
 			r.skip(k.Name, ids[i], t.err)
 			continue
 		}
@@ -226,11 +226,11 @@ func (r *rehearser) judge(k *core.Kind, ids []string, trials []trial, unsteady m
 	}
 }
 
-// IdsToRehearse returns the sorted IDs of the machines in play. The result may include other
+// IDs returns the sorted IDs of the machines in play. The result may include other
 // machines too. If load is set, it first builds the catalog's set of them if necessary, and a
 // writable database then stores that set. If reopened is set, the result includes the finished
 // machines that a migration may put back in play.
-func IdsToRehearse(ctx context.Context, db *core.DB, k *core.Kind, load, reopened bool) (ids []string, err error) {
+func IDs(ctx context.Context, db *core.DB, k *core.Kind, load, reopened bool) (ids []string, err error) {
 	if ids, ok, err := k.Catalog.InPlayIDs(ctx, load, reopened); ok || err != nil {
 		return ids, err
 	}
@@ -275,7 +275,7 @@ func (t *trial) run(ctx context.Context, r *rehearser, k *core.Kind, id string) 
 			err = fmt.Errorf("%w%s", err, cause)
 		}
 	}
-	if db.Erasure == nil {
+	if db.Shredding == nil {
 		return err
 	}
 	// The phase of an erasable machine is readable without its key.
@@ -336,7 +336,7 @@ func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id strin
 		return err
 	}
 	head := core.PublicHead(k, id, s.Seq, &s.Head)
-	db.RenamePhase(k, &head, &s.St)
+	db.RenamePhase(k, &head, &s.State)
 	if head.Deleted || k.Final[head.Phase] {
 		return savepoint.ErrNotFound
 	}
@@ -346,10 +346,10 @@ func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id strin
 	if savepoint.KeepsEvents(k.Strategy) {
 		err = core.RetryRewritten(ctx, func() error {
 			*t = trial{version: h.Version, TrialFindings: verification.TrialFindings{Closing: r.storesAtClose(k, id, &h)}}
-			v := verification.Verifier{DB: db, Kind: k, Rep: &report.Verify{Kind: k.Name, ID: id}, Trial: &t.TrialFindings}
+			v := verification.Verifier{DB: db, Kind: k, Report: &report.Verify{Kind: k.Name, ID: id}, Trial: &t.TrialFindings}
 			err := v.Verify(ctx)
-			t.Uncompared = t.Uncompared || v.Agreed < v.Rep.Head
-			if err == nil && v.Agreed < v.Rep.Head && len(t.Differences) == 0 {
+			t.Uncompared = t.Uncompared || v.Agreed < v.Report.Head
+			if err == nil && v.Agreed < v.Report.Head && len(t.Differences) == 0 {
 				r.compareTail(k, id, s, t)
 			}
 			return err
@@ -358,7 +358,7 @@ func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id strin
 	if err != nil || len(t.Differences) > 0 || !feed.CanBeStale(k, &s.Head) || s.Seq != s.Stored.Seq {
 		return err
 	}
-	if want, err := feed.ListedAs(db, k, id, s.Seq, &s.Head, &s.St); err == nil {
+	if want, err := feed.ListedAs(db, k, id, s.Seq, &s.Head, &s.State); err == nil {
 		if problem := want.Problem(k.Catalog, &s.Head); problem != "" {
 			t.stale = true
 			return functionError{fmt.Errorf("after record %d: %s", s.Seq, problem)}
@@ -397,7 +397,7 @@ func (r *rehearser) remedy(k *core.Kind, t *trial, err error) string {
 	switch {
 	case t.stale || t.cause.Moved || core.UnknownVersion(err):
 		return ""
-	case t.cause.Declared && t.version <= k.Packed:
+	case t.cause.Declared && t.version <= k.PackedVersion:
 		return r.unstoredRemedy(k)
 	case len(t.cause.Added) > 0:
 		return fmt.Sprintf(errs.NewFields, strings.Join(t.cause.Added, ", "))
@@ -405,7 +405,7 @@ func (r *rehearser) remedy(k *core.Kind, t *trial, err error) string {
 		return errs.FailedMigration
 	case errors.Is(err, savepoint.ErrShape):
 		return errs.Misfit
-	case k.Fields.Lossy || t.version > k.Packed:
+	case k.Fields.Lossy || t.version > k.PackedVersion:
 		return errs.ChangedByLoss
 	case t.err != nil || errors.Is(err, savepoint.ErrProgram):
 		return errs.FailedFunction

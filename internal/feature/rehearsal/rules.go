@@ -24,7 +24,7 @@ func (r *rehearser) storesAtClose(k *core.Kind, id string, h *record.Head) bool 
 	if r.rep.Running {
 		return r.db.StoresTails(k) && !k.DropsFieldsOf(h) && !k.Upcasts(h.Version)
 	}
-	skipped, stores := r.closing[k.Stored]
+	skipped, stores := r.closing[k.StoredName]
 	_, skips := skipped[id]
 	return stores && !skips
 }
@@ -34,12 +34,12 @@ func (r *rehearser) storesAtClose(k *core.Kind, id string, h *record.Head) bool 
 func (r *rehearser) compareTail(k *core.Kind, id string, s *core.RebuiltState, t *trial) {
 	h := &s.Latest
 	replaysTail := !t.Closing && k.ReplaysApply() && tails.Has(h, s.Seq)
-	if !replaysTail || h.Version > k.Packed || k.SameRules(h.Version) {
+	if !replaysTail || h.Version > k.PackedVersion || k.SameRules(h.Version) {
 		return
 	}
-	match, running := core.SumUnknown, r.closing[k.Stored][id]
+	match, running := core.SumUnknown, r.closing[k.StoredName][id]
 	if running.Seq == s.Seq {
-		match = k.MatchSum(s.St, running.Version, running.State)
+		match = k.MatchSum(s.State, running.Version, running.State)
 	}
 	switch {
 	case running.Seq == s.Seq && k.SameRules(running.Version): // Any change has happened already.

@@ -30,11 +30,11 @@ type listedSegment struct {
 // segmentsOf lists the segments of a machine, oldest first. It finds none unless the archive is an
 // archive.Lister.
 func (r retained) segmentsOf(ctx context.Context, id string, proof *erasure.OwnershipProof) (found []listedSegment, err error) {
-	l, ok := r.db.Opt.Archive.(archive.Lister)
+	l, ok := r.db.Options.Archive.(archive.Lister)
 	if !ok {
 		return nil, nil
 	}
-	all, err := history.ListSegments(ctx, l, r.kind.Stored, id)
+	all, err := history.ListSegments(ctx, l, r.kind.StoredName, id)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", retainer.ErrArchive, err)
 	}
@@ -58,7 +58,7 @@ func (r retained) checkNotShared(segments []listedSegment) error {
 // checkArchivedDeletable returns an error if purging a machine would leave its records in an
 // archive, where nothing would find them again.
 func (r retained) checkArchivedDeletable(ctx context.Context, c *retainer.Candidate, segments []listedSegment) error {
-	if r.db.Opt.Archive != nil || c.Base == 0 {
+	if r.db.Options.Archive != nil || c.Base == 0 {
 		return r.checkNotShared(segments)
 	}
 	base, err := r.db.LogOf(r.kind, c.ID).Base(ctx, c.Base)
@@ -71,7 +71,7 @@ func (r retained) checkArchivedDeletable(ctx context.Context, c *retainer.Candid
 // deleteListed deletes segments that segmentsOf has returned.
 func (r retained) deleteListed(ctx context.Context, segments []listedSegment) error {
 	for i := range segments {
-		if err := history.DeleteSegment(ctx, r.db.Opt.Archive.(archive.Lister), &segments[i].Segment); err != nil {
+		if err := history.DeleteSegment(ctx, r.db.Options.Archive.(archive.Lister), &segments[i].Segment); err != nil {
 			return fmt.Errorf("%w: %w", retainer.ErrArchive, err)
 		}
 	}
@@ -81,27 +81,27 @@ func (r retained) deleteListed(ctx context.Context, segments []listedSegment) er
 // deleteUnlisted deletes all segments of a machine from an archive that cannot list them. The
 // machine must be locked, or those could include the records of a later move or a new game.
 func (r retained) deleteUnlisted(ctx context.Context, id string) (deleted bool, err error) {
-	a, deletes := r.db.Opt.Archive.(archive.Deleter)
+	a, deletes := r.db.Options.Archive.(archive.Deleter)
 	if _, lists := a.(archive.Lister); lists || !deletes {
 		return false, nil
 	}
-	if len(r.db.Claim.Older) > 0 && !r.db.Opt.OnlyUser { // It would delete the original's segments.
+	if len(r.db.Claim.Older) > 0 && !r.db.Options.OnlyUser { // It would delete the original's segments.
 		return false, retainer.Lasting(r.db.Claim.MayBelongToOthers())
 	}
-	if err := history.DeleteSegments(ctx, a, r.kind.Stored, id); err != nil {
+	if err := history.DeleteSegments(ctx, a, r.kind.StoredName, id); err != nil {
 		return false, fmt.Errorf("%w: %w", retainer.ErrArchive, err)
 	}
 	return true, nil
 }
 
 func (r retained) ArchivedActivity(ctx context.Context, c *retainer.Candidate) (uint64, error) {
-	u := history.Unarchiver{DB: r.db, Kind: r.kind, ID: c.ID, Rep: &report.Compact{}}
+	u := history.Unarchiver{DB: r.db, Kind: r.kind, ID: c.ID, Report: &report.Compact{}}
 	pos := uint64(engine.All)
 	_, base, err := u.Base(ctx)
-	if err == nil && u.Rep.Base != c.Base { // The last activity may have been unarchived.
+	if err == nil && u.Report.Base != c.Base { // The last activity may have been unarchived.
 		err = core.ErrRewritten
 	}
-	if err != nil || r.db.Opt.Archive == nil || base == nil {
+	if err != nil || r.db.Options.Archive == nil || base == nil {
 		return pos, err
 	}
 	for base.Seq > 0 && base.Removed != record.Discarded {
@@ -135,7 +135,7 @@ func (r retained) ArchivedActivity(ctx context.Context, c *retainer.Candidate) (
 func (r retained) ExpireSegments(ctx context.Context, id string, old retainer.Cutoff, dryRun bool) (retainer.Segments, error) {
 	res := retainer.Segments{Next: engine.All}
 	log := r.db.LogOf(r.kind, id)
-	if _, lists := r.db.Opt.Archive.(archive.Lister); !lists {
+	if _, lists := r.db.Options.Archive.(archive.Lister); !lists {
 		return res, nil
 	}
 	head, h, err := log.ReadHead(ctx)
@@ -218,7 +218,7 @@ func lastRecordIn(s *archive.Segment) (pos uint64, time int64) {
 // readListed fetches and decrypts a segment that archive.Lister.Segments has returned.
 func (r retained) readListed(ctx context.Context, listed *archive.Segment) (s *archive.Segment, err error) {
 	defer savepoint.Guard("Archive.Get", &err)
-	if s, err = r.db.Opt.Archive.Get(ctx, listed.Kind, listed.ID, listed.To, listed.Digest); err == nil {
+	if s, err = r.db.Options.Archive.Get(ctx, listed.Kind, listed.ID, listed.To, listed.Digest); err == nil {
 		s.Owner = listed.Owner
 		err = r.db.OpenSegment(ctx, s)
 	}
@@ -249,7 +249,7 @@ func (r retained) markFirstSegment(ctx context.Context, seen core.LogVersion, li
 	if err != nil {
 		return err
 	}
-	if err := history.PutSegment(ctx, r.db.Opt.Archive, sealed); err != nil {
+	if err := history.PutSegment(ctx, r.db.Options.Archive, sealed); err != nil {
 		return fmt.Errorf("%w: %w", retainer.ErrArchive, err)
 	}
 	ctx = context.WithoutCancel(ctx)

@@ -23,16 +23,16 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// CompactMachine implements Store.Compact.
-func CompactMachine(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (*report.Compact, error) {
-	rep, err := Compact(ctx, db, k, id, p)
+// Compact implements Store.Compact.
+func Compact(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (*report.Compact, error) {
+	rep, err := compact(ctx, db, k, id, p)
 	if err != nil {
 		return rep, savepoint.Outwardf("compact %s %.60q to %s: %w", k.Name, id, p, err)
 	}
 	return rep, nil
 }
 
-func Compact(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (*report.Compact, error) {
+func compact(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (*report.Compact, error) {
 	start := time.Now()
 	rep := &report.Compact{Kind: k.Name, ID: id}
 	if err := db.Writable(); err != nil {
@@ -93,7 +93,7 @@ const reasonCompacted = record.SnapshotCompacted
 
 // A compaction removes one segment of records from the start of a machine's log, and stores the
 // state after that segment as the new base. It is planned without the machine's lock. If the log
-// has been rewritten in the meantime (see logVersion), push fails with errRewritten.
+// has been rewritten in the meantime (see LogVersion), push fails with ErrRewritten.
 type compaction struct {
 	db   *core.DB
 	kind *core.Kind
@@ -126,14 +126,14 @@ type compaction struct {
 // nothing to remove.
 //
 // number is the engine.Head.Number that the machine had when the caller chose which records to
-// remove. If the number has changed, the machine has been purged since, and the error is errPurged.
+// remove. If the number has changed, the machine has been purged since, and the error is ErrPurged.
 func planCompaction(ctx context.Context, db *core.DB, k *core.Kind, id string, number, to uint64, rep *report.Compact) (*compaction, error) {
 	m, err := db.AwaitDurable(ctx, k, id)
 	if err != nil {
 		return nil, err
 	}
 	c := &compaction{db: db, kind: k, id: id, rep: rep, to: to, m: m}
-	v := &verification.Verifier{DB: db, Kind: k, M: m, Compacts: true, Rep: &report.Verify{Kind: k.Name, ID: id}}
+	v := &verification.Verifier{DB: db, Kind: k, Machine: m, Compacts: true, Report: &report.Verify{Kind: k.Name, ID: id}}
 	if err := v.EncodeLive(ctx); err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func planCompaction(ctx context.Context, db *core.DB, k *core.Kind, id string, n
 	c.from = v.Head.Base
 	rep.Base = c.from
 	c.to = beforeGap(c.to, v.Head.Gaps)
-	if c.to <= c.from || c.to > v.Rep.Head {
+	if c.to <= c.from || c.to > v.Report.Head {
 		return nil, nil
 	}
 	err = log.Explain(ctx, c.version, c.plan(ctx, snaps, v))
@@ -176,7 +176,7 @@ func (c *compaction) plan(ctx context.Context, snaps []record.Snapshot, v *verif
 	if err := v.CompareAll(ctx, snaps); err != nil {
 		return err
 	}
-	if err := checkAgreement(v.Rep, "a replay of the log"); err != nil || c.to <= c.from {
+	if err := checkAgreement(v.Report, "a replay of the log"); err != nil || c.to <= c.from {
 		return err
 	}
 	if err := c.noteRevision(ctx); err != nil {
@@ -216,7 +216,7 @@ func (c *compaction) chooseSegment(ctx context.Context, snaps []record.Snapshot,
 func (c *compaction) readRecords(ctx context.Context, gaps record.Gaps, maxBytes int) error {
 	more := false
 	most := math.MaxInt
-	if limit := c.db.Eng.Limits().MaxItems; limit > 0 {
+	if limit := c.db.Engine.Limits().MaxItems; limit > 0 {
 		most = limit - history.RestoreItems
 	}
 	log := c.db.LogOf(c.kind, c.id)
@@ -280,21 +280,21 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 	if len(tried) > 0 {
 		return fmt.Errorf("nothing was removed: the state after record %d cannot be rebuilt from the closest snapshot at or before that record: %s", c.to, tried[0])
 	}
-	otherVersion := k.Upcasts(r.Head.Version) || r.Head.Version > k.Packed
+	otherVersion := k.Upcasts(r.Head.Version) || r.Head.Version > k.PackedVersion
 	lacksFields := k.DropsFieldsOf(&r.Latest) || (k.Fields.Lossy && r.Latest.StateSeq < c.to)
 	if otherVersion || lacksFields || !r.Storable(k, c.id) {
 		c.useSnapshot(snaps)
 		return nil
 	}
-	if err := k.Undecodable(k.Value(r.St)); err != nil {
+	if err := k.Undecodable(k.Value(r.State)); err != nil {
 		return fmt.Errorf("nothing was removed: a snapshot of the state after record %d could not be loaded again: %w", c.to, err)
 	}
-	enc, err := k.Encode(k.Value(r.St))
+	enc, err := k.Encode(k.Value(r.State))
 	if err != nil {
 		return err
 	}
 	c.base = *r.Snapshot(c.m, enc)
-	c.base.Time = core.Micros(c.db.Opt.Now())
+	c.base.Time = core.Micros(c.db.Options.Now())
 	c.base.Reason = reasonCompacted
 	c.base.Pinned = true
 	c.base.Bytes = 0
@@ -345,11 +345,11 @@ func (c *compaction) proveBase(ctx context.Context, snaps []record.Snapshot, v *
 			after = append(after, *s)
 		}
 	}
-	proof := &verification.Verifier{DB: v.DB, Kind: c.kind, M: v.M, Compacts: true, Head: v.Head, Live: v.Live, Rep: &report.Verify{Head: v.Rep.Head}}
+	proof := &verification.Verifier{DB: v.DB, Kind: c.kind, Machine: v.Machine, Compacts: true, Head: v.Head, Live: v.Live, Report: &report.Verify{Head: v.Report.Head}}
 	if err := proof.CompareAll(ctx, after); err != nil {
 		return fmt.Errorf("nothing was removed: replay from record %d: %w", c.to, err)
 	}
-	return checkAgreement(proof.Rep, fmt.Sprintf("a replay from record %d", c.to))
+	return checkAgreement(proof.Report, fmt.Sprintf("a replay from record %d", c.to))
 }
 
 // beforeGap returns the last seq before the gap that contains the given seq. If no gap contains
@@ -371,7 +371,7 @@ func checkAgreement(rep *report.Verify, what string) error {
 
 // archive stores the records that the compaction removes in Options.Archive.
 func (c *compaction) archive(ctx context.Context) error {
-	if !c.db.Opt.Archives() {
+	if !c.db.Options.Archives() {
 		c.base.Removed = record.Discarded
 		if was := new(record.Snapshot); was.Parse(c.before, c.m.Key) == nil && was.Removed == record.Archived {
 			return history.RememberArchived(ctx, c.db, c.kind, c.id)
@@ -379,11 +379,11 @@ func (c *compaction) archive(ctx context.Context) error {
 		return nil
 	}
 	c.base.Removed = record.Archived
-	s := &archive.Segment{Kind: c.kind.Stored, ID: c.id, After: c.from, To: c.to,
+	s := &archive.Segment{Kind: c.kind.StoredName, ID: c.id, After: c.from, To: c.to,
 		Digest: fmt.Sprintf("%x", c.base.Digest), Owner: c.db.Claim.HexTag(), Base: c.before, Records: c.records}
 	sealed, err := c.db.SealSegment(ctx, s)
 	if err == nil {
-		err = history.PutSegment(ctx, c.db.Opt.Archive, sealed)
+		err = history.PutSegment(ctx, c.db.Options.Archive, sealed)
 	}
 	if err != nil {
 		return fmt.Errorf("nothing was removed: the archive failed to store records %d to %d: %w", c.from+1, c.to, err)
@@ -455,7 +455,7 @@ func (c *compaction) engineWrite(ctx context.Context) (w engine.Write, _ *record
 	successors := append(older, snapshots.EntryOf(&c.base))[1:]
 	for i, next := range successors {
 		o := &older[i]
-		// The snapshot after a nondeterministic event (see isOutcome) is needed as long as the
+		// The snapshot after a nondeterministic event (see IsOutcome) is needed as long as the
 		// event's record can be restored from the archive.
 		obsolete := len(o.Tags) == 1 && core.IsOutcome(o.Tags) && c.archived == nil && o.Seq >= c.from
 		forRollback := o.ForRollback(&next) && !slices.Contains(tails, o.Seq)

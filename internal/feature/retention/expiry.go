@@ -20,16 +20,16 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// ReportExpiry implements DB.PreviewExpiry.
-func ReportExpiry(ctx context.Context, db *core.DB, purgeAfter time.Duration) (*report.Expiry, error) {
+// PreviewExpiry implements DB.PreviewExpiry.
+func PreviewExpiry(ctx context.Context, db *core.DB, purgeAfter time.Duration) (*report.Expiry, error) {
 	rep := &report.Expiry{}
-	if err := PreviewExpiry(ctx, db, purgeAfter, rep); err != nil {
+	if err := previewExpiry(ctx, db, purgeAfter, rep); err != nil {
 		return rep, savepoint.Outwardf("preview the expiry: %w", err)
 	}
 	return rep, nil
 }
 
-func PreviewExpiry(ctx context.Context, db *core.DB, purgeAfter time.Duration, rep *report.Expiry) error {
+func previewExpiry(ctx context.Context, db *core.DB, purgeAfter time.Duration, rep *report.Expiry) error {
 	if err := db.Callbacks.Check(); err != nil { // The workers could not detect a nested call.
 		return err
 	}
@@ -37,7 +37,7 @@ func PreviewExpiry(ctx context.Context, db *core.DB, purgeAfter time.Duration, r
 	if err != nil {
 		return err
 	}
-	limited := purgeAfter > 0 || db.Opt.Retention.PurgeAfter > 0
+	limited := purgeAfter > 0 || db.Options.Retention.PurgeAfter > 0
 	for i := range kinds {
 		k := db.Kinds.FindOrStub(kinds[i].Name)
 		final, err := k.Catalog.StoredFinal(ctx)
@@ -46,7 +46,7 @@ func PreviewExpiry(ctx context.Context, db *core.DB, purgeAfter time.Duration, r
 		}
 		limit := cmp.Or(purgeAfter, k.Retention.PurgeAfter)
 		lacksTypes := db.Kinds.StoreOf(k.Name) == nil || k.Untyped()
-		lacksFinalPhases := db.Opt.ReadOnly && len(k.Final) == 0 && len(final) > 0
+		lacksFinalPhases := db.Options.ReadOnly && len(k.Final) == 0 && len(final) > 0
 		switch {
 		case lacksTypes, lacksFinalPhases:
 			rep.Skipped = append(rep.Skipped, k.Name)
@@ -154,7 +154,7 @@ func (p *expiredPurge) confirm(ctx context.Context, m *core.Machine) (engine.Hea
 			err = core.ErrRewritten
 		}
 		if err == nil {
-			h.Phase, err = p.currentPhase(&r.St)
+			h.Phase, err = p.currentPhase(&r.State)
 		}
 		if err != nil {
 			return head, fmt.Errorf("cannot confirm that it is finished, so repair it or call Purge: %w", err)
@@ -179,7 +179,7 @@ func (p *expiredPurge) isExempt(m *core.Machine) bool {
 // of package keep contains the phase that it was saved with, so its game has to be decoded.
 func (p *expiredPurge) currentPhase(st *any) (_ string, err error) {
 	k := p.kind
-	if k.Patched == nil || !k.Phases {
+	if k.Patched == nil || !k.HasPhase {
 		return p.db.PhaseOfRebuilt(k, p.machine.ID, st)
 	}
 	defer savepoint.Guard("Phase", &err)
@@ -190,7 +190,7 @@ func (p *expiredPurge) currentPhase(st *any) (_ string, err error) {
 	return k.Patched.Phase(game), nil
 }
 
-// finish implements retainer.Purge.Finish. It does not call kind.tellKeepRemoving: a new struct of
+// finish implements retainer.Purge.Finish. It does not call kind.TellKeepRemoving: a new struct of
 // package keep that is about to take over the ID must still be saved.
 func (p *expiredPurge) finish(ctx context.Context) error {
 	db := p.db
@@ -199,7 +199,7 @@ func (p *expiredPurge) finish(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	ctx = db.Committing // A purge that is queued has to be completed in memory too.
+	ctx = db.CommitContext // A purge that is queued has to be completed in memory too.
 	var putBack func() error
 	err := db.Rewrite(ctx, k.At(id), core.Rewriting{Durable: func(m *core.Machine) { erasure.ForgetPurged(db, m) }, Queue: func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
 		head, err := p.confirm(ctx, m)
@@ -207,7 +207,7 @@ func (p *expiredPurge) finish(ctx context.Context) error {
 			return nil, err
 		}
 		return erasure.QueuePurge(ctx, db, m, &head, time.Now(), func() (err error) {
-			putBack, err = db.Erasure.WithdrawKey(ctx, m.Key, &head)
+			putBack, err = db.Shredding.WithdrawKey(ctx, m.Key, &head)
 			return err
 		})
 	}})
@@ -232,7 +232,7 @@ func (p *expiredPurge) finish(ctx context.Context) error {
 }
 
 func (r retained) DropSnapshots(ctx context.Context, c *retainer.Candidate, seqs []uint64) (n int, err error) {
-	if most := r.db.Eng.Limits().MaxItems; most > 0 {
+	if most := r.db.Engine.Limits().MaxItems; most > 0 {
 		seqs = seqs[:min(len(seqs), most-history.RestoreItems)]
 	}
 	err = r.rewriteSnapshots(ctx, c.ID, c.Number, func(log core.StoredLog, h *record.Head, w *engine.Write) error {

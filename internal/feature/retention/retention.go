@@ -12,10 +12,10 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// AddToRetention applies the policy of a newly registered kind from now on.
-func AddToRetention(db *core.DB, k *core.Kind) {
+// Register applies the policy of a newly registered kind from now on.
+func Register(db *core.DB, k *core.Kind) {
 	db.Retainer.Register(k.Catalog, retainer.Policy(k.Retention), retained{db, k})
-	if !db.Opt.ReadOnly {
+	if !db.Options.ReadOnly {
 		warnOfArchive(db, k)
 		warnOfExpiry(db, k)
 	}
@@ -55,7 +55,7 @@ func (r retained) MayMigrate() bool {
 }
 
 func (r retained) Migrate(ctx context.Context, id string) error {
-	m := migration.Migrator{DB: r.db, Kind: r.kind, Opt: migration.MigrateOptions{To: r.kind.Version, Reason: "retention"}}
+	m := migration.Migrator{DB: r.db, Kind: r.kind, Options: migration.Options{To: r.kind.Version, Reason: "retention"}}
 	_, err := m.Migrate(ctx, id)
 	return err
 }
@@ -65,10 +65,10 @@ func warnOfExpiry(db *core.DB, k *core.Kind) {
 	if k.Retention.PurgeAfter <= 0 {
 		return
 	}
-	if _, lists := db.Opt.Archive.(archive.Lister); db.Opt.Archive != nil && !lists {
+	if _, lists := db.Options.Archive.(archive.Lister); db.Options.Archive != nil && !lists {
 		db.Log.Warn("Retention.PurgeAfter cannot expire archived records, and deletes those of purged machines only from an archive.Deleter: implement archive.Lister in Options.Archive", "kind", k.Name)
 	}
-	if len(k.Final) == 0 && k.Phases {
+	if len(k.Final) == 0 && k.HasPhase {
 		db.Log.Warn("Retention.PurgeAfter purges only the deleted machines of a kind without final phases: list the phases that end a game in Kind.Final, or give the kind a negative PurgeAfter", "kind", k.Name)
 	}
 }
@@ -76,7 +76,7 @@ func warnOfExpiry(db *core.DB, k *core.Kind) {
 // warnOfArchive logs a warning if the settings suggest that the application expects an archive
 // where there is none, or expects deletion where there is one.
 func warnOfArchive(db *core.DB, k *core.Kind) {
-	o := &db.Opt
+	o := &db.Options
 	r := &k.Retention
 	onlyMaxAge := r.MaxAge > 0 && r.ArchiveAfter <= 0 && r.PurgeAfter <= 0
 	switch {

@@ -41,7 +41,7 @@ func applyPostponement(db *core.DB, k *core.Kind, st *any, h savepoint.Head, t r
 	if at > t.Resumed && !extendedByOutages(db, k, st, h, at, t.Resumed) { // A later move has set it.
 		return due
 	}
-	return core.Stored(at + t.Postponed)
+	return core.TimeOf(at + t.Postponed)
 }
 
 // extendedByOutages reports whether the deadline at, which is after the time resumed, is an earlier
@@ -63,13 +63,13 @@ func extendedByOutages(db *core.DB, k *core.Kind, st *any, h savepoint.Head, at,
 
 func timerOfRebuilt(db *core.DB, k *core.Kind, id string, s *core.RebuiltState) (time.Time, error) {
 	h := core.PublicHead(k, id, s.Seq, &s.Head)
-	db.RenamePhase(k, &h, &s.St)
-	due, _, err := TimerOf(db, k, &s.St, h, s.Head.Timing)
+	db.RenamePhase(k, &h, &s.State)
+	due, _, err := TimerOf(db, k, &s.State, h, s.Head.Timing)
 	return due, err
 }
 
 func timerOf(d *core.Draft) (due time.Time, ev any, err error) {
-	return TimerOf(d.DB, d.M.Kind, &d.M.Live, d.Head(), d.H.Timing)
+	return TimerOf(d.DB, d.Machine.Kind, &d.Machine.Live, d.PublicHead(), d.Head.Timing)
 }
 
 // timerAt returns the timer queue's entry for a timer that is due at the given time, in the state
@@ -86,25 +86,25 @@ func timerStateOf(h *record.Head) uint64 {
 
 // NextTimer returns the timer of the draft's new state.
 func NextTimer(d *core.Draft) (scheduler.Timer, core.TimerOutcome) {
-	if d.M.Live == nil {
+	if d.Machine.Live == nil {
 		return scheduler.Timer{}, core.TimerUnknown
 	}
 	due, _, err := timerOf(d)
 	if err != nil { // Fire calls Timer again, and reports the error.
 		return scheduler.Timer{}, core.TimerUnknown
 	}
-	if k := d.M.Kind; k.Patched != nil {
-		if active, ok := core.Attached[expiring](k).byID.Load(d.M.ID); ok {
+	if k := d.Machine.Kind; k.Patched != nil {
+		if active, ok := core.Attached[expiring](k).byID.Load(d.Machine.ID); ok {
 			if f := active.(*firing); !f.deadline.IsZero() && !f.deadline.Equal(due) {
 				f.replaced.Store(true)
 			}
 		}
 	}
 	if due.IsZero() {
-		return scheduler.Timer{State: timerStateOf(&d.H)}, core.TimerNone
+		return scheduler.Timer{State: timerStateOf(&d.Head)}, core.TimerNone
 	}
-	t := timerAt(due, &d.H)
-	if d.Opt == timerOptions { // A machine that is catching up is overdue, although it is being written.
+	t := timerAt(due, &d.Head)
+	if d.Options == timerOptions { // A machine that is catching up is overdue, although it is being written.
 		t.Since = t.At
 	}
 	return t, core.TimerSet

@@ -123,7 +123,7 @@ func (f *firing) write(ctx context.Context) error {
 func (f *firing) callExpire(ctx context.Context) (err error) {
 	defer savepoint.Guard("the RunTimers callback", &err)
 	deadline := f.overdue
-	called := f.db.Opt.Now()
+	called := f.db.Options.Now()
 	allowed := f.queue.Allowed(f.ID, maxExpires)
 	if allowed == 0 {
 		return fmt.Errorf("each of the last %d calls of the RunTimers callback left a deadline that had already passed: set a later deadline, or none", maxExpires)
@@ -171,13 +171,13 @@ func (f *firing) addDueEvents(ctx context.Context, d *core.Draft) error {
 			f.queue.Allow(f.ID, -1)
 			return nil
 		case first && due > d.Now:
-			f.run.NotDue(f.Check, timerAt(at, &d.H), !f.deadline.IsZero())
+			f.run.NotDue(f.Check, timerAt(at, &d.Head), !f.deadline.IsZero())
 			if f.run.NeedsProbe() {
 				return addProbeSnapshot(ctx, d)
 			}
 			return nil
 		case first:
-			if t := timerAt(at, &d.H); t.State != f.State {
+			if t := timerAt(at, &d.Head); t.State != f.State {
 				f.queue.Update(f.Check, t)
 			}
 		case due > latestDue:
@@ -222,7 +222,7 @@ func (f *firing) addDueEvents(ctx context.Context, d *core.Draft) error {
 
 // appendTimed appends the event of a timer, with the actor that Kind.TimerActor returns.
 func appendTimed(d *core.Draft, ev any) error {
-	if actorOf := d.M.Kind.Actor; actorOf != nil {
+	if actorOf := d.Machine.Kind.TimerActor; actorOf != nil {
 		actor, err := actorOf(d.Value())
 		if err != nil {
 			return err
@@ -240,8 +240,8 @@ func addProbeSnapshot(ctx context.Context, d *core.Draft) error {
 		return err
 	}
 	reason := record.SnapshotInterval
-	if d.H.Snapshot == d.Seq {
-		old, err := d.DB.LogOf(d.M.Kind, d.M.ID).Snapshot(ctx, d.Seq)
+	if d.Head.Snapshot == d.Seq {
+		old, err := d.DB.LogOf(d.Machine.Kind, d.Machine.ID).Snapshot(ctx, d.Seq)
 		if errors.Is(err, savepoint.ErrUnavailable) {
 			return err
 		}
@@ -258,8 +258,8 @@ func addProbeSnapshot(ctx context.Context, d *core.Draft) error {
 // than maxImmediate. An event that fails also ends the count; its error is reported later, when the
 // event is really appended.
 func lookAhead(ctx context.Context, d *core.Draft, horizon int64) (events int, err error) {
-	k := d.M.Kind
-	h := d.Head()
+	k := d.Machine.Kind
+	h := d.PublicHead()
 	enc, err := k.Encode(d.Value())
 	if err != nil {
 		return 0, err
@@ -268,7 +268,7 @@ func lookAhead(ctx context.Context, d *core.Draft, horizon int64) (events int, e
 	if err != nil {
 		return 0, err
 	}
-	meta := savepoint.Meta{Kind: k.Name, ID: h.ID, Time: core.Stored(d.Now), Version: k.Version, Origin: savepoint.OriginTimeout}
+	meta := savepoint.Meta{Kind: k.Name, ID: h.ID, Time: core.TimeOf(d.Now), Version: k.Version, Origin: savepoint.OriginTimeout}
 	for ; events <= maxImmediate; events++ {
 		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)
@@ -279,12 +279,12 @@ func lookAhead(ctx context.Context, d *core.Draft, horizon int64) (events int, e
 		if !hasEvent || !hasTimer(k, &h) {
 			return max(1, events), nil
 		}
-		if due := applyPostponement(d.DB, k, &st, h, d.H.Timing, at); scheduler.Micros(due) > horizon {
+		if due := applyPostponement(d.DB, k, &st, h, d.Head.Timing, at); scheduler.Micros(due) > horizon {
 			return max(1, events), nil
 		}
 		t, err := k.TypeOf(ev)
-		if err == nil && k.Actor != nil {
-			meta.Actor, err = k.Actor(k.Value(st))
+		if err == nil && k.TimerActor != nil {
+			meta.Actor, err = k.TimerActor(k.Value(st))
 		}
 		if err == nil {
 			h.Seq++

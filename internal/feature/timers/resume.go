@@ -16,7 +16,7 @@ import (
 // A Resumption is an earlier state that is about to become the current one, with the adjustments
 // that keep its deadlines from having expired in the meantime.
 type Resumption struct {
-	Enc       []byte
+	Encoded   []byte
 	Paused    time.Duration // the argument of Kind.Resume
 	Postponed int64         // see record.Timing
 }
@@ -25,15 +25,15 @@ type Resumption struct {
 // Kind.Resume move the deadlines in the state, and postpones the timer if it would still be
 // overdue. It leaves s unchanged.
 func Resume(ctx context.Context, d *core.Draft, id string, s *core.RebuiltState) (r Resumption, err error) {
-	k := d.M.Kind
-	if r.Enc, err = k.Encode(k.Value(s.St)); err == nil {
-		r.Enc, err = k.Adopt(r.Enc)
+	k := d.Machine.Kind
+	if r.Encoded, err = k.Encode(k.Value(s.State)); err == nil {
+		r.Encoded, err = k.Adopt(r.Encoded)
 	}
 	if err != nil || (k.Timer == nil && k.Resume == nil) {
 		return r, err
 	}
 	resumed := &core.RebuiltState{Seq: s.Seq, Head: s.Head}
-	if resumed.St, err = k.Decode(r.Enc); err != nil {
+	if resumed.State, err = k.Decode(r.Encoded); err != nil {
 		return r, err
 	}
 	since := s.Head.Active()
@@ -50,8 +50,8 @@ func Resume(ctx context.Context, d *core.Draft, id string, s *core.RebuiltState)
 		r.Paused = core.MicrosBetween(since, d.Now)
 		if r.Paused > 0 {
 			r.Paused += lostExtension(d, s, r, since, due)
-			if err = k.Resume(k.Value(resumed.St), r.Paused); err == nil {
-				r.Enc, err = d.EncodeAudited(k.Value(resumed.St))
+			if err = k.Resume(k.Value(resumed.State), r.Paused); err == nil {
+				r.Encoded, err = d.EncodeAudited(k.Value(resumed.State))
 			}
 		}
 		// Resume decides which deadlines move, but it cannot know about an earlier postponement.
@@ -72,21 +72,21 @@ func Resume(ctx context.Context, d *core.Draft, id string, s *core.RebuiltState)
 //
 // The result is 0 if no amount would help, as for a deadline on a fixed date.
 func lostExtension(d *core.Draft, s *core.RebuiltState, r Resumption, since, due int64) time.Duration {
-	k := d.M.Kind
+	k := d.Machine.Kind
 	limit := d.DB.Uptime.Credit(0, never)
 	if limit == 0 || due == never || s.Head.Timing.Postponed != 0 {
 		return 0
 	}
 	want := d.Now + due - since
 	for extra := int64(0); ; {
-		st, err := k.Decode(r.Enc)
+		st, err := k.Decode(r.Encoded)
 		if err == nil {
 			err = k.Resume(k.Value(st), r.Paused+core.MicrosBetween(0, extra))
 		}
 		if err != nil {
 			return 0 // The caller reports it.
 		}
-		got := dueFromNow(d, &core.RebuiltState{Seq: s.Seq, Head: s.Head, St: st})
+		got := dueFromNow(d, &core.RebuiltState{Seq: s.Seq, Head: s.Head, State: st})
 		switch {
 		case got >= want:
 			return core.MicrosBetween(got-want, extra) // without what the last step added too much
@@ -106,17 +106,17 @@ func lostExtension(d *core.Draft, s *core.RebuiltState, r Resumption, since, due
 func supersededAt(ctx context.Context, d *core.Draft, id string, s *core.RebuiltState) (int64, error) {
 	neverStored := s.Stored.Number == 0
 	laterInLog := s.Seq < s.Stored.Seq
-	laterInMemory := id == d.M.ID && s.Seq < d.M.Seq
+	laterInMemory := id == d.Machine.ID && s.Seq < d.Machine.Seq
 	superseded := laterInLog || laterInMemory
 	if neverStored || !superseded {
 		return d.Now, nil
 	}
 	ended := s.Head.Active()
 	next := s.Seq + 1
-	if !savepoint.KeepsEvents(d.M.Kind.Strategy) || s.Seq < s.Latest.Base {
+	if !savepoint.KeepsEvents(d.Machine.Kind.Strategy) || s.Seq < s.Latest.Base {
 		return ended, nil
 	}
-	_, err := d.DB.LogOf(d.M.Kind, id).Walk(ctx, machinelog.Records(s.Seq, s.Stored.Seq).DespiteHead(), func(e *machinelog.Entry) error {
+	_, err := d.DB.LogOf(d.Machine.Kind, id).Walk(ctx, machinelog.Records(s.Seq, s.Stored.Seq).DespiteHead(), func(e *machinelog.Entry) error {
 		switch {
 		case e.Err != nil || e.Seq != next:
 			return engine.Stop
@@ -129,7 +129,7 @@ func supersededAt(ctx context.Context, d *core.Draft, id string, s *core.Rebuilt
 		next++
 		return nil
 	})
-	return ended, core.WrapEngineError(d.M.Kind, id, err)
+	return ended, core.WrapEngineError(d.Machine.Kind, id, err)
 }
 
 // never is the due time of a state that has no timer.
@@ -137,17 +137,17 @@ const never = math.MaxInt64
 
 // DueOf returns when the timer of a state is due.
 func DueOf(d *core.Draft, s *core.RebuiltState) int64 {
-	if d.M.Kind.Timer == nil {
+	if d.Machine.Kind.Timer == nil {
 		return never
 	}
-	due, err := timerOfRebuilt(d.DB, d.M.Kind, d.M.ID, s)
+	due, err := timerOfRebuilt(d.DB, d.Machine.Kind, d.Machine.ID, s)
 	if err != nil || due.IsZero() { // RunTimers reports the error.
 		return never
 	}
 	return scheduler.Micros(due)
 }
 
-// dueAsOf is like dueOf, but omits what the outages after t have added to the deadline.
+// dueAsOf is like DueOf, but omits what the outages after t have added to the deadline.
 func dueAsOf(d *core.Draft, s *core.RebuiltState, t int64) int64 {
 	due := DueOf(d, s)
 	if due != never && d.DB.Uptime.Credit(t, never) > 0 {
@@ -156,9 +156,9 @@ func dueAsOf(d *core.Draft, s *core.RebuiltState, t int64) int64 {
 	return due
 }
 
-// dueFromNow is like dueOf, for a state that becomes current now.
+// dueFromNow is like DueOf, for a state that becomes current now.
 func dueFromNow(d *core.Draft, s *core.RebuiltState) int64 {
-	current := &core.RebuiltState{Seq: s.Seq, Head: s.Head, St: s.St}
+	current := &core.RebuiltState{Seq: s.Seq, Head: s.Head, State: s.State}
 	current.Head.Updated = d.Now
 	current.Head.Timing = record.Timing{}
 	return DueOf(d, current)
@@ -189,14 +189,14 @@ func RestartPostponement(d *core.Draft, s *core.RebuiltState) int64 {
 
 // AddResumed adds a record that replaces the machine's state with the state in r.
 func AddResumed(d *core.Draft, env *record.Envelope, r Resumption) error {
-	if err := d.CheckStateSize(r.Enc); err != nil {
+	if err := d.CheckStateSize(r.Encoded); err != nil {
 		return err
 	}
-	st, err := d.M.Kind.Decode(r.Enc)
+	st, err := d.Machine.Kind.Decode(r.Encoded)
 	if err != nil {
 		return err
 	}
-	env.Payload = r.Enc
+	env.Payload = r.Encoded
 	env.Postponed = r.Postponed
-	return d.AddState(env, st, r.Enc, false)
+	return d.AddState(env, st, r.Encoded, false)
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
-// RunTimers runs the timers of a kind. For a kind of package keep, a due timer calls expire instead
+// Run runs the timers of a kind. For a kind of package keep, a due timer calls expire instead
 // of appending an event. For other kinds, expire is nil.
-func RunTimers(ctx context.Context, db *core.DB, k *core.Kind, expire func(context.Context, string) error) error {
+func Run(ctx context.Context, db *core.DB, k *core.Kind, expire func(context.Context, string) error) error {
 	if err := db.Callbacks.Check(); err != nil { // It would hold the callback's machine forever.
 		return savepoint.Outwardf("run timers: %w", err)
 	}
@@ -32,11 +32,11 @@ func RunTimers(ctx context.Context, db *core.DB, k *core.Kind, expire func(conte
 	env := scheduler.Env{
 		Kind: k.Name, KeyPrefix: k.KeyOf(""), Machines: timed{db, k, expire}, Queue: &k.Timers, Callback: expire != nil,
 		Uptime: db.Uptime, Stopped: func() error { return savepoint.Outward(checkCanFire(db)) }, Committing: db.CommitRunning,
-		Now: db.Opt.Now, WallClock: db.Opt.WallClock, Log: db.Log,
-		Yielder: db.Catalog.NewYielder, Remote: db.Owner != nil || db.Opt.Shared, Shared: db.Opt.Shared, Notifier: &db.Notifier,
+		Now: db.Options.Now, WallClock: db.Options.WallClock, Log: db.Log,
+		Yielder: db.Catalog.NewYielder, Remote: db.Owner != nil || db.Options.Shared, Shared: db.Options.Shared, Notifier: &db.Notifier,
 	}
 	if savepoint.KeepsEvents(k.Strategy) {
-		env.Feed, _ = contract.As[engine.Feeder](db.Eng)
+		env.Feed, _ = contract.As[engine.Feeder](db.Engine)
 	}
 	ctx, cancel := db.Tasks.Bind(ctx)
 	defer cancel(nil)
@@ -59,7 +59,7 @@ func checkCanFire(db *core.DB) error {
 type timed struct {
 	db     *core.DB
 	kind   *core.Kind
-	expire func(ctx context.Context, id string) error // see runTimers
+	expire func(ctx context.Context, id string) error // see RunTimers
 }
 
 func (t timed) InMemory() (ids []string) {
@@ -99,7 +99,7 @@ func (t timed) Look(ctx context.Context, id string) (none scheduler.Timer, err e
 	db := t.db
 	k := t.kind
 	db.Preload(ctx, k, id)
-	if !db.Opt.Shared && k.Cached(id) != nil { // Its latest writes may not be durable yet.
+	if !db.Options.Shared && k.Cached(id) != nil { // Its latest writes may not be durable yet.
 		return none, errInMemory
 	}
 	s, _, _, err := db.Rebuild(ctx, k, id, engine.All, 0)

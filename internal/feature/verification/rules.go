@@ -44,7 +44,7 @@ func (v *Verifier) excuseDifference(ctx context.Context, seq uint64) bool {
 	storedAtClose := v.Trial != nil && v.Trial.Closing
 	stored := seq <= v.Head.Snapshot || v.Head.Deleted || storedAtClose
 	if !declared || !stored {
-		_, _ = history.HasAfter(ctx, v.DB.LogOf(v.Kind, v.M.ID), seq, func(e *record.Envelope) bool { // If that fails, the difference stands.
+		_, _ = history.HasAfter(ctx, v.DB.LogOf(v.Kind, v.Machine.ID), seq, func(e *record.Envelope) bool { // If that fails, the difference stands.
 			declared, stored = declared || e.HandsBack(), stored || e.Name == record.Replaced
 			return declared && stored
 		})
@@ -53,7 +53,7 @@ func (v *Verifier) excuseDifference(ctx context.Context, seq uint64) bool {
 		return false
 	}
 	v.excused = true
-	v.Rep.Skipped++
+	v.Report.Skipped++
 	return true
 }
 
@@ -91,11 +91,11 @@ func (v *Verifier) noteChange(seq uint64, how ...string) {
 // same rules for all versions. They may be the only trace of what was played. base is the seq at
 // which the log starts.
 func (v *Verifier) compareCopies(ctx context.Context, base uint64) error {
-	if !v.checksAllRules() || !v.Kind.ReplaysApply() || len(v.Rep.Divergences) > 0 {
+	if !v.checksAllRules() || !v.Kind.ReplaysApply() || len(v.Report.Divergences) > 0 {
 		return nil
 	}
-	for seq := base + 1; seq <= v.Rep.Head; {
-		span, err := history.CheckPlayed(ctx, v.DB, v.Kind, v.M.ID, seq, v.Start)
+	for seq := base + 1; seq <= v.Report.Head; {
+		span, err := history.CheckPlayed(ctx, v.DB, v.Kind, v.Machine.ID, seq, v.Start)
 		if errors.Is(err, core.ErrOtherRules) && span.DiffersAt > 0 {
 			v.report(ctx, report.Divergence{Seq: span.DiffersAt, At: span.DiffersAt, What: "a replay differs from the state that an undo or a rollback has stored"})
 			return nil
@@ -120,9 +120,9 @@ func CheckAllRules(k *core.Kind) { core.Attached[kindChecks](k).allRules.Store(t
 func (v *Verifier) checksAllRules() bool { return core.Attached[kindChecks](v.Kind).allRules.Load() }
 
 // addedSince returns the fields that have a value in st, a *State[S], and that the stored shape
-// with the given number lacks. readsShape must accept that number.
+// with the given number lacks. ReadsShape must accept that number.
 func addedSince(k *core.Kind, shape uint32, st any) []string {
 	old := k.Fields.OtherState(shape, k.Shape).Text
-	_, fields, _ := codec.NarrowToAny(k.EncodeOrNil(st), []string{kindnote.ShapeOf(k.State)}, []string{old})
+	_, fields, _ := codec.NarrowToAny(k.EncodeOrNil(st), []string{kindnote.ShapeOf(k.StateType)}, []string{old})
 	return fields
 }

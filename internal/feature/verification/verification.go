@@ -33,7 +33,7 @@ import (
 func verify(ctx context.Context, db *core.DB, k *core.Kind, id string) (rep *report.Verify, err error) {
 	err = core.RetryRewritten(ctx, func() error {
 		rep = &report.Verify{Kind: k.Name, ID: id}
-		return (&Verifier{DB: db, Kind: k, Rep: rep, strict: true}).Verify(ctx)
+		return (&Verifier{DB: db, Kind: k, Report: rep, strict: true}).Verify(ctx)
 	})
 	return rep, err
 }
@@ -46,10 +46,10 @@ func verify(ctx context.Context, db *core.DB, k *core.Kind, id string) (rep *rep
 //   - Every record is included in the digest of the records, even if it is not applied.
 //   - States that need a migration are compared only in a rehearsal (see DB.Rehearse).
 type Verifier struct {
-	DB   *core.DB
-	Kind *core.Kind
-	M    *core.Machine
-	Rep  *report.Verify
+	DB      *core.DB
+	Kind    *core.Kind
+	Machine *core.Machine
+	Report  *report.Verify
 
 	strict           bool           // also replay nondeterministic events whose outcomes are stored
 	Compacts         bool           // the end of a game excuses its differences
@@ -83,14 +83,14 @@ type liveState struct {
 }
 
 // Verify verifies the machine and fills in the report. If the log may have been rewritten during
-// the replay, for example by a compaction, it returns errRewritten and reports no divergence.
+// the replay, for example by a compaction, it returns ErrRewritten and reports no divergence.
 func (v *Verifier) Verify(ctx context.Context) (err error) {
 	defer func() {
-		if err = v.DB.LogOf(v.Kind, v.Rep.ID).Explain(ctx, v.Start, err); errors.Is(err, core.ErrRewritten) {
-			v.Rep.Divergences = nil
+		if err = v.DB.LogOf(v.Kind, v.Report.ID).Explain(ctx, v.Start, err); errors.Is(err, core.ErrRewritten) {
+			v.Report.Divergences = nil
 		}
 	}()
-	if v.M, err = v.DB.AwaitDurable(ctx, v.Kind, v.Rep.ID); err != nil {
+	if v.Machine, err = v.DB.AwaitDurable(ctx, v.Kind, v.Report.ID); err != nil {
 		return err
 	}
 	if err := v.EncodeLive(ctx); err != nil {
@@ -101,7 +101,7 @@ func (v *Verifier) Verify(ctx context.Context) (err error) {
 		return err
 	}
 	for _, g := range v.Head.Gaps {
-		v.Rep.Gaps = append(v.Rep.Gaps, report.Gap{From: g.From, To: g.To})
+		v.Report.Gaps = append(v.Report.Gaps, report.Gap{From: g.From, To: g.To})
 	}
 	if err := v.CompareAll(ctx, snaps); err != nil {
 		return err
@@ -116,19 +116,19 @@ func (v *Verifier) Verify(ctx context.Context) (err error) {
 // checkGame checks that the latest state of a game of package keep can be loaded, and that the
 // kind's options apply to it. The background verification checks only the latter.
 func (v *Verifier) checkGame(ctx context.Context, log *slog.Logger) error {
-	k, seq := v.Kind, v.Rep.Head
+	k, seq := v.Kind, v.Report.Head
 	hasLatestState := !v.Head.Deleted && !v.unreadable && v.replay.Seq == seq
 	if k.Patched == nil || !hasLatestState || v.Trial != nil {
 		return nil
 	}
 	return v.DB.Callbacks.Run(func() error {
 		if !k.Untyped() {
-			k.Patched.WarnIfMissed(log, v.M.ID, k.Value(v.replay.St))
+			k.Patched.WarnIfMissed(log, v.Machine.ID, k.Value(v.replay.State))
 		}
 		if !v.strict {
 			return nil
 		}
-		enc, err := k.Encode(k.Value(v.replay.St))
+		enc, err := k.Encode(k.Value(v.replay.State))
 		if err != nil {
 			return err
 		}
@@ -141,7 +141,7 @@ func (v *Verifier) checkGame(ctx context.Context, log *slog.Logger) error {
 			// The file knows neither Kind.Without nor the types that wrote imported games.
 			core.Attached[kindChecks](k).doubted.Do(func() {
 				log.Warn("games differ from the stored schema, and may not load: to find out, run this command from your own binary, with cli.KeepKind",
-					"kind", k.Name, "first", v.M.ID, "problem", m.Problem)
+					"kind", k.Name, "first", v.Machine.ID, "problem", m.Problem)
 			})
 		}
 		return nil
@@ -152,25 +152,25 @@ func (v *Verifier) checkGame(ctx context.Context, log *slog.Logger) error {
 // match the final state of the replay. The background verification reports a mismatch separately,
 // not as a divergence.
 func (v *Verifier) compareListed() {
-	seq := v.Rep.Head
+	seq := v.Report.Head
 	if v.unreadable || v.replay.Seq != seq || v.Trial != nil {
 		return
 	}
-	problem := feed.CheckHead(v.DB, v.Kind, v.M.ID, seq, &v.Head, &v.replay.St)
+	problem := feed.CheckHead(v.DB, v.Kind, v.Machine.ID, seq, &v.Head, &v.replay.State)
 	if problem == "" || !v.strict {
 		return
 	}
-	if n := len(v.Rep.Divergences); n > 0 { // It probably has the same cause.
-		v.Rep.Divergences[n-1].What += "; List is stale: " + problem
+	if n := len(v.Report.Divergences); n > 0 { // It probably has the same cause.
+		v.Report.Divergences[n-1].What += "; List is stale: " + problem
 		return
 	}
-	v.Rep.Divergences = []report.Divergence{{Seq: seq, At: seq, Name: v.replay.Name, What: "List is stale: " + problem}}
+	v.Report.Divergences = []report.Divergence{{Seq: seq, At: seq, Name: v.replay.Name, What: "List is stale: " + problem}}
 }
 
 // EncodeLive encodes the live state, if the machine is in memory, and waits until it is
 // durable. The machine's lock is held while it is encoded, not while it is compared.
 func (v *Verifier) EncodeLive(ctx context.Context) error {
-	m := v.M
+	m := v.Machine
 	if err := m.Acquire(ctx, callback.Call); err != nil {
 		return err
 	}
@@ -184,15 +184,15 @@ func (v *Verifier) EncodeLive(ctx context.Context) error {
 // encodeHeld encodes the live state of the locked machine, releases the machine, and
 // reports whether that state is durable.
 func (v *Verifier) encodeHeld() (durable bool) {
-	m := v.M
+	m := v.Machine
 	defer m.Release() // deferred because an application function may call runtime.Goexit
-	if !m.HasLiveState() || !m.Exists() || v.Kind.Upcasts(m.H.Version) {
+	if !m.HasLiveState() || !m.Exists() || v.Kind.Upcasts(m.Head.Version) {
 		return true
 	}
 	l := &v.Live
 	l.seq = m.Seq
-	l.loaded = m.Loaded
-	l.digest = m.H.Digest
+	l.loaded = m.LoadedAt
+	l.digest = m.Head.Digest
 	l.err = v.DB.Callbacks.Run(func() (err error) {
 		l.enc, err = v.Kind.Encode(v.Kind.Value(m.Live))
 		return err
@@ -204,7 +204,7 @@ func (v *Verifier) encodeHeld() (durable bool) {
 // the same read.
 func (v *Verifier) Snapshots(ctx context.Context) (out []record.Snapshot, err error) {
 	k := v.Kind
-	id := v.M.ID
+	id := v.Machine.ID
 	size := 0
 	log := v.DB.LogOf(k, id)
 	head, h, err := log.Read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
@@ -220,8 +220,8 @@ func (v *Verifier) Snapshots(ctx context.Context) (out []record.Snapshot, err er
 	if err != nil {
 		return nil, err
 	}
-	v.Rep.Head, v.Head = head.Seq, h
-	v.DB.AddLateSum(&v.Head, v.M.Key, head.Seq)
+	v.Report.Head, v.Head = head.Seq, h
+	v.DB.AddLateSum(&v.Head, v.Machine.Key, head.Seq)
 	v.Start = core.VersionOf(&head, &h)
 	out = slices.DeleteFunc(out, func(s record.Snapshot) bool { return s.Seq < v.Head.Base })
 	if len(out) == 0 {
@@ -247,7 +247,7 @@ func (v *Verifier) CompareAll(ctx context.Context, snaps []record.Snapshot) erro
 // startAt starts the replay at a snapshot. It is not an error if only another version can read the
 // snapshot; records are then skipped up to the next full state.
 func (v *Verifier) startAt(ctx context.Context, s *record.Snapshot) error {
-	v.replay = v.Kind.Replay(v.M.ID)
+	v.replay = v.Kind.Replay(v.Machine.ID)
 	v.replay.ChainFrom(s.Seq, s.Digest)
 	v.from = s
 	v.Agreed = s.Seq
@@ -295,25 +295,25 @@ func (v *Verifier) replayTo(ctx context.Context, s *record.Snapshot) error {
 	if (v.upcast || v.Kind.Upcasts(s.Version)) && !v.triesMigrations() {
 		return v.startAt(ctx, s)
 	}
-	enc, err := v.replay.UpcasterFor().State(s.Seq, s.Version, s.State)
+	enc, err := v.replay.Upcaster().State(s.Seq, s.Version, s.State)
 	if core.UnknownVersion(err) && v.triesMigrations() {
 		return v.startAt(ctx, s)
 	}
 	if err != nil {
-		return core.Corrupt(v.Kind, v.M.ID, "snapshot", s.Seq, err)
+		return core.Corrupt(v.Kind, v.Machine.ID, "snapshot", s.Seq, err)
 	}
 	stored, err := v.Kind.Decode(enc)
 	if err != nil {
-		return &savepoint.CorruptError{Kind: v.Kind.Name, ID: v.M.ID, Part: "snapshot", Seq: s.Seq, Why: err}
+		return &savepoint.CorruptError{Kind: v.Kind.Name, ID: v.Machine.ID, Part: "snapshot", Seq: s.Seq, Why: err}
 	}
-	replayed := cmp.Or(v.replay.Converted, v.replay.St)
+	replayed := cmp.Or(v.replay.Converted, v.replay.State)
 	same, how := compare.States(v.Kind, replayed, stored)
 	if !same && v.Trial == nil && v.Kind.Final[s.Phase] && v.Kind.WidensFloats(s.Shape) {
-		v.Rep.Skipped++
+		v.Report.Skipped++
 		return v.startAt(ctx, s)
 	}
-	v.Rep.Snapshots++
-	v.Rep.States++
+	v.Report.Snapshots++
+	v.Report.States++
 	var added []string
 	if !same && !v.Kind.Upcasts(s.Version) {
 		if common, where := v.Kind.CompareCommon(replayed, stored, s.Shape); !common || v.Trial == nil {
@@ -345,7 +345,7 @@ func (v *Verifier) triesMigrations() bool {
 // event. The records before s are checked against their digest but not applied, since they may be
 // nondeterministic too.
 func (v *Verifier) skipTo(ctx context.Context, s *record.Snapshot) error {
-	r, log := &v.replay, v.DB.LogOf(v.Kind, v.M.ID)
+	r, log := &v.replay, v.DB.LogOf(v.Kind, v.Machine.ID)
 	log.Log = log.Paged(core.VerifyPage, v.pause)
 	if err := r.Run(ctx, log, r.UpTo(s.Seq), func(e *machinelog.Entry) error {
 		if e.Record != nil {
@@ -353,7 +353,7 @@ func (v *Verifier) skipTo(ctx context.Context, s *record.Snapshot) error {
 		}
 		return r.Pass(e)
 	}); err != nil {
-		return core.WrapEngineError(v.Kind, v.M.ID, err)
+		return core.WrapEngineError(v.Kind, v.Machine.ID, err)
 	}
 	if s.Digest != r.Digest() {
 		return v.wrongDigest("snapshot", s.Seq, s.Digest)
@@ -369,10 +369,10 @@ func (v *Verifier) skipTo(ctx context.Context, s *record.Snapshot) error {
 func (v *Verifier) report(ctx context.Context, d report.Divergence, added ...string) {
 	cause := ""
 	if len(added) == 0 && v.Kind.ReplaysApply() {
-		cause = v.DB.OtherProcessor(ctx, v.Kind, v.M.ID, v.Agreed, d.At)
+		cause = v.DB.OtherProcessor(ctx, v.Kind, v.Machine.ID, v.Agreed, d.At)
 	}
 	d.What += cause
-	v.Rep.Divergences = append(v.Rep.Divergences, d)
+	v.Report.Divergences = append(v.Report.Divergences, d)
 	if t := v.Trial; t != nil {
 		t.Differences = append(t.Differences, SuspectDivergence{Divergence: d, Events: t.Replayed, Added: added, Moved: cause != "", Declared: v.declared})
 	}
@@ -393,9 +393,9 @@ func (v *Verifier) advance(ctx context.Context, r *core.Replay, to uint64, each 
 	if r.Seq >= to {
 		return nil
 	}
-	log := v.DB.LogOf(v.Kind, v.M.ID)
+	log := v.DB.LogOf(v.Kind, v.Machine.ID)
 	log.Log = log.Paged(core.VerifyPage, v.pause)
-	return core.WrapEngineError(v.Kind, v.M.ID, r.Run(ctx, log, r.UpTo(to), func(e *machinelog.Entry) error {
+	return core.WrapEngineError(v.Kind, v.Machine.ID, r.Run(ctx, log, r.UpTo(to), func(e *machinelog.Entry) error {
 		if err := v.next(ctx, r, e); err != nil || each == nil {
 			return err
 		}
@@ -423,7 +423,7 @@ func (v *Verifier) next(ctx context.Context, r *core.Replay, e *machinelog.Entry
 
 // compareRecord counts a record that was replayed, and compares the phase after it.
 func (v *Verifier) compareRecord(ctx context.Context, seq uint64, e *record.Envelope) error {
-	v.Rep.Events++
+	v.Report.Events++
 	if t := v.Trial; t != nil {
 		t.Replayed = migration.AppendNew(t.Replayed, e.Name)
 	}
@@ -434,14 +434,14 @@ func (v *Verifier) compareRecord(ctx context.Context, seq uint64, e *record.Enve
 	if e.Name == record.Replaced {
 		v.Agreed = seq
 		v.rulesMet = rulesMet{}
-		v.differs = v.differs && len(v.Rep.Divergences) > 0
+		v.differs = v.differs && len(v.Report.Divergences) > 0
 	}
 	v.forgetIfRebuilt(e)
 	if v.upcast || older {
-		v.Rep.Upcast++
+		v.Report.Upcast++
 		return nil
 	}
-	phase, err := v.DB.PhaseOfRebuilt(v.Kind, v.M.ID, &v.replay.St)
+	phase, err := v.DB.PhaseOfRebuilt(v.Kind, v.Machine.ID, &v.replay.State)
 	if err != nil {
 		return err
 	}
@@ -463,7 +463,7 @@ func (v *Verifier) compareRecord(ctx context.Context, seq uint64, e *record.Enve
 	if e.Name == record.Replaced && v.Kind.SelfCoded() {
 		// The digest is of the stored bytes, which encoding the state again may not reproduce.
 		if sum, err := core.SumState(v.Kind, e.Payload); err == nil && sum.Sum == e.State.Sum {
-			v.Rep.States++
+			v.Report.States++
 			return nil
 		}
 	}
@@ -478,24 +478,24 @@ func (v *Verifier) forgetIfRebuilt(e *record.Envelope) {
 	if e.Reason != record.Rebuilt {
 		return
 	}
-	v.Rep.Divergences, v.differs = nil, false
+	v.Report.Divergences, v.differs = nil, false
 	if v.Trial != nil {
 		v.Trial.Differences, v.Trial.Change = nil, nil
 	}
 }
 
 // compareSum compares the replayed state after record seq with the state digest that was stored
-// there, if that is possible; see matchSum.
+// there, if that is possible; see MatchSum.
 func (v *Verifier) compareSum(ctx context.Context, seq, version uint64, stored record.StateSum) error {
 	if stored == (record.StateSum{}) {
 		return nil
 	}
-	match := v.DB.LogOf(v.Kind, v.M.ID).MatchSum(ctx, seq, v.replay.St, version, stored)
+	match := v.DB.LogOf(v.Kind, v.Machine.ID).MatchSum(ctx, seq, v.replay.State, version, stored)
 	if match == core.SumUnknown {
-		v.Rep.Skipped++
+		v.Report.Skipped++
 		return nil
 	}
-	v.Rep.States++
+	v.Report.States++
 	if match == core.SumEqual && !v.differs {
 		v.Agreed = seq
 	}
@@ -525,13 +525,13 @@ func (v *Verifier) compareLive(ctx context.Context) error {
 	}
 	proves := l.seq > l.loaded && l.loaded <= v.Agreed
 	if proves {
-		v.Rep.States++
+		v.Report.States++
 	}
 	if v.differs {
 		return nil
 	}
 	var how []string
-	enc, err := v.Kind.Encode(v.Kind.Value(v.replay.St))
+	enc, err := v.Kind.Encode(v.Kind.Value(v.replay.State))
 	if err = errors.Join(l.err, err); err != nil {
 		how = []string{err.Error()}
 	} else {
@@ -550,7 +550,7 @@ func (v *Verifier) compareLive(ctx context.Context) error {
 // compareHead replays the records after the last snapshot and compares the result with the head. If
 // nothing else was compared, it also checks the state digest in the head.
 func (v *Verifier) compareHead(ctx context.Context) error {
-	seq := v.Rep.Head
+	seq := v.Report.Head
 	v.snapshot = 0
 	if v.gapBefore(seq) {
 		return nil // a partial recovery stores a snapshot; if that is lost, there is nothing to start at
@@ -561,14 +561,14 @@ func (v *Verifier) compareHead(ctx context.Context) error {
 	if v.replay.Digest() != v.Head.Digest {
 		return v.wrongDigest("head", seq, v.Head.Digest)
 	}
-	if seq == v.from.Seq && seq == v.Head.StateSeq && v.Rep.States == 0 && !v.upcast { // no record was compared with it
+	if seq == v.from.Seq && seq == v.Head.StateSeq && v.Report.States == 0 && !v.upcast { // no record was compared with it
 		return v.compareSum(ctx, seq, v.Head.Version, v.Head.State)
 	}
 	return nil
 }
 
 func (v *Verifier) wrongDigest(part string, seq uint64, stored record.Digest) error {
-	return &savepoint.CorruptError{Kind: v.Kind.Name, ID: v.M.ID, Part: "chain", Seq: seq,
+	return &savepoint.CorruptError{Kind: v.Kind.Name, ID: v.Machine.ID, Part: "chain", Seq: seq,
 		Why: fmt.Errorf("the digest computed from the records is %x, but the digest stored in the %s is %x", v.replay.Digest(), part, stored)}
 }
 
@@ -589,7 +589,7 @@ func (v *Verifier) addDivergence(ctx context.Context, to uint64, stored string, 
 	if len(how) > 0 {
 		d.What += ": " + firstOf(how)
 	}
-	a, b := new(v.Kind.Replay(v.M.ID)), new(v.Kind.Replay(v.M.ID))
+	a, b := new(v.Kind.Replay(v.Machine.ID)), new(v.Kind.Replay(v.Machine.ID))
 	err := errors.Join(a.Start(v.from), b.Start(v.from))
 	if err != nil && !core.UnknownVersion(err) {
 		return err
@@ -600,11 +600,11 @@ func (v *Verifier) addDivergence(ctx context.Context, to uint64, stored string, 
 				return err
 			}
 		}
-		if same, _ := compare.States(v.Kind, a.St, b.St); !same {
+		if same, _ := compare.States(v.Kind, a.State, b.State); !same {
 			d.Seq, d.Name = seq, a.Name
 			d.What += "; two replays of this record differ: its Apply is not deterministic"
-			if a.Typ != nil && a.Typ.Name == a.Name && v.Trial == nil {
-				v.Kind.MarkNondeterministic(a.Typ)
+			if a.EventType != nil && a.EventType.Name == a.Name && v.Trial == nil {
+				v.Kind.MarkNondeterministic(a.EventType)
 			}
 			break
 		}
@@ -669,7 +669,7 @@ func (v *Verifier) rehearseOutcome(ctx context.Context, s *record.Snapshot) erro
 		compare = v.replayTo
 	}
 	err := compare(ctx, s)
-	if failed := v.replay.Typ; failed != nil && errors.Is(err, savepoint.ErrProgram) {
+	if failed := v.replay.EventType; failed != nil && errors.Is(err, savepoint.ErrProgram) {
 		t.Differences = append(t.Differences, SuspectDivergence{Err: err, Events: migration.AppendNew(t.Replayed, failed.Name)})
 		return v.startAt(ctx, s)
 	}
@@ -691,8 +691,8 @@ func (v *Verifier) compareBefore(ctx context.Context, s *record.Snapshot) error 
 	return v.skipTo(ctx, s)
 }
 
-// Maintained implements [maintain.Machines], which documents the methods.
-type Maintained struct {
+// Machines implements [maintain.Machines], which documents the methods.
+type Machines struct {
 	DB   *core.DB
 	Kind *core.Kind
 }
@@ -700,9 +700,9 @@ type Maintained struct {
 var verifyBytes = threshold.New("savepoint.verifyBytes", 16<<20, 256) // how many bytes of a machine's latest snapshots are compared
 
 // Verify locks the machine only to encode its live state.
-func (m Maintained) Verify(ctx context.Context, id string, pause func() error) error {
+func (m Machines) Verify(ctx context.Context, id string, pause func() error) error {
 	k, findings := m.Kind, &m.DB.Maintainer.Findings
-	v := &Verifier{DB: m.DB, Kind: k, Rep: &report.Verify{Kind: k.Name, ID: id}, maxSnapshotBytes: verifyBytes, pause: pause}
+	v := &Verifier{DB: m.DB, Kind: k, Report: &report.Verify{Kind: k.Name, ID: id}, maxSnapshotBytes: verifyBytes, pause: pause}
 	err := parallel.Contain(func() error { return v.Verify(ctx) }) // An application function may exit the goroutine.
 	if k.Catalog.DerivedIn(&v.Head) != nil || k.Catalog.TrustsOlder(&v.Head) {
 		m.CheckHead(ctx, id)
@@ -710,10 +710,10 @@ func (m Maintained) Verify(ctx context.Context, id string, pause func() error) e
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	findings.Verified(v.Rep)
+	findings.Verified(v.Report)
 	switch {
-	case len(v.Rep.Divergences) > 0:
-	case core.Damaged(err):
+	case len(v.Report.Divergences) > 0:
+	case core.IsDamaged(err):
 		findings.Corrupt(k.Name, id, err)
 	case errors.Is(err, savepoint.ErrProgram):
 		findings.Unusable(k.Name, id, err)
@@ -721,28 +721,28 @@ func (m Maintained) Verify(ctx context.Context, id string, pause func() error) e
 	return nil
 }
 
-func (m Maintained) Rebuild(ctx context.Context, ids []string) (failed int, err error) {
+func (m Machines) Rebuild(ctx context.Context, ids []string) (failed int, err error) {
 	machines := make([]recovery.MachineID, len(ids))
 	for i, id := range ids {
 		machines[i] = recovery.MachineID{Kind: m.Kind, ID: id}
 	}
-	partial := m.DB.Opt.RecoverPartial
-	r := recovery.AllRecoverer{DB: m.DB, Opt: recovery.RecoverAllOptions{Workers: 1, Partial: partial, DryRun: !partial}}
+	partial := m.DB.Options.RecoverPartial
+	r := recovery.AllRecoverer{DB: m.DB, Options: recovery.AllOptions{Workers: 1, Partial: partial, DryRun: !partial}}
 	var rep report.RecoverAll
 	err = r.Rebuild(ctx, machines, &rep)
 	return len(rep.Failed), err
 }
 
-func (m Maintained) MayBeStale(h *heads.Stored) bool {
+func (m Machines) MayBeStale(h *heads.Stored) bool {
 	return feed.CanBeStale(m.Kind, &h.Head) || m.Kind.Catalog.DerivedIn(&h.Head) != nil || m.Kind.Catalog.TrustsOlder(&h.Head)
 }
 
 // CheckHead ignores errors, which the calls that need the machine will report.
-func (m Maintained) CheckHead(ctx context.Context, id string) {
+func (m Machines) CheckHead(ctx context.Context, id string) {
 	_ = parallel.Contain(func() error {
 		r, err := history.Reach(ctx, m.DB, m.Kind, id, history.Latest())
-		if err == nil && m.Kind.Patched != nil { // For other kinds, the rebuild has already called checkHead.
-			feed.CheckHead(m.DB, m.Kind, id, r.Seq, &r.Latest, &r.St)
+		if err == nil && m.Kind.Patched != nil { // For other kinds, the rebuild has already called CheckHead.
+			feed.CheckHead(m.DB, m.Kind, id, r.Seq, &r.Latest, &r.State)
 		}
 		return err
 	})
@@ -750,28 +750,28 @@ func (m Maintained) CheckHead(ctx context.Context, id string) {
 
 // RolledBack recognizes a machine by its head, which says that it was handed back, or lacks the
 // digest of the state because the newer build could not compute it. Correct adds the digest.
-func (m Maintained) RolledBack(h *heads.Stored) bool {
+func (m Machines) RolledBack(h *heads.Stored) bool {
 	k := m.Kind
 	if h.Err != nil || h.Head.Deleted {
 		return false
 	}
-	handedBackToThisVersion := h.Head.HandedBack && h.Head.Version == k.Packed
+	handedBackToThisVersion := h.Head.HandedBack && h.Head.Version == k.PackedVersion
 	if handedBackToThisVersion && feed.ListedByState(k) {
 		return true
 	}
 	return k.RolledBack && core.HeadNeedsSum(k, h.Raw.Seq, &h.Head)
 }
 
-func (m Maintained) Correct(ctx context.Context, id string) error {
+func (m Machines) Correct(ctx context.Context, id string) error {
 	var phase string
 	var handedBack uint64                               // the machine's seq, if so
 	_, err := core.WaitForWrite(ctx, func() *core.Ack { // Loading the machine computes its phase.
 		return m.DB.Write(ctx, m.Kind.At(id), core.OpFlush, savepoint.DefaultWriteOptions, func(d *core.Draft) error {
-			if d.H.HandedBack {
-				phase, handedBack = d.H.Phase, d.Seq
+			if d.Head.HandedBack {
+				phase, handedBack = d.Head.Phase, d.Seq
 				return nil
 			}
-			if !d.M.Exists() || !d.M.SumAtClose() {
+			if !d.Machine.Exists() || !d.Machine.SumAtClose() {
 				return nil
 			}
 			return d.EncodeState()
@@ -795,10 +795,10 @@ func (m Maintained) Correct(ctx context.Context, id string) error {
 // Scrubbed returns the scrub.Store through which package scrub accesses this database. ok is false
 // if the engine does not support scrubbing.
 func Scrubbed(db *core.DB) (store scrub.Store, ok bool) {
-	e, ok := contract.As[engine.Scrubber](db.Eng)
-	store = scrub.Store{Engine: e, Log: db.Log, Every: db.Opt.ScrubEvery, Notes: db.Notes, ReadOnly: db.Opt.ReadOnly, Rest: pace.Rest,
+	e, ok := contract.As[engine.Scrubber](db.Engine)
+	store = scrub.Store{Engine: e, Log: db.Log, Every: db.Options.ScrubEvery, Notes: db.Notes, ReadOnly: db.Options.ReadOnly, Rest: pace.Rest,
 		Size: func() int64 {
-			size, _ := db.Eng.Size(db.Background) // 0 after an error
+			size, _ := db.Engine.Size(db.Background) // 0 after an error
 			return size.FileBytes
 		},
 		Split: func(machine string) (kind, id string) {
@@ -838,8 +838,8 @@ func ForgetDamages(ctx context.Context, db *core.DB) error {
 	return nil
 }
 
-// VerifyMachine implements Store.Verify.
-func VerifyMachine(ctx context.Context, db *core.DB, k *core.Kind, id string) (*report.Verify, error) {
+// Verify implements Store.Verify.
+func Verify(ctx context.Context, db *core.DB, k *core.Kind, id string) (*report.Verify, error) {
 	id = strings.Clone(id)
 	rep, err := verify(ctx, db, k, id)
 	if err != nil {
