@@ -14,7 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/repair"
 )
 
-// repairSlot gives the root package and the command-line tool access to the call "repair".
+// repairSlot gives package assembly and the command-line tool access to the call "repair".
 type repairSlot = unexported.Slot[repair.Repairer]
 
 // repair executes the calls "repair" and "look up".

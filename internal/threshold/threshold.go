@@ -34,8 +34,9 @@ var (
 )
 
 // New declares a threshold and returns its value, which is normal unless [Variable] lowers it. It
-// must be called only to initialize a package-level variable. The name is that of the package and
-// the variable, as in "bolt.scanBatch".
+// must be called only to initialize a package-level variable. The name is that of the subject and
+// the variable, as in "bolt.scanBatch". Keep it when the variable moves, because the values that a
+// seed of the swarm test draws depend on the order of the names.
 func New[T int | int32 | int64 | uint32 | uint64](name string, normal, lowest T) T {
 	if _, taken := declared[name]; taken {
 		panic("threshold " + name + " is declared twice")

@@ -1,4 +1,4 @@
-// Package boltbridge gives the root package and tests access to operations and settings that
+// Package boltbridge gives the library and tests access to operations and settings that
 // package bolt does not export.
 package boltbridge
 

@@ -2,7 +2,7 @@
 // holds the lease on the backup, restores a missing file, and rejects a file that is older than the
 // backup. It also provides an archive and a key store that are identified by URLs.
 //
-// The root package uses a [Backup], which also runs a continuous backup that has no URL. Open calls
+// A database uses a [Backup], which also runs a continuous backup that has no URL. Open calls
 // [Backup.Locate], opens the file with [Backup.Subscriber], and calls [Backup.Join] and
 // [Backup.Start]. Close calls [Backup.Finish] and [Backup.Leave]. The requests to the location are
 // made by the Backup's [Site]. Package startup decides in which order a starting server makes them.

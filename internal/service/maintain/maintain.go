@@ -2,7 +2,7 @@
 // player does.
 //
 // Every job is a [Pass] with a visitor: the verification, the check after a crash, the correction
-// of phases after a rollback, the sample of stale heads, and package retention. The package chooses
+// of phases after a rollback, the sample of stale heads, and package retainer. The package chooses
 // the machines and sets the pace. It never sees a state; for that it calls [Machines].
 package maintain
 

@@ -3,7 +3,7 @@
 //
 // A [Registry] stores that in notes, so that retention waits for unread records, and so that a
 // projection learns of a purge, a restore or an import. Package project runs a projection against a
-// [Source], which the root package builds from a Registry and its feed.
+// [Source], which package feed builds from a Registry and its feed.
 package projection
 
 import "context"

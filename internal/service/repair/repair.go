@@ -1,5 +1,5 @@
-// Package repair describes the changes that the command-line tool makes to machines. The root
-// package executes them, either in the tool's process or, through the admin socket, in the server.
+// Package repair describes the changes that the command-line tool makes to machines. Package
+// assembly executes them, either in the tool's process or, through the admin socket, in the server.
 //
 // The types cross the socket in gob encoding, so their names and fields must stay compatible.
 package repair

@@ -1,4 +1,4 @@
-// Package record encodes and decodes the values that the root package passes to an engine as bytes:
+// Package record encodes and decodes the values that the core passes to an engine as bytes:
 // events, heads and snapshots. The encoding is canonical, and a digest chains the records of each
 // machine. docs/internals/FORMAT.md describes the byte layout. The files of the package, by subject:
 //

@@ -9,7 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/wire"
 )
 
-// Head is the data about a machine that the root package stores in the machine's head. The engine
+// Head is the data about a machine that the core stores in the machine's head. The engine
 // stores it as opaque bytes, alongside its own data such as the seq.
 type Head struct {
 	// HandedBack means that [Envelope.HandsBack] holds for the latest record. Phase and Labels may

@@ -96,4 +96,4 @@ func (t *Table) EntriesBefore(pos uint64, limit int) (entries []Entry) {
 
 // CopiedBytes limits how much EntriesAfter and EntriesBefore copy. The first group is always
 // copied.
-var CopiedBytes = threshold.New("memtable.CopiedBytes", 512<<10, 64)
+var CopiedBytes = threshold.New("bolt.copiedBytes", 512<<10, 64)
