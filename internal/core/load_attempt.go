@@ -69,7 +69,7 @@ type stopReason uint8
 const (
 	stopEnd        stopReason = iota // all items were read
 	stopNoSnapshot                   // there is no snapshot to start at
-	stopOlder                        // the snapshot is of an older version, or skipToFullState is set: the replay has not started yet
+	stopOlder                        // no replay yet: an older version's snapshot, or skipToFullState
 	stopFailed                       // an item could not be used
 )
 
@@ -87,14 +87,22 @@ func newAttempt(db *DB, t rebuildTarget) *attempt {
 
 // start resets a for one more attempt.
 func (a *attempt) start(source string) {
-	*a = attempt{rebuildTarget: a.rebuildTarget, db: a.db, log: a.log,
-		tail: a.tail, replay: Replay{chain: a.replay.chain, kind: a.kind, id: a.id, events: a.replay.events}}
+	*a = attempt{
+		rebuildTarget: a.rebuildTarget,
+		db:            a.db,
+		log:           a.log,
+		tail:          a.tail,
+		replay:        Replay{chain: a.replay.chain, kind: a.kind, id: a.id, events: a.replay.events},
+	}
 	a.out = &RebuiltState{Source: source}
 }
 
 // free returns a to the pool. The states that it produced do not share its memory.
 func (a *attempt) free() {
-	*a = attempt{tail: a.tail, replay: Replay{chain: a.replay.chain, events: eventDecoder{Decoder: a.replay.events.Decoder}}}
+	*a = attempt{
+		tail:   a.tail,
+		replay: Replay{chain: a.replay.chain, events: eventDecoder{Decoder: a.replay.events.Decoder}},
+	}
 	a.tail.reset()
 	if a.tail.size() > int64(maxTail) {
 		a.tail = Tail{}
@@ -113,7 +121,8 @@ func (a *attempt) fromSnapshot(ctx context.Context, snapTo uint64, o attemptOpti
 		return a.absentState()
 	}
 	if err := a.setStored(got.head); err != nil {
-		a.out = &RebuiltState{Source: a.out.Source, From: a.out.From, Stored: a.stored} // without the head its state cannot be trusted
+		// Without the head its state cannot be trusted.
+		a.out = &RebuiltState{Source: a.out.Source, From: a.out.From, Stored: a.stored}
 		return nil, err
 	}
 	if a.deletedByNewer(nil) {
@@ -141,7 +150,9 @@ func (a *attempt) fromSnapshot(ctx context.Context, snapTo uint64, o attemptOpti
 // so they are decoded and applied as they arrive. Each record is copied once, into a.tail. The
 // returned error comes from the engine. Problems with an entry or the head are reported in the
 // returned reading.
-func (a *attempt) read(ctx context.Context, log StoredLog, want machinelog.Range, o attemptOptions) (reading, error) {
+func (a *attempt) read(
+	ctx context.Context, log StoredLog, want machinelog.Range, o attemptOptions,
+) (reading, error) {
 	if !o.keepTail {
 		a.tail.reset()
 	}
@@ -211,9 +222,22 @@ func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToFullState bool) (stopR
 
 // HeadOf returns the head that a machine had at a snapshot.
 func HeadOf(s *record.Snapshot) record.Head {
-	h := record.Head{Deleted: s.Deleted, Version: s.Version, Phase: s.Phase, Created: s.Created, Updated: s.Updated,
-		Bytes: s.Bytes, Digest: s.Digest, Revision: s.Revision, RevisionName: s.RevisionName, Mark: s.Mark, Snapshot: s.Seq, SnapshotTime: s.Time, Life: s.Life,
-		Timing: s.Timing}
+	h := record.Head{
+		Deleted:      s.Deleted,
+		Version:      s.Version,
+		Phase:        s.Phase,
+		Created:      s.Created,
+		Updated:      s.Updated,
+		Bytes:        s.Bytes,
+		Digest:       s.Digest,
+		Revision:     s.Revision,
+		RevisionName: s.RevisionName,
+		Mark:         s.Mark,
+		Snapshot:     s.Seq,
+		SnapshotTime: s.Time,
+		Life:         s.Life,
+		Timing:       s.Timing,
+	}
 	if s.Deleted && s.Life == 0 { // Format 1 did not count lives.
 		h.Life = 1
 	}
@@ -249,12 +273,14 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 	case e.Err != nil:
 		return a.log.Lost(e)
 	case a.limit > 0 && out.Replayed >= a.limit:
-		return fmt.Errorf("%s %q: more than %s would have to be replayed: raise the limit (RecoverOptions.MaxReplay) or take a snapshot", a.kind.Name, a.id, plural.Count(a.limit, "record"))
+		return fmt.Errorf("%s %q: more than %s would have to be replayed: raise the limit (RecoverOptions.MaxReplay) or take a snapshot",
+			a.kind.Name, a.id, plural.Count(a.limit, "record"))
 	case e.Seq < fullSeq:
 		err = a.replay.Pass(e)
 	default:
 		b := a.tail.add(e.Bytes)
-		env.Payload = b[len(b)-len(env.Payload):] // Application decoders must never see the engine's memory.
+		// Application decoders must never see the engine's memory.
+		env.Payload = b[len(b)-len(env.Payload):]
 		err = a.replay.Next(e)
 	}
 	if err != nil {
@@ -307,7 +333,7 @@ func (a *attempt) startAtFullState(seq uint64, e *record.Envelope) error {
 	return nil
 }
 
-// updateHead advances out.head past record seq, whose bytes are b.
+// updateHead advances out.Head past record seq, whose bytes are b.
 func (a *attempt) updateHead(seq uint64, e *record.Envelope, b []byte) {
 	h := &a.out.Head
 	life := h.Life
@@ -332,7 +358,7 @@ var maxTail = threshold.New("savepoint.maxTail", 1<<20, 64)
 
 // shortenTail frees the records that the attempt has kept in its tail. It encodes the current
 // state, which replaces both those records and the earlier encoded state. It does nothing if the
-// next records could not be replayed from that encoding; see machine.resumable.
+// next records could not be replayed from that encoding; see Machine.resumable.
 func (a *attempt) shortenTail() error {
 	if err := a.catchUp(); err != nil {
 		return err
@@ -375,7 +401,8 @@ func (a *attempt) setStored(head engine.Head) error {
 	}
 	err := a.out.Latest.Parse(head.Bytes, a.log.Key)
 	if err == nil && !record.IsHeadToken(head.Token, a.out.Latest.Digest) {
-		err = fmt.Errorf("the head is inconsistent: its token %x (a value derived from the digest) does not match the digest of the machine's records, %x", head.Token, a.out.Latest.Digest)
+		err = fmt.Errorf("the head is inconsistent: its token %x (a value derived from the digest) does not match the digest of the machine's records, %x",
+			head.Token, a.out.Latest.Digest)
 	}
 	if err != nil {
 		return a.corrupt("head", head.Seq, err)
@@ -430,7 +457,8 @@ func (a *attempt) readKeys(ctx context.Context) error {
 	for _, key := range a.snap.Keys {
 		out.Keys = append(out.Keys, KnownKey{Key: key})
 	}
-	_, err := a.log.Walk(ctx, machinelog.Records(out.From, a.stored.Seq), func(e *machinelog.Entry) error {
+	want := machinelog.Records(out.From, a.stored.Seq)
+	_, err := a.log.Walk(ctx, want, func(e *machinelog.Entry) error {
 		if e.Record != nil {
 			a.updateHead(e.Seq, e.Record, e.Bytes)
 		}
@@ -464,7 +492,8 @@ func (a *attempt) absentState() (*RebuiltState, error) {
 // record, and the records before it are only checked. Otherwise the snapshot's state is upcast, and
 // the replay starts there.
 func (a *attempt) fromOlder(ctx context.Context) error {
-	fullSeq, err := a.log.Last(ctx, machinelog.Records(a.snap.Seq, a.lastSeq()).DespiteHead(), (*machinelog.Entry).Whole)
+	want := machinelog.Records(a.snap.Seq, a.lastSeq()).DespiteHead()
+	fullSeq, err := a.log.Last(ctx, want, (*machinelog.Entry).Whole)
 	if err != nil {
 		return err
 	}
@@ -476,7 +505,7 @@ func (a *attempt) fromOlder(ctx context.Context) error {
 	return a.replayRest(ctx, a.log, attemptOptions{fullSeq: fullSeq})
 }
 
-// replayRest continues the replay with the records after a.out.seq, up to the attempt's target.
+// replayRest continues the replay with the records after a.out.Seq, up to the attempt's target.
 func (a *attempt) replayRest(ctx context.Context, log StoredLog, o attemptOptions) error {
 	if a.out.Seq >= a.lastSeq() {
 		return nil
@@ -518,7 +547,8 @@ func (a *attempt) result() (*RebuiltState, error) {
 	}
 	if end == a.stored.Seq && a.assumedSeq == 0 {
 		if sum := a.replay.chain.At(); a.replay.chained && sum != out.Latest.Digest {
-			return nil, a.corrupt("chain", end, fmt.Errorf("the digest of the records is %x, but the head has %x", sum, out.Latest.Digest))
+			why := fmt.Errorf("the digest of the records is %x, but the head has %x", sum, out.Latest.Digest)
+			return nil, a.corrupt("chain", end, why)
 		}
 		created := out.Head.Created
 		life := out.Head.Life
@@ -589,8 +619,8 @@ func (a *attempt) corrupt(part string, seq uint64, why error) error {
 	return Corrupt(a.kind, a.id, part, seq, why)
 }
 
-// replacedRecord is a machine's latest readable record that holds a full state (see Replaced), with
-// the data from earlier records that a replay from there needs.
+// replacedRecord is a machine's latest readable record that holds a full state (see
+// record.Replaced), with the data from earlier records that a replay from there needs.
 type replacedRecord struct {
 	machinelog.Entry
 	keys []KnownKey // from the records before it, latest first
@@ -605,7 +635,8 @@ type replacedRecord struct {
 func (a *attempt) latestReplaced(ctx context.Context) (found replacedRecord, err error) {
 	a.start(record.SourceReplaced)
 	ended := false // The backward walk has passed a deletion, so only the keys of Delete calls count.
-	head, err := a.log.Walk(ctx, machinelog.Records(0, a.to).Backward(true).DespiteHead(), func(e *machinelog.Entry) error {
+	want := machinelog.Records(0, a.to).Backward(true).DespiteHead()
+	head, err := a.log.Walk(ctx, want, func(e *machinelog.Entry) error {
 		switch env := e.Record; {
 		case found.Record == nil && e.Whole():
 			found.Entry = *e
@@ -646,7 +677,8 @@ func (a *attempt) latestReplaced(ctx context.Context) (found replacedRecord, err
 // is known only in the latter case.
 func (a *attempt) findRevision(ctx context.Context, found *replacedRecord) error {
 	found.revision, found.revisionName = a.out.Latest.Revision, a.out.Latest.RevisionName
-	_, err := a.log.Walk(ctx, machinelog.Records(found.Seq-1, a.stored.Seq), func(e *machinelog.Entry) error {
+	want := machinelog.Records(found.Seq-1, a.stored.Seq)
+	_, err := a.log.Walk(ctx, want, func(e *machinelog.Entry) error {
 		if e.Record == nil || e.Record.Revision == 0 {
 			return nil
 		}
@@ -660,7 +692,11 @@ func (a *attempt) findRevision(ctx context.Context, found *replacedRecord) error
 // found.
 func (a *attempt) fromReplaced(ctx context.Context, found replacedRecord) (*RebuiltState, error) {
 	a.out.From = found.Seq
-	a.out.Head = record.Head{Created: a.out.Latest.Created, Revision: found.revision, RevisionName: found.revisionName}
+	a.out.Head = record.Head{
+		Created:      a.out.Latest.Created,
+		Revision:     found.revision,
+		RevisionName: found.revisionName,
+	}
 	for _, k := range slices.Backward(found.keys) {
 		a.out.Keys = appendKey(a.out.Keys, k)
 		if slices.Contains(found.ends, k.Seq+1) {
@@ -686,7 +722,8 @@ func (a *attempt) fromReplaced(ctx context.Context, found replacedRecord) (*Rebu
 func (a *attempt) followTimes(ctx context.Context, to uint64) error {
 	h := &a.out.Head
 	base := a.out.Latest.Base
-	_, err := a.log.Walk(ctx, machinelog.NewestSnapshot(base).AndRecords(to).DespiteHead(), func(e *machinelog.Entry) error {
+	want := machinelog.NewestSnapshot(base).AndRecords(to).DespiteHead()
+	_, err := a.log.Walk(ctx, want, func(e *machinelog.Entry) error {
 		switch {
 		case e.Err != nil:
 		case e.IsSnapshot:
@@ -749,13 +786,15 @@ func (a *attempt) replayFromNew(ctx context.Context) (*RebuiltState, error) {
 		return nil, err
 	}
 	if err := a.setStored(got.head); err != nil {
-		a.out = &RebuiltState{Source: a.out.Source, Stored: a.stored} // without the head its state cannot be trusted
+		// Without the head its state cannot be trusted.
+		a.out = &RebuiltState{Source: a.out.Source, Stored: a.stored}
 		return nil, err
 	}
 	h := &a.out.Latest
 	switch {
 	case h.Base > 0:
-		return nil, a.corrupt("snapshot", h.Base, fmt.Errorf("cannot replay from Kind.New, because the log has no records before seq %d", h.Base+1))
+		return nil, a.corrupt("snapshot", h.Base, fmt.Errorf("cannot replay from Kind.New, because the log has no records before seq %d",
+			h.Base+1))
 	case got.stop == stopFailed:
 		return nil, got.err
 	case a.assumedSeq > 0:
@@ -777,14 +816,16 @@ func (a *attempt) replayFromNew(ctx context.Context) (*RebuiltState, error) {
 // record that was just applied. before is the replay's phase before that record.
 func (a *attempt) compareRecord(e *record.Envelope, before string) error {
 	if a.kind.Upcasts(e.Version) {
-		return fmt.Errorf("the record was written by version %s of the kind, so there is no way to verify that New still returns the same initial state as in that version", savepoint.UnpackVersion(e.Version))
+		return fmt.Errorf("the record was written by version %s of the kind, so there is no way to verify that New still returns the same initial state as in that version",
+			savepoint.UnpackVersion(e.Version))
 	}
 	after, err := a.db.PhaseOfRebuilt(a.kind, a.id, &a.replay.State)
 	if err != nil {
 		return err
 	}
 	if e.From != before || e.To != after {
-		return fmt.Errorf("in a replay from the state that New returns, this event goes from phase %q to %q, but it originally went from %q to %q", before, after, e.From, e.To)
+		return fmt.Errorf("in a replay from the state that New returns, this event goes from phase %q to %q, but it originally went from %q to %q",
+			before, after, e.From, e.To)
 	}
 	return a.compareState(e.State)
 }

@@ -39,10 +39,12 @@ func (db *DB) RebuildFromFile(ctx context.Context, k *Kind, id string) (best *Re
 	return res.best, err
 }
 
-// RebuildWithoutHead is like LongestValid for a machine whose head is corrupt, and whose log ends at
-// the seq top. It fails if the replay stops for another reason than corruption, because the
+// RebuildWithoutHead is like LongestValid for a machine whose head is corrupt, and whose log ends
+// at the seq top. It fails if the replay stops for another reason than corruption, because the
 // remaining records are intact. tried lists the attempts that corruption has ended.
-func (db *DB) RebuildWithoutHead(ctx context.Context, k *Kind, id string, top uint64, limit int) (best *RebuiltState, tried []report.Attempt, err error) {
+func (db *DB) RebuildWithoutHead(
+	ctx context.Context, k *Kind, id string, top uint64, limit int,
+) (best *RebuiltState, tried []report.Attempt, err error) {
 	t := rebuildTarget{kind: k, id: id, to: top, limit: limit, assumedSeq: top}
 	res, err := db.tryInOrder(ctx, t)
 	if err != nil && !IsDamaged(err) {
@@ -56,10 +58,12 @@ func (db *DB) RebuildWithoutHead(ctx context.Context, k *Kind, id string, top ui
 }
 
 // LongestValid returns the state at the end of the longest valid prefix of the log, or nil if there
-// is none. best is the latest state that the failed attempts to rebuild have reached, and the result
-// is at or before it. The result is rebuilt afresh, because a failed Apply may have modified the
-// state in best.
-func (db *DB) LongestValid(ctx context.Context, k *Kind, id string, limit int, best *RebuiltState) (*RebuiltState, error) {
+// is none. best is the latest state that the failed attempts to rebuild have reached, and the
+// result is at or before it. The result is rebuilt afresh, because a failed Apply may have modified
+// the state in best.
+func (db *DB) LongestValid(
+	ctx context.Context, k *Kind, id string, limit int, best *RebuiltState,
+) (*RebuiltState, error) {
 	return db.longestValid(ctx, rebuildTarget{kind: k, id: id, limit: limit}, best)
 }
 

@@ -19,6 +19,36 @@ type preparedState struct {
 	sum record.StateSum
 }
 
+// size estimates the memory of a machine that is loaded from p, in bytes.
+func (p preparedState) size(k *Kind) int64 {
+	live := codec.MemoryOf(k.Value(p.State))
+	encoded := int64(cap(p.enc)) + p.tail.size()
+	return machineBytes + live + encoded + sizeOfKeys(p.Keys)
+}
+
+// canStartLoad reports whether a load may start at p. now holds the machine's stored head.
+func (p preparedState) canStartLoad(k *Kind, now *RebuiltState) bool {
+	h := &now.Latest
+	rewritten := p.Version().Rewrites != now.Version().Rewrites
+	otherMachine := p.Latest.Created != h.Created || p.Seq > now.Stored.Seq // with the same ID
+	hasLaterRecords := p.Seq < now.Stored.Seq
+	otherVersion := h.Version != k.PackedVersion || p.Head.Version != k.PackedVersion
+	switch {
+	case rewritten || otherMachine:
+		return false
+	case h.Snapshot > p.Seq || h.Base > p.Seq:
+		return false // That snapshot is closer, and may be the outcome of a nondeterministic event.
+	case hasLaterRecords && otherVersion:
+		return false // Where a replay across versions starts depends on the later records.
+	case h.Snapshot == p.Latest.Snapshot && h.SnapshotTime == p.Latest.SnapshotTime:
+		return true // A load from the file would replay the same records from the same snapshot.
+	}
+	// A load would start at another snapshot, which holds what the old release has computed. The
+	// rehearsal does not prove that p is the same, because it cannot compare every move.
+	sameDigest := h.StateSeq == p.Seq && h.Version == k.PackedVersion && h.State == p.sum
+	return h.Snapshot == p.Seq && sameDigest
+}
+
 // PrepareStates rebuilds as many of the given machines of an extract as fit in *room bytes, and
 // reduces *room. It reports whether another database may adopt the states. That is not so if the
 // audits have found something, which that database has to find itself by loading the machines.
@@ -35,7 +65,7 @@ func (db *DB) PrepareStates(ctx context.Context, k *Kind, ids []string, room *in
 			p, err := db.prepareState(ctx, k, id)
 			if err == nil && p.Head.Digest != (record.Digest{}) {
 				k.prepared.Store(id, p)
-				*room -= machineBytes + codec.MemoryOf(k.Value(p.State)) + int64(cap(p.enc)) + p.tail.size() + sizeOfKeys(p.Keys)
+				*room -= p.size(k)
 			}
 			return err
 		})
@@ -70,18 +100,27 @@ const preloadAfter = 5 * time.Second
 // in an extract.
 func (db *DB) AdoptPrepared(k, rehearsed *Kind) {
 	k.prepared = rehearsed.prepared
-	db.Tasks.Start(task.Task{Name: "cache the prepared states of " + k.Name, After: preloadAfter, Stage: task.BeforeWrites, Run: func(ctx context.Context) error {
-		defer k.prepared.Clear()
-		y := db.Catalog.NewYielder()
-		return parallel.Contain(func() error {
-			k.prepared.Range(func(id, _ any) bool {
-				y.Yield()
-				db.Preload(ctx, k, id.(string))
-				return ctx.Err() == nil
-			})
-			return nil
+	db.Tasks.Start(task.Task{
+		Name:  "cache the prepared states of " + k.Name,
+		After: preloadAfter,
+		Stage: task.BeforeWrites,
+		Run:   func(ctx context.Context) error { return db.preloadAll(ctx, k) },
+	})
+}
+
+// preloadAll moves the kind's unused prepared states to the cache until ctx is done, and discards
+// the rest.
+func (db *DB) preloadAll(ctx context.Context, k *Kind) error {
+	defer k.prepared.Clear()
+	y := db.Catalog.NewYielder()
+	return parallel.Contain(func() error {
+		k.prepared.Range(func(id, _ any) bool {
+			y.Yield()
+			db.Preload(ctx, k, id.(string))
+			return ctx.Err() == nil
 		})
-	}})
+		return nil
+	})
 }
 
 // Preload loads a machine into the cache if it has a prepared state.
@@ -92,7 +131,8 @@ func (db *DB) Preload(ctx context.Context, k *Kind, id string) {
 	if _, ok := k.prepared.Load(id); !ok {
 		return
 	}
-	if m, err := db.Acquire(ctx, k.At(id), callback.Library); err == nil { // Its next use reports an error.
+	// If the load fails, the next use of the machine reports the error.
+	if m, err := db.Acquire(ctx, k.At(id), callback.Library); err == nil {
 		db.Release(m)
 	}
 }
@@ -137,27 +177,4 @@ func (db *DB) fromPrepared(ctx context.Context, k *Kind, id string) *RebuiltStat
 		db.checkLatest(ctx, k, id, r)
 	}
 	return r
-}
-
-// canStartLoad reports whether a load may start at p. now holds the machine's stored head.
-func (p preparedState) canStartLoad(k *Kind, now *RebuiltState) bool {
-	h := &now.Latest
-	rewritten := p.Version().Rewrites != now.Version().Rewrites
-	otherMachine := p.Latest.Created != h.Created || p.Seq > now.Stored.Seq // with the same ID
-	hasLaterRecords := p.Seq < now.Stored.Seq
-	otherVersion := h.Version != k.PackedVersion || p.Head.Version != k.PackedVersion
-	switch {
-	case rewritten || otherMachine:
-		return false
-	case h.Snapshot > p.Seq || h.Base > p.Seq:
-		return false // That snapshot is closer, and may be the outcome of a nondeterministic event.
-	case hasLaterRecords && otherVersion:
-		return false // Where a replay across versions starts depends on the later records.
-	case h.Snapshot == p.Latest.Snapshot && h.SnapshotTime == p.Latest.SnapshotTime:
-		return true // A load from the file would replay the same records from the same snapshot.
-	}
-	// A load would start at another snapshot, which holds what the old release has computed. The
-	// rehearsal does not prove that p is the same, because it cannot compare every move.
-	sameDigest := h.StateSeq == p.Seq && h.Version == k.PackedVersion && h.State == p.sum
-	return h.Snapshot == p.Seq && sameDigest
 }

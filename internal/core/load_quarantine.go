@@ -21,10 +21,12 @@ func (db *DB) CannotRebuild(k *Kind, id string, err error) error {
 	switch {
 	case IsDamaged(err):
 		err = db.quarantine.Add(k.Name, id, err)
-		db.Log.Error("machine quarantined: its stored data is corrupt, so it cannot be used until Store.Recover repairs it; other machines keep working", "kind", k.Name, "id", id, "error", err)
+		db.Log.Error("machine quarantined: its stored data is corrupt, so it cannot be used until Store.Recover repairs it; other machines keep working",
+			"kind", k.Name, "id", id, "error", err)
 	case errors.Is(err, savepoint.ErrProgram) && !outdated.Is(err):
 		db.quarantine.AddFault(k.Name, id, err)
-		db.Log.Error("the application cannot rebuild a machine: the stored data is intact, but the machine cannot be used until the application's code is fixed", "kind", k.Name, "id", id, "error", err)
+		db.Log.Error("the application cannot rebuild a machine: the stored data is intact, but the machine cannot be used until the application's code is fixed",
+			"kind", k.Name, "id", id, "error", err)
 	}
 	return err
 }
@@ -33,7 +35,9 @@ func (db *DB) CannotRebuild(k *Kind, id string, err error) error {
 func (db *DB) Quarantined() []*savepoint.QuarantineError { return db.quarantine.List() }
 
 // Unquarantine takes a machine out of quarantine, if it is in it. Its timer can fire again.
-func (db *DB) Unquarantine(k *Kind, id string) { db.quarantine.Remove(k.Name, id, k.Timers.Recheck) }
+func (db *DB) Unquarantine(k *Kind, id string) {
+	db.quarantine.Remove(k.Name, id, k.Timers.Recheck)
+}
 
 // UnquarantineKind is like Unquarantine for all machines of a kind.
 func (db *DB) UnquarantineKind(k *Kind) { db.quarantine.RemoveKind(k.Name, k.Timers.Recheck) }

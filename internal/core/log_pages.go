@@ -38,13 +38,13 @@ type LogPages struct {
 	Version    LogVersion  // the log's version when the latest page was read
 	ParsedHead record.Head // its base is raised when a compaction is seen
 	damage     error       // the head is corrupt, so the latest seq is unknown
-	low, Top   uint64      // every seq in (low, top] must exist
+	low, Top   uint64      // every seq in (low, Top] must exist
 	next       uint64      // the seq expected next, in the direction of reading
 	returned   int         // the number of records returned, not counting gaps
 	Previous   *LogEntry   // the record returned last; nil after a gap
 }
 
-// LogEntry is one item that LogPages returns: a record or, if gap is not nil, a range of records
+// LogEntry is one item that LogPages returns: a record or, if Gap is not nil, a range of records
 // that are unreadable or were discarded.
 type LogEntry struct {
 	Seq, Pos      uint64
@@ -53,12 +53,13 @@ type LogEntry struct {
 	Gap           *savepoint.GapError
 }
 
+// PagesOf returns a reader for a range of a machine's records. It reads nothing yet.
 func (db *DB) PagesOf(k *Kind, id string, want EventRange) *LogPages {
 	return &LogPages{StoredLog: db.LogOf(k, id), db: db, want: want, upcaster: Upcaster{Kind: k, ID: id}}
 }
 
-// KnownBase returns the seq after which the log began when the latest page was read, or 0 if the head is
-// missing or corrupt.
+// KnownBase returns the seq after which the log began when the latest page was read, or 0 if the
+// head is missing or corrupt.
 func (p *LogPages) KnownBase() uint64 {
 	if !p.boundsSet || p.damage != nil {
 		return 0
@@ -91,14 +92,6 @@ func (p *LogPages) Each(ctx context.Context, fn func(*LogEntry) error) error {
 	}
 }
 
-// StopUnless returns engine.Stop, which ends a walk, unless more is true.
-func StopUnless(more bool) error {
-	if more {
-		return nil
-	}
-	return engine.Stop
-}
-
 // page returns the next entries. more reports whether there may be further ones.
 func (p *LogPages) page(ctx context.Context) (out []LogEntry, more bool, err error) {
 	if p.db.Closed.Load() {
@@ -125,7 +118,8 @@ func (p *LogPages) page(ctx context.Context) (out []LogEntry, more bool, err err
 	next := p.next
 	previous := p.Previous
 	returned := p.returned
-	head, err := p.Walk(ctx, want.Limit(eventsPage+1).Complete().DespiteHead(), func(e *machinelog.Entry) error {
+	want = want.Limit(eventsPage + 1).Complete().DespiteHead()
+	head, err := p.Walk(ctx, want, func(e *machinelog.Entry) error {
 		if n >= eventsPage || size >= eventsBytes || p.full() {
 			more = !p.full()
 			return engine.Stop
@@ -139,7 +133,8 @@ func (p *LogPages) page(ctx context.Context) (out []LogEntry, more bool, err err
 	})
 	var h record.Head
 	switch {
-	case errors.Is(err, engine.ErrChanged): // Without a head, nothing tells which log the entries are from.
+	case errors.Is(err, engine.ErrChanged):
+		// Without a head, nothing tells which log the entries are from.
 		p.next = next
 		p.Previous = previous
 		p.returned = returned
@@ -173,8 +168,10 @@ func (p *LogPages) begin(ctx context.Context) error {
 		}
 		err = p.ParsedHead.Parse(head.Bytes, p.Key)
 	}
-	if err == nil && !savepoint.KeepsEvents(p.Kind.Strategy) && p.ParsedHead.Base == head.Seq { // Otherwise there are records from an earlier strategy.
-		return fmt.Errorf("%w: a kind with strategy %s keeps no records", savepoint.ErrUnsupported, p.Kind.Strategy)
+	// If the base is before the head, there are records from an earlier strategy.
+	if err == nil && !savepoint.KeepsEvents(p.Kind.Strategy) && p.ParsedHead.Base == head.Seq {
+		return fmt.Errorf("%w: a kind with strategy %s keeps no records",
+			savepoint.ErrUnsupported, p.Kind.Strategy)
 	}
 	p.boundsSet = true
 	p.Version = VersionOf(&head, &p.ParsedHead)
@@ -185,7 +182,13 @@ func (p *LogPages) begin(ctx context.Context) error {
 	if err == nil {
 		p.Top = min(p.Top, head.Seq)
 	} else {
-		p.damage = &savepoint.CorruptError{Kind: p.Kind.Name, ID: p.ID, Part: "head", Seq: head.Seq, Why: err}
+		p.damage = &savepoint.CorruptError{
+			Kind: p.Kind.Name,
+			ID:   p.ID,
+			Part: "head",
+			Seq:  head.Seq,
+			Why:  err,
+		}
 		p.ParsedHead.Base = engine.All // No record is known to be missing.
 	}
 	if p.damage == nil { // A write under SnapshotOnly moves the base and leaves earlier records stored.
@@ -275,7 +278,7 @@ func (p *LogPages) dropCompacted(base uint64, out []LogEntry) []LogEntry {
 		if !isMissing(e) || e.Gap.From > base {
 			return false
 		}
-		e.Gap.From = base + 1 // This updates the entry, as gap is a pointer.
+		e.Gap.From = base + 1 // This updates the entry, as Gap is a pointer.
 		return e.Gap.From > e.Gap.To
 	})
 }
@@ -315,4 +318,12 @@ func (db *DB) SincePrevious(ctx context.Context, key string, seq uint64, at int6
 // MicrosBetween returns the duration between two stored times, or 0 if the clock was set back.
 func MicrosBetween(from, to int64) time.Duration {
 	return max(0, time.Duration(to-from)*time.Microsecond)
+}
+
+// StopUnless returns engine.Stop, which ends a walk, unless more is true.
+func StopUnless(more bool) error {
+	if more {
+		return nil
+	}
+	return engine.Stop
 }

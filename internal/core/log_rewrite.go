@@ -12,6 +12,51 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
+// Rewriting describes one change to a machine's history by Recover, Rebuild, Redact, Compact,
+// Unarchive or Purge.
+type Rewriting struct {
+	// Queue reads the log and queues one write with PushDraft or PushHead. It returns a nil Ack if
+	// there is nothing to write.
+	Queue func(context.Context, *Machine) (*Ack, error)
+	// Durable, if not nil, is called once the write is durable, while the machine is still locked.
+	Durable func(*Machine)
+
+	DryRun bool // Queue writes nothing, so no queue slot is reserved
+	NoWait bool // release the machine once the write is queued; the caller waits and calls DropUnused
+}
+
+// Rewrite changes a machine's history as r describes. For the duration, it holds a queue slot and
+// the machine's lock, with no other writes queued.
+func (db *DB) Rewrite(ctx context.Context, at Address, r Rewriting) error {
+	m, err := db.acquireIdle(ctx, at.Kind, at.ID, !r.DryRun)
+	if err != nil {
+		return err
+	}
+	var ack *Ack
+	defer func() { // Deferred because an application function may call runtime.Goexit.
+		if ack == nil && !r.DryRun {
+			db.queue.Release()
+		}
+		db.Release(m)
+	}()
+	err = db.Callbacks.Run(func() (err error) {
+		ack, err = r.Queue(ctx, m)
+		if errors.Is(err, engine.ErrChanged) && !errors.Is(err, ErrRewritten) {
+			// Despite the lock, a checkpoint can interrupt a long read.
+			return racedError{fmt.Errorf("%w: %w", ErrRewritten, err)}
+		}
+		return err
+	})
+	if err != nil || ack == nil || r.NoWait {
+		return err
+	}
+	err = waitRaced(ctx, ack)
+	if err == nil && r.Durable != nil {
+		r.Durable(m)
+	}
+	return err
+}
+
 // acquireIdle returns the machine with its lock held and no writes queued. It does not load the
 // machine. With withSlot, it also reserves a queue slot, which the caller must fill or release.
 func (db *DB) acquireIdle(ctx context.Context, k *Kind, id string, withSlot bool) (*Machine, error) {
@@ -73,51 +118,6 @@ func (db *DB) acquireIfSaved(ctx context.Context, k *Kind, id string) (*Machine,
 		return nil, err
 	}
 	return m, nil
-}
-
-// Rewriting describes one change to a machine's history by Recover, Rebuild, Redact, Compact,
-// Unarchive or Purge.
-type Rewriting struct {
-	// Queue reads the log and queues one write with PushDraft or PushHead. It returns a nil Ack if
-	// there is nothing to write.
-	Queue func(context.Context, *Machine) (*Ack, error)
-	// Durable, if not nil, is called once the write is durable, while the machine is still locked.
-	Durable func(*Machine)
-
-	DryRun bool // queue writes nothing, so no queue slot is reserved
-	NoWait bool // release the machine once the write is queued; the caller waits and calls DropUnused
-}
-
-// Rewrite changes a machine's history as r describes. For the duration, it holds a queue slot and
-// the machine's lock, with no other writes queued.
-func (db *DB) Rewrite(ctx context.Context, at Address, r Rewriting) error {
-	m, err := db.acquireIdle(ctx, at.Kind, at.ID, !r.DryRun)
-	if err != nil {
-		return err
-	}
-	var ack *Ack
-	defer func() { // Deferred because an application function may call runtime.Goexit.
-		if ack == nil && !r.DryRun {
-			db.queue.Release()
-		}
-		db.Release(m)
-	}()
-	err = db.Callbacks.Run(func() (err error) {
-		ack, err = r.Queue(ctx, m)
-		if errors.Is(err, engine.ErrChanged) && !errors.Is(err, ErrRewritten) {
-			// Despite the lock, a checkpoint can interrupt a long read.
-			return racedError{fmt.Errorf("%w: %w", ErrRewritten, err)}
-		}
-		return err
-	})
-	if err != nil || ack == nil || r.NoWait {
-		return err
-	}
-	err = waitRaced(ctx, ack)
-	if err == nil && r.Durable != nil {
-		r.Durable(m)
-	}
-	return err
 }
 
 // PushDraft queues the write of a draft for a locked machine and returns its Ack.
@@ -184,7 +184,9 @@ func (db *DB) PushPurge(m *Machine, head *engine.Head, start time.Time) *Ack {
 // write that stores the amended head and changes nothing else. The Ack is nil if nothing was
 // queued, which also happens if the machine is missing or has unsaved writes. If there is an Ack,
 // the caller must wait for it and then call DropUnused.
-func (db *DB) AmendHead(ctx context.Context, at Address, amend func(h *record.Head, seq uint64) bool) (*Machine, *Ack, error) {
+func (db *DB) AmendHead(
+	ctx context.Context, at Address, amend func(h *record.Head, seq uint64) bool,
+) (*Machine, *Ack, error) {
 	for {
 		m, err := db.lockMachine(ctx, at, callback.Library)
 		if err != nil {
@@ -203,7 +205,9 @@ func (db *DB) AmendHead(ctx context.Context, at Address, amend func(h *record.He
 
 // amendLockedHead is one attempt of AmendHead, for a locked machine. It returns ErrBusy if the
 // queue is full.
-func (db *DB) amendLockedHead(ctx context.Context, m *Machine, amend func(h *record.Head, seq uint64) bool) (*Ack, error) {
+func (db *DB) amendLockedHead(
+	ctx context.Context, m *Machine, amend func(h *record.Head, seq uint64) bool,
+) (*Ack, error) {
 	if err := m.AwaitQueued(ctx); err != nil {
 		return nil, err
 	}

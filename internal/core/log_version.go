@@ -29,11 +29,24 @@ func VersionOf(head *engine.Head, h *record.Head) LogVersion {
 	return LogVersion{head.Number, t.Rewrites()}
 }
 
-// rewriteError reports that a log was rewritten while an operation was reading it. It matches
-// ErrConflict and engine.ErrChanged.
-type rewriteError struct{}
+// Check returns ErrRewritten unless the head belongs to version v of the log.
+func (v LogVersion) Check(head *engine.Head, h *record.Head) error {
+	if VersionOf(head, h) != v {
+		return ErrRewritten
+	}
+	return nil
+}
 
+// ErrPurged ends an operation on a machine that was purged after the operation began, even if a
+// new machine has taken its ID.
+var ErrPurged = fmt.Errorf("%w: it was purged", savepoint.ErrNotFound)
+
+// ErrRewritten reports that a log was rewritten while an operation was reading it. It matches
+// ErrConflict and engine.ErrChanged.
 var ErrRewritten error = rewriteError{}
+
+// rewriteError is the type of ErrRewritten.
+type rewriteError struct{}
 
 func (rewriteError) Error() string {
 	return savepoint.ErrConflict.Error() + ": the log was compacted, unarchived, redacted or purged concurrently; try again"
@@ -43,20 +56,8 @@ func (rewriteError) Is(target error) bool {
 	return target == savepoint.ErrConflict || target == engine.ErrChanged
 }
 
-// ErrPurged ends an operation on a machine that was purged after the operation began, even if a
-// new machine has taken its ID.
-var ErrPurged = fmt.Errorf("%w: it was purged", savepoint.ErrNotFound)
-
-// Check returns ErrRewritten unless the head belongs to version v of the log.
-func (v LogVersion) Check(head *engine.Head, h *record.Head) error {
-	if VersionOf(head, h) != v {
-		return ErrRewritten
-	}
-	return nil
-}
-
 // Explain returns the error to report for a read that began at version seen of the log and failed
-// with err. If the log has been rewritten since, the failure may be due to the rewrite, so explain
+// with err. If the log has been rewritten since, the failure may be due to the rewrite, so Explain
 // returns ErrRewritten. Otherwise it returns err.
 func (l StoredLog) Explain(ctx context.Context, seen LogVersion, err error) error {
 	if errors.Is(err, engine.ErrChanged) {
@@ -67,6 +68,16 @@ func (l StoredLog) Explain(ctx context.Context, seen LogVersion, err error) erro
 	}
 	if errors.Is(l.Unchanged(ctx, seen), ErrRewritten) {
 		return ErrRewritten
+	}
+	return err
+}
+
+// ExplainHeld is like Explain for an operation that holds the machine's lock. Only another process
+// can have rewritten the log, so the caller has to load the machine again before it retries.
+func (l StoredLog) ExplainHeld(ctx context.Context, seen LogVersion, err error) error {
+	err = l.Explain(ctx, seen, err)
+	if errors.Is(err, ErrRewritten) {
+		return racedError{err}
 	}
 	return err
 }
@@ -84,7 +95,7 @@ func (l StoredLog) Unchanged(ctx context.Context, seen LogVersion) error {
 }
 
 // RetryRewritten calls op until it returns something other than ErrRewritten, at most
-// MaxConflicts times. Errors of op must have passed through [StoredLog.explain].
+// MaxConflicts times. Errors of op must have passed through [StoredLog.Explain].
 func RetryRewritten(ctx context.Context, op func() error) error {
 	for n := 1; ; n++ {
 		err := op()
@@ -97,12 +108,8 @@ func RetryRewritten(ctx context.Context, op func() error) error {
 	}
 }
 
-// ExplainHeld is like explain for an operation that holds the machine's lock. Only another process
-// can have rewritten the log, so the caller has to load the machine again before it retries.
-func (l StoredLog) ExplainHeld(ctx context.Context, seen LogVersion, err error) error {
-	err = l.Explain(ctx, seen, err)
-	if errors.Is(err, ErrRewritten) {
-		return racedError{err}
-	}
-	return err
+// RetryPruned calls read, and calls it again if snapshots were pruned while it ran. That can happen
+// because an engine reads large snapshots in several transactions.
+func (l StoredLog) RetryPruned(ctx context.Context, read func() error) error {
+	return RetryRewritten(ctx, func() error { return l.Explain(ctx, LogVersion{}, read()) })
 }

@@ -16,14 +16,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
-// Machine is the in-memory representation of one machine.
+// Machine is the in-memory representation of one machine. The root package's Machine, which
+// callbacks receive, is built on [Borrowed] instead.
 //
 //  1. lock guards all fields except three: slot belongs to the cache, and commitState and counts
 //     are atomic.
-//  2. seq, h, live, encoded and keys all describe the latest record, including queued records.
+//  2. Seq, Head, Live, encoded and Keys all describe the latest record, including queued records.
 //     commitState describes what the engine has stored.
 //  3. The committer takes no lock: it writes commitState and resolves acks.
-//  4. live may be nil, because it can be rebuilt from encoded. Once known is set, encoded.state is
+//  4. Live may be nil, because it can be rebuilt from encoded. Once Known is set, encoded.state is
 //     never nil.
 type Machine struct {
 	Kind    *Kind
@@ -60,14 +61,14 @@ type Machine struct {
 	reported   machineSize // the size that was last reported to the cache
 	damaged    []uint64    // the seqs of corrupt snapshots, which the next write repairs
 	spaced     *spacing    // nil unless the state has been large
-	marks      *WalkMarks  // of live; nil until an event needs them
+	marks      *WalkMarks  // of Live; nil until an event needs them
 
-	Newer *record.Newer // of record seq
+	Newer *record.Newer // of record Seq
 }
 
 // machineFlags holds the status flags of a machine.
 type machineFlags struct {
-	Known    bool // the machine is loaded: its fields up to keys are set
+	Known    bool // the machine is loaded: its fields up to Keys are set
 	compared bool // the state in memory is the latest, even if other processes write
 	gone     bool // evicted: a caller that waited for the lock must look it up again
 	written  bool // this process has added records since the machine entered memory
@@ -85,14 +86,14 @@ type machineFlags struct {
 // decodedState holds a machine's state as a Go value. It is the machine's part of the first level
 // of the cache; see CacheOptions.
 type decodedState struct {
-	epoch uint32 // the kindMutations epoch when live was created
+	epoch uint32 // the kindMutations epoch when Live was created
 
-	walked       bool // an event was applied to live since it was rebuilt or failed a check
-	unwalked     bool // normalization was skipped since live was last known to be normalized
-	replayedTail bool // live was rebuilt from encoded since the last write
+	walked       bool // an event was applied to Live since it was rebuilt or failed a check
+	unwalked     bool // normalization was skipped since Live was last known to be normalized
+	replayedTail bool // Live was rebuilt from encoded since the last write
 
 	Live any // the decoded state, a *State[S]; or nil
-	// liveBytes is the last measured size of live, or 0 if it has not been measured. grown is the
+	// liveBytes is the last measured size of Live, or 0 if it has not been measured. grown is the
 	// size of what has been written since. Measuring is slow, so it is repeated only once grown
 	// reaches both minGrown and a quarter of liveBytes.
 	liveBytes, grown int64
@@ -111,6 +112,7 @@ type unsavedWrites struct {
 	saver *time.Timer // queues a step for them when it fires; may be nil
 }
 
+// NewMachine returns a machine that is neither loaded nor cached. It does not retain id's memory.
 func NewMachine(k *Kind, id string) *Machine {
 	key := k.KeyOf(id)
 	return &Machine{Kind: k, ID: key[len(key)-len(id):], Key: key}
@@ -127,6 +129,11 @@ func (m *Machine) Acquire(ctx context.Context, who *callback.Waiter) error {
 	return nil
 }
 
+func (m *Machine) tryAcquire() bool { return m.lock.TryAcquire() }
+
+// Release releases only the lock. Unlike [DB.Release], it does not update the cache.
+func (m *Machine) Release() { m.lock.Release() }
+
 // use marks the machine as used at a time on the cache's clock.
 func (m *Machine) use(now int64) {
 	if now > m.slot.used.Load() {
@@ -134,18 +141,14 @@ func (m *Machine) use(now int64) {
 	}
 }
 
-func (m *Machine) tryAcquire() bool { return m.lock.TryAcquire() }
-
-func (m *Machine) Release() { m.lock.Release() }
-
 // Exists reports whether the machine exists in the sense of IfSeq and Load.
 func (m *Machine) Exists() bool { return m.Seq > 0 && !m.Head.Deleted }
 
 // idle reports whether none of the machine's writes is queued or unsaved.
 func (m *Machine) idle() bool { return m.pending.Load() == 0 && m.unsaved == nil }
 
-// HasLiveState reports whether the live state of a locked machine may be used: it exists, the machine
-// is still cached, and none of its writes has failed.
+// HasLiveState reports whether the live state of a locked machine may be used: it exists, the
+// machine is still cached, and none of its writes has failed.
 func (m *Machine) HasLiveState() bool { return m.Live != nil && !m.gone && !m.failed.Load() }
 
 // IsDurable reports whether the latest record of a locked machine is durable.
@@ -167,9 +170,20 @@ func (m *Machine) publicHead() savepoint.Head {
 	return h
 }
 
+// PublicHead converts h, a machine's head at seq, to the form that applications see. It leaves Pos
+// zero.
 func PublicHead(k *Kind, id string, seq uint64, h *record.Head) savepoint.Head {
-	p := savepoint.Head{Kind: k.Name, ID: id, Seq: seq, Phase: h.Phase, Version: savepoint.UnpackVersion(h.Version), Upcast: k.Upcasts(h.Version),
-		Revision: h.Revision, RevisionName: h.RevisionName, Deleted: h.Deleted}
+	p := savepoint.Head{
+		Kind:         k.Name,
+		ID:           id,
+		Seq:          seq,
+		Phase:        h.Phase,
+		Version:      savepoint.UnpackVersion(h.Version),
+		Upcast:       k.Upcasts(h.Version),
+		Revision:     h.Revision,
+		RevisionName: h.RevisionName,
+		Deleted:      h.Deleted,
+	}
 	if seq > 0 {
 		p.Created = TimeOf(h.Created)
 		p.Updated = TimeOf(h.Active())
@@ -238,7 +252,7 @@ func (m *Machine) Forget() {
 	m.spaced = nil
 }
 
-// origins provides the values of machine.origin.
+// origins provides the values of Machine.Origin.
 var origins atomic.Uint32
 
 // SetRebuilt sets the machine to the latest state, as returned by a rebuild.
@@ -268,7 +282,7 @@ func (m *Machine) SetRebuilt(db *DB, r *RebuiltState) {
 }
 
 // SetRecovering gives the machine its stored head, but the state s, which may be an earlier one.
-// The caller must queue a record with a full state before it releases the lock, or call forget.
+// The caller must queue a record with a full state before it releases the lock, or call Forget.
 func (m *Machine) SetRecovering(s *RebuiltState) {
 	m.Forget()
 	m.Known = true
@@ -289,13 +303,13 @@ func (m *Machine) SetRecovering(s *RebuiltState) {
 // ForgetSnapshots discards the machine's snapshot index, so that its next use reads it again.
 func (m *Machine) ForgetSnapshots() { m.snaps = nil }
 
-// decodeLive rebuilds live from encoded.
+// decodeLive rebuilds Live from encoded.
 func (m *Machine) decodeLive() error {
 	_, err := m.replayLive()
 	return err
 }
 
-// replayLive is like decodeLive, and also returns replay.applied.
+// replayLive is like decodeLive, and also returns Replay.FirstApplied.
 func (m *Machine) replayLive() (applied uint64, err error) {
 	if m.Live != nil {
 		return 0, nil
@@ -351,8 +365,9 @@ func (m *Machine) trim(db *DB) {
 }
 
 // resumable reports whether a replay of later records may start from an encoding of the live state.
-// It may not if the state violates Kind.Normalized, because those records may depend on what
-// encoding changes, or if the encoding cannot be decoded, as is allowed in the middle of a write.
+// It may not if the state violates the application's Kind.Normalized, because those records may
+// depend on what encoding changes, or if the encoding cannot be decoded, as is allowed in the
+// middle of a write.
 func (m *Machine) resumable() bool {
 	return m.CheckSkipped() && m.Kind.Undecodable(m.Kind.Value(m.Live)) == nil
 }
@@ -367,8 +382,10 @@ type machineSize struct{ live, encoded int64 }
 
 // The sizes of a machine's parts, in bytes.
 var (
-	machineBytes  = codec.Allocated(int64(reflect.TypeFor[Machine]().Size())) + 64 // including its entry in kind.machines
-	liveHeadBytes = int64(reflect.TypeFor[savepoint.Head]().Size())                // the part of a State other than its value
+	// machineBytes includes the machine's entry in Kind.machines.
+	machineBytes = codec.Allocated(int64(reflect.TypeFor[Machine]().Size())) + 64
+	// liveHeadBytes is the part of a State other than its value.
+	liveHeadBytes = int64(reflect.TypeFor[savepoint.Head]().Size())
 	ackBytes      = codec.Allocated(int64(reflect.TypeFor[Ack]().Size()))
 )
 
@@ -381,7 +398,8 @@ func (m *Machine) size() (s machineSize) {
 	s.encoded = machineBytes + codec.Allocated(int64(len(m.Key))) +
 		codec.Allocated(int64(cap(m.encoded.state))) + m.encoded.tail.size()
 	if m.snaps != nil {
-		s.encoded += 24 + codec.Allocated(int64(cap(m.snaps.All))*int64(reflect.TypeFor[snapshots.Entry]().Size()))
+		entryBytes := int64(reflect.TypeFor[snapshots.Entry]().Size())
+		s.encoded += 24 + codec.Allocated(int64(cap(m.snaps.All))*entryBytes)
 	}
 	s.encoded += sizeOfKeys(m.Keys) + int64(m.Newer.Size())
 	if m.Live != nil {

@@ -26,11 +26,11 @@ func (e *encodedState) reset(state []byte, seq uint64) {
 }
 
 // minTail is how many bytes of records an encodedState may always hold, however small its state is;
-// see machine.trim.
+// see Machine.trim.
 var minTail = threshold.New("savepoint.minTail", 1<<10, 16)
 
 // maxLongTail is the most bytes of records that trim keeps, however large the state is, because
-// tail.ends holds 32-bit offsets.
+// Tail.ends holds 32-bit offsets.
 var maxLongTail = threshold.New("savepoint.maxLongTail", 1<<30, 64)
 
 // Tail holds consecutive records in one buffer, because a machine may have many and the garbage

@@ -52,15 +52,21 @@ func (db *DB) UseEngine() error {
 
 // openNotes sets db.Notes.
 func (db *DB) openNotes() {
-	db.Notes = notes.Store{Log: db.Log, Engine: notes.BetweenCommits{
-		Engine: db.Engine, Commits: &db.CommitLock, MayWait: db.Callbacks.CheckAlone,
-		Checkpoint: func() (await func()) {
-			if file := db.FileEngine(); file != nil {
-				return file.RunningCheckpoint()
-			}
-			return nil
-		},
-	}}
+	between := notes.BetweenCommits{
+		Engine:     db.Engine,
+		Commits:    &db.CommitLock,
+		MayWait:    db.Callbacks.CheckAlone,
+		Checkpoint: db.runningCheckpoint,
+	}
+	db.Notes = notes.Store{Log: db.Log, Engine: between}
+}
+
+// runningCheckpoint returns a function that waits for the file's running checkpoint, or nil.
+func (db *DB) runningCheckpoint() (await func()) {
+	if file := db.FileEngine(); file != nil {
+		return file.RunningCheckpoint()
+	}
+	return nil
 }
 
 // Start starts the cache and the committer. The services must exist by then.

@@ -15,10 +15,11 @@ import (
 // LoadCopy returns a copy of the latest state of a machine, as a *State[S], once it is durable.
 func (db *DB) LoadCopy(ctx context.Context, at Address) (st any, err error) {
 	var enc []byte
-	err = db.ReadDurable(ctx, at, func(m *Machine) (err error) {
+	take := func(m *Machine) (err error) {
 		st, enc, err = m.CopyLatest()
 		return err
-	}, func(head savepoint.Head) (err error) {
+	}
+	use := func(head savepoint.Head) (err error) {
 		if st == nil {
 			st, err = at.Kind.Decode(enc)
 		}
@@ -26,7 +27,8 @@ func (db *DB) LoadCopy(ctx context.Context, at Address) (st any, err error) {
 			at.Kind.SetHead(st, &head)
 		}
 		return err
-	})
+	}
+	err = db.ReadDurable(ctx, at, take, use)
 	return st, err
 }
 
@@ -47,7 +49,9 @@ func (m *Machine) CopyLatest() (st any, enc []byte, err error) {
 // ReadDurable reads a machine in two steps. First it calls take with the machine locked. Then it
 // waits until the state that take saw is durable, and calls use without the lock. If that state
 // could not be stored because another process wrote first, take is called again.
-func (db *DB) ReadDurable(ctx context.Context, at Address, take func(*Machine) error, use func(savepoint.Head) error) error {
+func (db *DB) ReadDurable(
+	ctx context.Context, at Address, take func(*Machine) error, use func(savepoint.Head) error,
+) error {
 	start := time.Now()
 	var m *Machine
 	var head savepoint.Head
@@ -70,15 +74,19 @@ func (db *DB) ReadDurable(ctx context.Context, at Address, take func(*Machine) e
 }
 
 // takeDurable is one attempt of ReadDurable.
-func (db *DB) takeDurable(ctx context.Context, at Address, start time.Time, take func(*Machine) error) (m *Machine, head savepoint.Head, err error) {
+func (db *DB) takeDurable(
+	ctx context.Context, at Address, start time.Time, take func(*Machine) error,
+) (m *Machine, head savepoint.Head, err error) {
 	if m, err = db.acquireExisting(ctx, at, start); err != nil {
 		return nil, head, err
 	}
-	ack := m.latest.Load() // Before m.head: the committer drops it once the machine has the position.
-	if err := db.runOrRelease(m, func() error {
+	// Read the Ack before publicHead: the committer drops it once the machine has the position.
+	ack := m.latest.Load()
+	err = db.runOrRelease(m, func() error {
 		head = m.publicHead()
 		return take(m)
-	}); err != nil {
+	})
+	if err != nil {
 		return nil, head, err
 	}
 	if err := db.releaseWhenDurable(ctx, m); err != nil {
@@ -104,7 +112,9 @@ func (db *DB) HeadOf(ctx context.Context, kind, id string) (out savepoint.Head, 
 }
 
 // DurableHead is like HeadOf, but does not wait for queued writes.
-func (db *DB) DurableHead(ctx context.Context, k *Kind, id string) (out savepoint.Head, base uint64, err error) {
+func (db *DB) DurableHead(
+	ctx context.Context, k *Kind, id string,
+) (out savepoint.Head, base uint64, err error) {
 	if err := CheckID(id); err != nil {
 		return out, 0, err
 	}
@@ -134,7 +144,10 @@ func (k *Kind) Heads(ctx context.Context, f catalog.Filter) iter.Seq2[savepoint.
 		err := k.Catalog.List(ctx, f, func(e *catalog.Entry) bool {
 			switch {
 			case e.BadHead:
-				return yield(savepoint.Head{Kind: k.Name, ID: e.ID}, Corrupt(k, e.ID, "head", e.Seq, e.Err))
+				return yield(savepoint.Head{
+					Kind: k.Name,
+					ID:   e.ID,
+				}, Corrupt(k, e.ID, "head", e.Seq, e.Err))
 			case e.Err != nil:
 				return yield(savepoint.Head{Kind: k.Name, ID: e.ID}, e.Err)
 			}
@@ -149,8 +162,24 @@ func (k *Kind) Heads(ctx context.Context, f catalog.Filter) iter.Seq2[savepoint.
 	}
 }
 
-// viewOnce calls call with the live state while the machine is locked, and then waits until that state is
-// durable. start is zero unless the call is timed; see metrics.sample.
+// View implements Store.View: it calls fn, a func(*State[S]) error, with the live state of the
+// locked machine, and waits until that state is durable. It calls fn again if another process wrote
+// first.
+func (db *DB) View(ctx context.Context, at Address, fn any) error {
+	start := db.Metrics.sample()
+	err := db.viewOnce(ctx, at, fn, start)
+	for n := 1; ReadAgain(ctx, n, err); n++ {
+		err = db.viewOnce(ctx, at, fn, start)
+	}
+	db.Metrics.viewed(start, err)
+	if err != nil {
+		return savepoint.Outwardf("view %s %.60q: %w", at.Kind.Name, at.ID, err)
+	}
+	return nil
+}
+
+// viewOnce calls fn with the live state while the machine is locked, and then waits until that
+// state is durable. start is zero unless the call is timed; see Metrics.sample.
 func (db *DB) viewOnce(ctx context.Context, at Address, fn any, start time.Time) error {
 	m, err := db.acquireExisting(ctx, at, time.Now())
 	if err != nil {
@@ -158,15 +187,17 @@ func (db *DB) viewOnce(ctx context.Context, at Address, fn any, start time.Time)
 	}
 	err = db.runOrRelease(m, func() (err error) {
 		live := m.Live
-		st := m.Kind.Head(live)
-		headOutdated := st.Seq != m.Seq || st.Pos == 0 || st.Kind == ""
+		head := m.Kind.Head(live)
+		headOutdated := head.Seq != m.Seq || head.Pos == 0 || head.Kind == ""
 		if headOutdated {
-			*st = m.publicHead()
+			*head = m.publicHead()
 		}
-		head := *st
-		db.lendToView(m, !start.IsZero()).to(borrower{function: "the callback of a View", which: fn}, func() { err = m.Kind.View(fn, live) })
-		*st = head
-		if err != nil && db.Options.Shared && m.unsaved != nil { // Nothing else compares this state with the stored one.
+		saved := *head
+		by := borrower{function: "the callback of a View", which: fn}
+		db.lendToView(m, !start.IsZero()).to(by, func() { err = m.Kind.View(fn, live) })
+		*head = saved
+		if err != nil && db.Options.Shared && m.unsaved != nil {
+			// Nothing else compares this state with the stored one.
 			if stale := db.recheck(ctx, m); stale != nil {
 				return stale
 			}
@@ -180,18 +211,4 @@ func (db *DB) viewOnce(ctx context.Context, at Address, fn any, start time.Time)
 		m.counts.loaded(time.Since(start))
 	}
 	return err
-}
-
-// View implements Store.View. fn is a func(*State[S]) error.
-func (db *DB) View(ctx context.Context, at Address, fn any) error {
-	start := db.Metrics.sample()
-	err := db.viewOnce(ctx, at, fn, start)
-	for n := 1; ReadAgain(ctx, n, err); n++ {
-		err = db.viewOnce(ctx, at, fn, start)
-	}
-	db.Metrics.viewed(start, err)
-	if err != nil {
-		return savepoint.Outwardf("view %s %.60q: %w", at.Kind.Name, at.ID, err)
-	}
-	return nil
 }

@@ -12,8 +12,41 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/statedoc"
 )
 
+// EventRange selects records of a machine. It mirrors the root package's EventRange, which
+// documents the fields.
+type EventRange struct {
+	After   uint64
+	To      uint64
+	Newest  bool
+	Limit   int
+	GivenUp bool
+}
+
+// Events implements Store.Events: it waits for a machine's queued writes, and then yields its
+// records in r, decoded with the kind's types. Each gap is yielded as an error.
+func (db *DB) Events(
+	ctx context.Context, k *Kind, id string, r EventRange,
+	yield func(savepoint.AnyRecord, error) bool,
+) {
+	db.readEvents(ctx, k.At(id), r, (*LogPages).Entry, yield)
+}
+
+// AnyEvents implements DB.Events of the root package. It is like [DB.Events], but the kind need not
+// be registered; see [DB.DecodeRecord].
+func (db *DB) AnyEvents(
+	ctx context.Context, kind, id string, r EventRange, yield func(savepoint.AnyRecord, error) bool,
+) {
+	db.readEvents(ctx, db.Kinds.FindOrStub(kind).At(id), r, (*LogPages).anyEntry, yield)
+}
+
+// A recordDecoder converts an entry that is not a gap to a record, as [LogPages.Entry] does.
+type recordDecoder func(*LogPages, *LogEntry) (savepoint.AnyRecord, error)
+
 // readEvents yields the records of a machine, decoded with decode.
-func (db *DB) readEvents(ctx context.Context, at Address, r EventRange, decode func(*LogPages, *LogEntry) (savepoint.AnyRecord, error), yield func(savepoint.AnyRecord, error) bool) {
+func (db *DB) readEvents(
+	ctx context.Context, at Address, r EventRange, decode recordDecoder,
+	yield func(savepoint.AnyRecord, error) bool,
+) {
 	_, err := db.AwaitDurable(ctx, at.Kind, at.ID)
 	if err == nil {
 		log := db.PagesOf(at.Kind, at.ID, r)
@@ -25,22 +58,15 @@ func (db *DB) readEvents(ctx context.Context, at Address, r EventRange, decode f
 	}
 }
 
-// Events implements Store.Events.
-func (db *DB) Events(ctx context.Context, k *Kind, id string, r EventRange, yield func(savepoint.AnyRecord, error) bool) {
-	db.readEvents(ctx, k.At(id), r, (*LogPages).Entry, yield)
-}
-
-// AnyEvents implements DB.Events.
-func (db *DB) AnyEvents(ctx context.Context, kind, id string, r EventRange, yield func(savepoint.AnyRecord, error) bool) {
-	db.readEvents(ctx, db.Kinds.FindOrStub(kind).At(id), r, (*LogPages).anyEntry, yield)
-}
-
 // Records yields each record, decoded with decode, and each gap as an error. It returns engine.Stop
 // if yield returns false.
-func (p *LogPages) Records(ctx context.Context, decode func(*LogPages, *LogEntry) (savepoint.AnyRecord, error), yield func(savepoint.AnyRecord, error) bool) error {
+func (p *LogPages) Records(
+	ctx context.Context, decode recordDecoder, yield func(savepoint.AnyRecord, error) bool,
+) error {
 	return p.Each(ctx, func(e *LogEntry) error {
 		if e.Gap != nil {
-			return StopUnless(yield(savepoint.AnyRecord{Meta: savepoint.Meta{Kind: p.Kind.Name, ID: p.ID, Seq: e.Gap.From}}, e.Gap))
+			meta := savepoint.Meta{Kind: p.Kind.Name, ID: p.ID, Seq: e.Gap.From}
+			return StopUnless(yield(savepoint.AnyRecord{Meta: meta}, e.Gap))
 		}
 		rec, err := decode(p, e)
 		rec.Took = e.sincePrevious
@@ -53,7 +79,7 @@ func (p *LogPages) Entry(e *LogEntry) (savepoint.AnyRecord, error) {
 	return p.upcaster.Record(e.Seq, e.Pos, &e.Envelope)
 }
 
-// anyEntry is like entry, but also works for a kind that is not registered; see DB.DecodeRecord.
+// anyEntry is like Entry, but also works for a kind that is not registered; see DB.DecodeRecord.
 func (p *LogPages) anyEntry(e *LogEntry) (savepoint.AnyRecord, error) {
 	if p.asked != nil {
 		p.asked.Record = e.Envelope
@@ -95,7 +121,8 @@ func (u *Upcaster) Record(seq, pos uint64, env *record.Envelope) (rec savepoint.
 			return rec, err
 		}
 		if t == nil {
-			return rec, fmt.Errorf("%w: record %d: kind %q has no event %q", savepoint.ErrBadEvent, seq, k.Name, name)
+			return rec, fmt.Errorf("%w: record %d: kind %q has no event %q",
+				savepoint.ErrBadEvent, seq, k.Name, name)
 		}
 		ev, err := t.Decode(b)
 		if err != nil {
@@ -108,7 +135,9 @@ func (u *Upcaster) Record(seq, pos uint64, env *record.Envelope) (rec savepoint.
 
 // DecodeRecord returns the record in an envelope. Its event is typed if the kind is registered and
 // can decode it, and a document otherwise.
-func (db *DB) DecodeRecord(name, id string, seq, pos uint64, env *record.Envelope) (savepoint.AnyRecord, error) {
+func (db *DB) DecodeRecord(
+	name, id string, seq, pos uint64, env *record.Envelope,
+) (savepoint.AnyRecord, error) {
 	if k := db.Kinds.Find(name); k != nil {
 		if out, err := (&Upcaster{Kind: k, ID: id}).Record(seq, pos, env); err == nil {
 			return out, nil
@@ -118,7 +147,9 @@ func (db *DB) DecodeRecord(name, id string, seq, pos uint64, env *record.Envelop
 }
 
 // DocumentRecord returns the record in an envelope, with the stored document as its event.
-func (db *DB) DocumentRecord(name, id string, seq, pos uint64, env *record.Envelope) (out savepoint.AnyRecord, err error) {
+func (db *DB) DocumentRecord(
+	name, id string, seq, pos uint64, env *record.Envelope,
+) (out savepoint.AnyRecord, err error) {
 	k := &Kind{kindNames: kindNames{Name: name}, PackedVersion: env.Version}
 	out.Meta = MetaOf(k, id, seq, pos, env)
 	if len(env.Payload) == 0 {
@@ -133,13 +164,4 @@ func (db *DB) DocumentRecord(name, id string, seq, pos uint64, env *record.Envel
 	}
 	out.Event = doc
 	return out, nil
-}
-
-// EventRange is converted from the type of the root package, which documents it.
-type EventRange struct {
-	After   uint64
-	To      uint64
-	Newest  bool
-	Limit   int
-	GivenUp bool
 }

@@ -12,13 +12,13 @@ import (
 )
 
 // A Replay applies records to a state in order. All code that builds a state from records uses it.
-// For each record, the caller calls either next, which applies the record, or pass, which advances
+// For each record, the caller calls either Next, which applies the record, or Pass, which advances
 // past it without applying it.
 type Replay struct {
 	kind *Kind
 	id   string
 
-	State any            // *State[S], after record seq
+	State any            // *State[S], after record Seq
 	Seq   uint64         // the latest record that was applied or passed
 	Name  string         // of that record
 	meta  savepoint.Meta // the Meta that its Apply received
@@ -27,10 +27,10 @@ type Replay struct {
 
 	OlderBranch
 
-	unwalked bool // the latest event skipped its walk, so st may not be normalized
+	unwalked bool // the latest event skipped its walk, so State may not be normalized
 	marks    WalkMarks
 
-	chain   record.Chain // the digest of the records up to seq, if chained
+	chain   record.Chain // the digest of the records up to Seq, if chained
 	chained bool
 
 	events    eventDecoder
@@ -64,7 +64,7 @@ func (r *Replay) Begin(seq uint64, enc []byte) error {
 	return nil
 }
 
-// Start is like begin, for a snapshot of any version that this build can read.
+// Start is like Begin, for a snapshot of any version that this build can read.
 func (r *Replay) Start(s *record.Snapshot) error {
 	enc, err := r.Upcaster().State(s.Seq, s.Version, s.State)
 	if err == nil {
@@ -106,7 +106,7 @@ func (r *Replay) preferNewer(seq uint64, n *record.Newer) error {
 	return nil
 }
 
-// ContinueAs makes st the state from which a release with the given version has continued.
+// ContinueAs makes r.State the state from which a release with the given version has continued.
 func (r *Replay) ContinueAs(version uint64) {
 	if r.Converted != nil && version < r.Newer {
 		r.State = r.Converted
@@ -138,11 +138,15 @@ func (r *Replay) Upcaster() *Upcaster {
 // record to.
 func (r *Replay) UpTo(to uint64) machinelog.Range { return machinelog.Records(r.Seq, to) }
 
-// Run calls step for each record in the range want. step must call next or pass. Records in the
+// Run calls step for each record in the range want. step must call Next or Pass. Records in the
 // gaps that want lists are skipped; any other corrupt or missing record ends the replay with an
 // error.
-func (r *Replay) Run(ctx context.Context, log StoredLog, want machinelog.Range, step func(*machinelog.Entry) error) error {
-	var failed error // An application function may return engine.Stop, which would end the walk as if it were complete.
+func (r *Replay) Run(
+	ctx context.Context, log StoredLog, want machinelog.Range, step func(*machinelog.Entry) error,
+) error {
+	// An application function may return engine.Stop, which would end the walk as if it were
+	// complete.
+	var failed error
 	_, err := log.Walk(ctx, want.Complete(), func(e *machinelog.Entry) error {
 		switch {
 		case e.GivenUp:
@@ -163,7 +167,8 @@ func (r *Replay) Run(ctx context.Context, log StoredLog, want machinelog.Range, 
 // Next applies a record.
 func (r *Replay) Next(e *machinelog.Entry) error {
 	if err := r.Apply(e.Seq, e.Record); err != nil {
-		return Corrupt(r.kind, r.id, "event", e.Seq, fmt.Errorf("record %d (%s): %w", e.Seq, e.Record.Name, err))
+		why := fmt.Errorf("record %d (%s): %w", e.Seq, e.Record.Name, err)
+		return Corrupt(r.kind, r.id, "event", e.Seq, why)
 	}
 	return r.Pass(e)
 }

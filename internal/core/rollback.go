@@ -99,7 +99,7 @@ func RestoredSeq(env *record.Envelope) (seq uint64, ok bool) {
 // form, unless the machine already has a snapshot at that seq. Pruning never removes the last
 // snapshot of a version, so this snapshot stays available for a rollback. If KeepOlder fails, it
 // logs a warning and the migration continues. A rollback then returns to an older state, and
-// [Store.Migrate] reports that.
+// Store.Migrate reports that.
 func (d *Draft) KeepOlder() {
 	if d.Seq == d.Machine.Seq {
 		d.KeepStored(record.SnapshotBeforeMigration)
@@ -123,12 +123,14 @@ func (d *Draft) KeepStored(reason string) {
 	if err == nil {
 		enc = EncodedStateTail(t)
 		if most := d.DB.Options.MaxState; len(enc) > most {
-			err = fmt.Errorf("%w: the machine's latest snapshot and the events after it have %d bytes, more than Options.MaxState %d", savepoint.ErrTooLarge, len(enc), most)
+			err = fmt.Errorf("%w: the machine's latest snapshot and the events after it have %d bytes, more than Options.MaxState %d",
+				savepoint.ErrTooLarge, len(enc), most)
 		}
 	}
 	if err != nil {
 		if !errors.Is(err, savepoint.ErrNotFound) {
-			d.DB.Log.Warn("cannot keep a machine's state from before its migration, so a rollback without Down may lose its last moves", "kind", k.Name, "id", m.ID, "version", savepoint.UnpackVersion(m.Head.Version), "error", err)
+			d.DB.Log.Warn("cannot keep a machine's state from before its migration, so a rollback without Down may lose its last moves",
+				"kind", k.Name, "id", m.ID, "version", savepoint.UnpackVersion(m.Head.Version), "error", err)
 		}
 		return
 	}
@@ -159,10 +161,13 @@ func (db *DB) StoredState(ctx context.Context, k *Kind, id string, to uint64) (*
 
 // StoredStateFrom is like StoredState, but starts from the latest snapshot at or before snapTo, or
 // from a full state after it. from is the seq of that snapshot.
-func (db *DB) StoredStateFrom(ctx context.Context, k *Kind, id string, snapTo, to uint64) (t *record.StateTail, from uint64, err error) {
+func (db *DB) StoredStateFrom(
+	ctx context.Context, k *Kind, id string, snapTo, to uint64,
+) (t *record.StateTail, from uint64, err error) {
 	log := db.LogOf(k, id)
 	var damage error // the first corruption found
-	_, err = log.Walk(ctx, machinelog.NewestSnapshot(snapTo).AndRecords(to).Complete(), func(e *machinelog.Entry) error {
+	want := machinelog.NewestSnapshot(snapTo).AndRecords(to).Complete()
+	_, err = log.Walk(ctx, want, func(e *machinelog.Entry) error {
 		if e.IsSnapshot {
 			from = e.Seq
 		}
@@ -174,9 +179,17 @@ func (db *DB) StoredStateFrom(ctx context.Context, k *Kind, id string, snapTo, t
 				damage = log.Lost(e)
 			}
 		case e.IsSnapshot:
-			t = &record.StateTail{Seq: e.Seq, Version: e.Snapshot.Version, State: bytes.Clone(e.Snapshot.State)}
+			t = &record.StateTail{
+				Seq:     e.Seq,
+				Version: e.Snapshot.Version,
+				State:   bytes.Clone(e.Snapshot.State),
+			}
 		case e.Whole():
-			t = &record.StateTail{Seq: e.Seq, Version: e.Record.Version, State: bytes.Clone(e.Record.Payload)}
+			t = &record.StateTail{
+				Seq:     e.Seq,
+				Version: e.Record.Version,
+				State:   bytes.Clone(e.Record.Payload),
+			}
 		case t != nil:
 			t.Records = append(t.Records, bytes.Clone(e.Bytes))
 		}

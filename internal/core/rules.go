@@ -45,7 +45,8 @@ func (db *DB) TailAdvice(k *Kind, h *record.Head) string {
 	if h.Version >= k.PackedVersion || k.SameRules(h.Version) || !db.StoresTails(k) {
 		return ""
 	}
-	return fmt.Sprintf("; version %s stored no snapshot after these moves: %s", savepoint.UnpackVersion(h.Version), errs.RepeatDeploy)
+	return fmt.Sprintf("; version %s stored no snapshot after these moves: %s",
+		savepoint.UnpackVersion(h.Version), errs.RepeatDeploy)
 }
 
 // WarnUnconfirmed logs that s replaces corrupt data, although it may follow other rules than the

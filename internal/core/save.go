@@ -11,7 +11,9 @@ import (
 
 // SaveState stores a full state, for Store.Save. If a conflict needs the base of a merge, it loads
 // that base and tries again.
-func (db *DB) SaveState(ctx context.Context, at Address, state any, opts []savepoint.WriteOption) (savepoint.Head, error) {
+func (db *DB) SaveState(
+	ctx context.Context, at Address, state any, opts []savepoint.WriteOption,
+) (savepoint.Head, error) {
 	base := &mergeBase{}
 	for {
 		h, err := WaitForWrite(ctx, func() *Ack { return db.saveStateOnce(ctx, at, state, base, opts) })
@@ -28,7 +30,9 @@ func (db *DB) SaveState(ctx context.Context, at Address, state any, opts []savep
 	}
 }
 
-func (db *DB) saveStateOnce(ctx context.Context, at Address, state any, base *mergeBase, opts []savepoint.WriteOption) *Ack {
+func (db *DB) saveStateOnce(
+	ctx context.Context, at Address, state any, base *mergeBase, opts []savepoint.WriteOption,
+) *Ack {
 	o := savepoint.NewWriteOptions(opts)
 	return db.Write(ctx, at, opSave, o, func(d *Draft) error {
 		enc, err := d.encodeSaved(state)
@@ -51,7 +55,8 @@ func (db *DB) saveStateOnce(ctx context.Context, at Address, state any, base *me
 func validateConflictPolicy(p savepoint.ConflictPolicy, hasMerge bool) error {
 	switch {
 	case p > savepoint.ConflictManual:
-		return fmt.Errorf("unknown conflict policy %d: set Kind.OnConflict to one of the ConflictPolicy constants", uint8(p))
+		return fmt.Errorf("unknown conflict policy %d: set Kind.OnConflict to one of the ConflictPolicy constants",
+			uint8(p))
 	case hasMerge && p != savepoint.ConflictRefuse && p != savepoint.ConflictMerge:
 		return errors.New("Kind.Merge already resolves conflicts: omit Kind.OnConflict")
 	}
@@ -96,7 +101,8 @@ func (b *mergeBase) resolve(d *Draft, c *savepoint.ConflictError, enc []byte) ([
 		return nil, b.addSides(k, c, enc, current)
 	}
 	if b.value == nil {
-		return nil, errors.Join(c, fmt.Errorf("no base state for the merge: cannot load the state at the seq passed to IfSeq: %w", b.err))
+		return nil, errors.Join(c, fmt.Errorf("no base state for the merge: cannot load the state at the seq passed to IfSeq: %w",
+			b.err))
 	}
 	if k.Merge != nil {
 		mine, theirs, err := decodeSides(k, enc, current)

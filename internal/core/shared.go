@@ -34,7 +34,13 @@ func (db *DB) recheck(ctx context.Context, m *Machine) error {
 	if headUnchanged && !m.failed.Load() {
 		return nil
 	}
-	conflict := &savepoint.ConflictError{Kind: m.Kind.Name, ID: m.ID, Want: m.queued, Have: head.Seq, Other: head.Seq == m.queued}
+	conflict := &savepoint.ConflictError{
+		Kind:  m.Kind.Name,
+		ID:    m.ID,
+		Want:  m.queued,
+		Have:  head.Seq,
+		Other: head.Seq == m.queued,
+	}
 	hadUnsaved := db.failUnsaved(m, conflict) // They can never be stored.
 	if hadUnsaved {
 		m.failed.Store(true)
@@ -93,12 +99,14 @@ func (db *DB) unconfirmed(m *Machine) bool {
 func (db *DB) confirm(ctx context.Context, m *Machine, result *Ack) *Ack {
 	ack := NewAck(OpFlush, time.Now())
 	ack.kind = m.Kind
-	db.push(&step{ack: ack, writes: []engine.Write{absenceCheck(m.Kind.KeyOf(""))}}, 0) // No ID is empty.
+	// No ID is empty, so this check always passes.
+	db.push(&step{ack: ack, writes: []engine.Write{absenceCheck(m.Kind.KeyOf(""))}}, 0)
 	err := m.Kind.timeout.limit(ctx, ack.await)
 	if err == nil {
 		err = ack.err
 	}
-	if doubt, ok := errors.AsType[*savepoint.InDoubtError](err); ok { // The step has no effect either way.
+	// The step has no effect, whether or not it was committed.
+	if doubt, ok := errors.AsType[*savepoint.InDoubtError](err); ok {
 		err = fmt.Errorf("%w: %v", savepoint.ErrUnavailable, doubt.Cause)
 	}
 	if err == nil {

@@ -35,7 +35,8 @@ func (db *DB) MarkOutdated(ctx context.Context, k *Kind, id string, latest bool,
 			newer, err = still(ctx)
 		}
 	case rejectedByApplication && !inMigration:
-		still = func(ctx context.Context) (bool, error) { // Without a new version, there is no rollback.
+		// Without a new version, there is no rollback.
+		still = func(ctx context.Context) (bool, error) {
 			head, _, err := db.DurableHead(ctx, k, kept)
 			return head.Seq > 0 && !head.Deleted, err
 		}
@@ -78,14 +79,15 @@ func (db *DB) hasNewerVersion(ctx context.Context, k *Kind, id string) (bool, er
 // registered it, in a version that this one reads.
 func (db *DB) hasNewerTypes(ctx context.Context, k *Kind) (bool, error) {
 	n, _, err := kindnote.Read(ctx, db.Engine, k.StoredName)
-	return slices.ContainsFunc(n.Shapes, func(s kindnote.Shape) bool {
+	readable := func(version uint64) bool {
+		_, err := k.Path(savepoint.UnpackVersion(version))
+		return err == nil
+	}
+	added := func(s kindnote.Shape) bool {
 		known := func(own kindnote.Shape) bool { return own.Event == s.Event && own.Text == s.Text }
-		readable := func(version uint64) bool {
-			_, err := k.Path(savepoint.UnpackVersion(version))
-			return err == nil
-		}
 		return !slices.ContainsFunc(k.Fields.Stored, known) && slices.ContainsFunc(s.Versions, readable)
-	}), err
+	}
+	return slices.ContainsFunc(n.Shapes, added), err
 }
 
 // RecordError is MarkOutdated for an error that the caller gets in place of a record.

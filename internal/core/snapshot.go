@@ -11,15 +11,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/snapshots"
 )
 
-// lastSnapshot returns the time of the latest snapshot in Unix microseconds. The first write counts
-// as a snapshot, because it stores the base.
-func (d *Draft) lastSnapshot() int64 {
-	if d.Head.SnapshotTime != 0 {
-		return d.Head.SnapshotTime
-	}
-	return d.Head.Created
-}
-
 // draftSnapshots are the snapshots that a draft stores and removes.
 type draftSnapshots struct {
 	made     []engine.Snapshot
@@ -33,7 +24,7 @@ type draftSnapshots struct {
 	saved    bool             // the snapshot replaces a base that stands for a revision
 	removed  record.Removal   // of the base that the snapshot replaces
 	revised  bool             // the draft has a Save under Versioned
-	because  string           // the Because of the last unstored record, for the snapshot that is stored instead
+	because  string           // the Because of the last unstored record, for the snapshot in its place
 
 	step    *stepUsage      // of the draft's transaction, or nil
 	outcome *record.Outcome // set while the snapshot that it belongs to is added
@@ -43,12 +34,12 @@ type draftSnapshots struct {
 // record. It may not if that record belongs to another version, which could not read the snapshot.
 func (d *Draft) CanSnapshot() bool { return d.Machine.Kind.CanSnapshot(&d.Head) }
 
-// CanSnapshot is draft.CanSnapshot for a machine with the head h.
+// CanSnapshot is like [Draft.CanSnapshot], for a machine with the head h.
 func (k *Kind) CanSnapshot(h *record.Head) bool {
 	return h.Version <= k.PackedVersion && !k.Upcasts(h.Version)
 }
 
-// ReplaceSnapshot is like draft.snapshot, but the record may already have a snapshot. The new
+// ReplaceSnapshot is like [Draft.Snapshot], but the record may already have a snapshot. The new
 // snapshot keeps the tags and the Outcome of the old one. If the old one represented a revision, so
 // does the new one.
 func (d *Draft) ReplaceSnapshot(ctx context.Context, reason string, tags []string) error {
@@ -100,7 +91,7 @@ func (d *Draft) Snapshot(reason string, tags []string) error {
 	return nil
 }
 
-// OwnSnapshot is like snapshot, but the caller's Because never replaces the reason.
+// OwnSnapshot is like Snapshot, but the caller's Because never replaces the reason.
 func (d *Draft) OwnSnapshot(reason string) error {
 	d.snaps.because = ""
 	return d.Snapshot(reason, nil)
@@ -168,7 +159,8 @@ func (d *Draft) StateSnapshot(version uint64, enc []byte, reason string, tags []
 			s.Shape = d.Head.State.Shape
 		}
 	}
-	s.Pinned = savepoint.KeepsEvents(k.Strategy) && d.Seq == d.Head.Base // the log was compacted up to here
+	// The snapshot is pinned if the log was compacted up to here.
+	s.Pinned = savepoint.KeepsEvents(k.Strategy) && d.Seq == d.Head.Base
 	if s.Pinned {
 		s.Removed = d.snaps.removed
 	}
@@ -177,9 +169,24 @@ func (d *Draft) StateSnapshot(version uint64, enc []byte, reason string, tags []
 
 // NewSnapshot returns a snapshot of the state at record seq, where the machine's head is h.
 func NewSnapshot(m *Machine, seq, version uint64, h *record.Head, enc []byte) *record.Snapshot {
-	s := &record.Snapshot{Kind: m.Kind.StoredName, ID: m.ID, Seq: seq, Version: version, Phase: h.Phase, Created: h.Created, Updated: h.Updated,
-		Deleted: h.Deleted, Digest: h.Digest, Bytes: h.Bytes, Revision: h.Revision, RevisionName: h.RevisionName, Mark: h.Mark,
-		Life: h.Life, Timing: h.Timing, State: enc}
+	s := &record.Snapshot{
+		Kind:         m.Kind.StoredName,
+		ID:           m.ID,
+		Seq:          seq,
+		Version:      version,
+		Phase:        h.Phase,
+		Created:      h.Created,
+		Updated:      h.Updated,
+		Deleted:      h.Deleted,
+		Digest:       h.Digest,
+		Bytes:        h.Bytes,
+		Revision:     h.Revision,
+		RevisionName: h.RevisionName,
+		Mark:         h.Mark,
+		Life:         h.Life,
+		Timing:       h.Timing,
+		State:        enc,
+	}
 	if version == m.Kind.PackedVersion {
 		s.Shape = m.Kind.Shape
 	}
@@ -189,7 +196,8 @@ func NewSnapshot(m *Machine, seq, version uint64, h *record.Head, enc []byte) *r
 // AddSnapshot adds an encoded snapshot to the write and to the machine's index, if
 // that is loaded.
 func (d *Draft) AddSnapshot(s *record.Snapshot) {
-	if d.snaps.outcome == nil { // A recomputed snapshot, as from Rebuild, may follow a different state.
+	// A recomputed snapshot, as from Store.Rebuild, may follow a different state.
+	if d.snaps.outcome == nil {
 		s.Outcome.Before = record.StateSum{}
 	}
 	b := s.Append(make([]byte, 0, len(s.State)+256), d.Machine.Key)
@@ -217,8 +225,8 @@ func (d *Draft) DropSnapshots(seqs ...uint64) { d.snaps.drop = append(d.snaps.dr
 func (d *Draft) SetLatestSnapshot(seq uint64) { d.Head.Snapshot = seq }
 
 // ensureBase adds the base snapshot to the first write of a new machine. The base holds the state
-// before the first record and is never pruned, so a later change to Kind.New does not change the
-// machine's history.
+// before the first record and is never pruned, so a later change to the application's Kind.New does
+// not change the machine's history.
 func (d *Draft) ensureBase() {
 	m := d.Machine
 	if hasBase := m.Seq > 0 || d.snaps.based; hasBase {
@@ -239,7 +247,8 @@ func (d *Draft) BeginLog() {
 
 // AddInitial adds the snapshot at seq 0, which holds the machine's state before its first record.
 func (d *Draft) AddInitial(version uint64, phase string, created int64, state []byte) {
-	s := NewSnapshot(d.Machine, 0, version, &record.Head{Phase: phase, Created: created, Updated: created}, state)
+	h := record.Head{Phase: phase, Created: created, Updated: created}
+	s := NewSnapshot(d.Machine, 0, version, &h, state)
 	s.Time = created
 	s.Reason = record.SnapshotBase
 	s.Pinned = true
@@ -260,8 +269,10 @@ func (d *Draft) prune(ctx context.Context) error {
 	if !savepoint.KeepsEvents(k.Strategy) {
 		base = engine.All // no records need the base, so it is a snapshot like the others
 	}
-	drop := m.snaps.Prune(snapshots.Policy{Newest: k.policy.Keep, Spread: k.spread, MaxAge: k.policy.MaxAge}, base, d.Now)
-	if most := d.DB.Engine.Limits().MaxItems; most > 0 { // What does not fit is dropped with later snapshots.
+	policy := snapshots.Policy{Newest: k.policy.Keep, Spread: k.spread, MaxAge: k.policy.MaxAge}
+	drop := m.snaps.Prune(policy, base, d.Now)
+	// What does not fit is dropped with later snapshots.
+	if most := d.DB.Engine.Limits().MaxItems; most > 0 {
 		room := most - 1 - len(d.made.events) - len(d.snaps.made) - len(d.snaps.drop) - len(m.damaged)
 		if len(drop) > room {
 			drop = drop[:max(0, room)]
@@ -269,7 +280,9 @@ func (d *Draft) prune(ctx context.Context) error {
 	}
 	if len(drop) > 0 {
 		// An engine would keep a snapshot that the same write both stores and removes.
-		d.snaps.made = slices.DeleteFunc(d.snaps.made, func(s engine.Snapshot) bool { return slices.Contains(drop, s.Seq) })
+		d.snaps.made = slices.DeleteFunc(d.snaps.made, func(s engine.Snapshot) bool {
+			return slices.Contains(drop, s.Seq)
+		})
 		d.DropSnapshots(drop...)
 		m.snaps = m.snaps.Without(drop...)
 	}
@@ -293,7 +306,8 @@ func (d *Draft) loadSnapshotIndex(ctx context.Context) error {
 	if m.Seq > 0 {
 		want := machinelog.Snapshots(engine.All).DespiteHead() // A recovery replaces a corrupt head.
 		add := func(e *machinelog.Entry) error {
-			known := snapshots.Entry{Seq: e.Seq, Pinned: true} // A corrupt snapshot is never pruned, so that it can be examined.
+			// A corrupt snapshot is never pruned, so that it can be examined.
+			known := snapshots.Entry{Seq: e.Seq, Pinned: true}
 			if e.Err == nil {
 				known = snapshots.EntryOf(e.Snapshot)
 			}
@@ -301,11 +315,12 @@ func (d *Draft) loadSnapshotIndex(ctx context.Context) error {
 			return nil
 		}
 		log := d.DB.LogOf(m.Kind, m.ID)
-		if err := log.RetryPruned(ctx, func() error {
+		err := log.RetryPruned(ctx, func() error {
 			x.All = nil
 			_, err := log.Walk(ctx, want, add)
 			return err
-		}); err != nil {
+		})
+		if err != nil {
 			return err
 		}
 	}

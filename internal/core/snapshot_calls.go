@@ -12,36 +12,47 @@ import (
 )
 
 // SnapshotByHand stores a snapshot of a machine's latest state, for Store.Snapshot.
-func (db *DB) SnapshotByHand(ctx context.Context, k *Kind, id string, opts []savepoint.WriteOption) (savepoint.SnapshotInfo, error) {
+func (db *DB) SnapshotByHand(
+	ctx context.Context, k *Kind, id string, opts []savepoint.WriteOption,
+) (savepoint.SnapshotInfo, error) {
 	var info savepoint.SnapshotInfo
 	o := savepoint.NewWriteOptions(opts)
 	_, err := WaitForWrite(ctx, func() *Ack {
 		return db.Write(ctx, k.At(id), opSnapshot, o, func(d *Draft) error {
-			if !d.Machine.Exists() {
-				return NotFoundError(d.Machine)
-			}
-			if err := d.prepareSnapshot(ctx); err != nil {
-				return err
-			}
-			if err := k.Undecodable(d.Value()); err != nil {
-				return fmt.Errorf("no snapshot was stored, because this state could not be loaded back from it: %w", err)
-			}
-			reason := o.Because
-			if reason == "" {
-				reason = record.SnapshotByHand
-			}
-			if err := d.ReplaceSnapshot(ctx, reason, o.Tags); err != nil {
-				return err
-			}
-			var r record.Snapshot
-			if err := r.Parse(d.snaps.made[len(d.snaps.made)-1].Bytes, d.Machine.Key); err != nil {
-				return err
-			}
-			info = snapshotInfo(k, id, &r, d.Head.Base)
-			return nil
+			return d.snapshotByHand(ctx, o, &info)
 		})
 	})
 	return info, err
+}
+
+// snapshotByHand fills the draft for SnapshotByHand. If it succeeds, it sets *info.
+func (d *Draft) snapshotByHand(
+	ctx context.Context, o *savepoint.WriteOptions, info *savepoint.SnapshotInfo,
+) error {
+	k := d.Machine.Kind
+	if !d.Machine.Exists() {
+		return NotFoundError(d.Machine)
+	}
+	if err := d.prepareSnapshot(ctx); err != nil {
+		return err
+	}
+	if err := k.Undecodable(d.Value()); err != nil {
+		return fmt.Errorf("no snapshot was stored, because this state could not be loaded back from it: %w",
+			err)
+	}
+	reason := o.Because
+	if reason == "" {
+		reason = record.SnapshotByHand
+	}
+	if err := d.ReplaceSnapshot(ctx, reason, o.Tags); err != nil {
+		return err
+	}
+	var r record.Snapshot
+	if err := r.Parse(d.snaps.made[len(d.snaps.made)-1].Bytes, d.Machine.Key); err != nil {
+		return err
+	}
+	*info = snapshotInfo(k, d.Machine.ID, &r, d.Head.Base)
+	return nil
 }
 
 // prepareSnapshot migrates the machine for Store.Snapshot. A snapshot is not a move, so it selects
@@ -75,30 +86,9 @@ func (d *Draft) prepareSnapshot(ctx context.Context) error {
 func (db *DB) DeleteSnapshot(ctx context.Context, k *Kind, id string, seq uint64) (bool, error) {
 	var found bool
 	_, err := WaitForWrite(ctx, func() *Ack {
-		return db.Write(ctx, k.At(id), opSnapshot, savepoint.DefaultWriteOptions, func(d *Draft) error {
-			found = false
-			if d.Machine.Seq == 0 {
-				return NotFoundError(d.Machine)
-			}
-			if err := d.loadSnapshotIndex(ctx); err != nil {
-				return err
-			}
-			if _, ok := d.Machine.snaps.Find(seq); !ok {
-				return nil
-			}
-			if seq == d.Head.Base {
-				return fmt.Errorf("snapshot %d is the base of the log: the records after it need it", seq)
-			}
-			found = true
-			d.DropSnapshots(seq)
-			d.Machine.snaps = d.Machine.snaps.Without(seq)
-			if d.Head.Snapshot == seq {
-				d.Head.Snapshot = d.Head.Base
-				for _, e := range d.Machine.snaps.All {
-					d.Head.Snapshot = max(d.Head.Snapshot, e.Seq)
-				}
-			}
-			return nil
+		return db.Write(ctx, k.At(id), opSnapshot, savepoint.DefaultWriteOptions, func(d *Draft) (err error) {
+			found, err = d.deleteSnapshot(ctx, seq)
+			return err
 		})
 	})
 	if found && err == nil && savepoint.KeepsEvents(k.Strategy) {
@@ -110,7 +100,46 @@ func (db *DB) DeleteSnapshot(ctx context.Context, k *Kind, id string, seq uint64
 	return found && err == nil, err
 }
 
-func (db *DB) ListSnapshots(ctx context.Context, k *Kind, id string, r SnapshotRange, yield func(savepoint.SnapshotInfo, error) bool) {
+// deleteSnapshot fills the draft for DeleteSnapshot.
+func (d *Draft) deleteSnapshot(ctx context.Context, seq uint64) (found bool, err error) {
+	m := d.Machine
+	if m.Seq == 0 {
+		return false, NotFoundError(m)
+	}
+	if err := d.loadSnapshotIndex(ctx); err != nil {
+		return false, err
+	}
+	if _, ok := m.snaps.Find(seq); !ok {
+		return false, nil
+	}
+	if seq == d.Head.Base {
+		return false, fmt.Errorf("snapshot %d is the base of the log: the records after it need it", seq)
+	}
+	d.DropSnapshots(seq)
+	m.snaps = m.snaps.Without(seq)
+	if d.Head.Snapshot == seq {
+		d.Head.Snapshot = d.Head.Base
+		for _, e := range m.snaps.All {
+			d.Head.Snapshot = max(d.Head.Snapshot, e.Seq)
+		}
+	}
+	return true, nil
+}
+
+// SnapshotRange selects snapshots of a machine. It mirrors the root package's SnapshotRange, which
+// documents the fields.
+type SnapshotRange struct {
+	Newest bool
+	Limit  int
+	Tag    string
+}
+
+// ListSnapshots waits for a machine's queued writes, and then yields its snapshots in r. An
+// unreadable snapshot has Err set. Any other error is yielded last.
+func (db *DB) ListSnapshots(
+	ctx context.Context, k *Kind, id string, r SnapshotRange,
+	yield func(savepoint.SnapshotInfo, error) bool,
+) {
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
 		yield(savepoint.SnapshotInfo{}, savepoint.Outward(err))
 		return
@@ -149,21 +178,21 @@ func (db *DB) ListSnapshots(ctx context.Context, k *Kind, id string, r SnapshotR
 	}
 }
 
-// RetryPruned calls read, and calls it again if snapshots were pruned while it ran. That can happen
-// because an engine reads large snapshots in several transactions.
-func (l StoredLog) RetryPruned(ctx context.Context, read func() error) error {
-	return RetryRewritten(ctx, func() error { return l.Explain(ctx, LogVersion{}, read()) })
-}
-
 func snapshotInfo(k *Kind, id string, r *record.Snapshot, base uint64) savepoint.SnapshotInfo {
-	return savepoint.SnapshotInfo{Kind: k.Name, ID: id, Seq: r.Seq, Phase: r.Phase, Version: savepoint.UnpackVersion(r.Version),
-		Taken: TimeOf(r.Time), Updated: TimeOf(r.Updated), Size: len(r.State), Digest: fmt.Sprintf("%x", r.Digest),
-		Base: r.Seq == base, Revision: r.Revision, RevisionName: r.RevisionName, Reason: r.Reason, Tags: slices.Clone(r.Tags)}
-}
-
-// SnapshotRange is converted from the type of the root package, which documents it.
-type SnapshotRange struct {
-	Newest bool
-	Limit  int
-	Tag    string
+	return savepoint.SnapshotInfo{
+		Kind:         k.Name,
+		ID:           id,
+		Seq:          r.Seq,
+		Phase:        r.Phase,
+		Version:      savepoint.UnpackVersion(r.Version),
+		Taken:        TimeOf(r.Time),
+		Updated:      TimeOf(r.Updated),
+		Size:         len(r.State),
+		Digest:       fmt.Sprintf("%x", r.Digest),
+		Base:         r.Seq == base,
+		Revision:     r.Revision,
+		RevisionName: r.RevisionName,
+		Reason:       r.Reason,
+		Tags:         slices.Clone(r.Tags),
+	}
 }

@@ -28,7 +28,7 @@ func (d *Draft) snapshotDue() (reason string, due bool) {
 		return record.SnapshotInterval, true
 	case p.OnPhase == savepoint.On && d.changesPhase():
 		return record.SnapshotPhase, true
-	case p.OnError == savepoint.On && d.made.has(func(t *engine.Terms) bool { return t.Name == record.Marked }):
+	case p.OnError == savepoint.On && d.addsMark():
 		return record.SnapshotError, true
 	}
 	if k.SnapshotWhen != nil {
@@ -36,7 +36,8 @@ func (d *Draft) snapshotDue() (reason string, due bool) {
 		var err error
 		d.lend().to(borrower{function: "SnapshotWhen"}, func() { when, err = k.wantsSnapshot(d.Value()) })
 		if err != nil {
-			d.DB.Log.Warn("SnapshotWhen panicked: the write continues without that snapshot; fix Kind.SnapshotWhen", "kind", k.Name, "id", d.Machine.ID, "error", err)
+			d.DB.Log.Warn("SnapshotWhen panicked: the write continues without that snapshot; fix Kind.SnapshotWhen",
+				"kind", k.Name, "id", d.Machine.ID, "error", err)
 		}
 		return record.SnapshotAsked, when
 	}
@@ -48,6 +49,11 @@ func (d *Draft) changesPhase() bool {
 	return d.made.has(func(t *engine.Terms) bool { return t.From != t.To })
 }
 
+// addsMark reports whether any of the draft's records is a mark.
+func (d *Draft) addsMark() bool {
+	return d.made.has(func(t *engine.Terms) bool { return t.Name == record.Marked })
+}
+
 // StoresResults reports whether the kind stores a snapshot of each finished machine, so that its
 // result does not depend on a later Apply.
 func (k *Kind) StoresResults() bool {
@@ -56,7 +62,8 @@ func (k *Kind) StoresResults() bool {
 		return false
 	}
 	periodic := p.Events > 0 || p.Every > 0
-	triggered := p.OnPhase == savepoint.On || p.OnError == savepoint.On || p.OnClose == savepoint.On || k.SnapshotWhen != nil
+	triggered := p.OnPhase == savepoint.On || p.OnError == savepoint.On ||
+		p.OnClose == savepoint.On || k.SnapshotWhen != nil
 	return periodic || triggered
 }
 
@@ -125,6 +132,10 @@ func stepUsageOf(drafts ...*Draft) *stepUsage {
 	return used
 }
 
+// WriteOverhead is the number of bytes to allow for the head, and for the metadata of a record and
+// a snapshot.
+const WriteOverhead = 1 << 10
+
 // hasRoomForResult reports whether a snapshot takes at most half of the draft's share of the room
 // that the engine's limits leave in its step.
 func (d *Draft) hasRoomForResult() bool {
@@ -162,5 +173,11 @@ func intervalOver(p *config.SnapshotPolicy, d *Draft) bool {
 	return since >= every || since <= -every
 }
 
-// WriteOverhead allows for the head, and for the metadata of a record and a snapshot.
-const WriteOverhead = 1 << 10
+// lastSnapshot returns the time of the latest snapshot in Unix microseconds. The first write counts
+// as a snapshot, because it stores the base.
+func (d *Draft) lastSnapshot() int64 {
+	if d.Head.SnapshotTime != 0 {
+		return d.Head.SnapshotTime
+	}
+	return d.Head.Created
+}

@@ -67,19 +67,6 @@ func (k *Kind) Clone(st any) any {
 	return to
 }
 
-// customCoding reports whether t has methods that encode or decode it. The arguments of
-// MethodByName must be constants. With a variable name, the linker could not tell which methods are
-// used, and would keep every exported method in the program.
-func customCoding(t reflect.Type) bool {
-	p := reflect.PointerTo(t)
-	found := func(_ reflect.Method, ok bool) bool { return ok }
-	return found(p.MethodByName("MarshalMsg")) || found(p.MethodByName("UnmarshalMsg")) ||
-		found(p.MethodByName("EncodeMsgpack")) || found(p.MethodByName("DecodeMsgpack")) ||
-		found(p.MethodByName("MarshalMsgpack")) || found(p.MethodByName("UnmarshalMsgpack")) ||
-		found(p.MethodByName("MarshalBinary")) || found(p.MethodByName("UnmarshalBinary")) ||
-		found(p.MethodByName("MarshalText")) || found(p.MethodByName("UnmarshalText"))
-}
-
 // Reencode decodes a state and encodes it again.
 func (k *Kind) Reencode(b []byte) ([]byte, error) {
 	st, err := k.Decode(b)
@@ -101,4 +88,17 @@ func (k *Kind) HasValues(st any, enc []byte) bool {
 		return k.Patched.Same(k.WithoutOrigin(own), k.WithoutOrigin(enc))
 	}
 	return len(compare.Encoded(k, own, enc)) == 0
+}
+
+// customCoding reports whether t has methods that encode or decode it. The arguments of
+// MethodByName must be constants. With a variable name, the linker could not tell which methods are
+// used, and would keep every exported method in the program.
+func customCoding(t reflect.Type) bool {
+	p := reflect.PointerTo(t)
+	found := func(_ reflect.Method, ok bool) bool { return ok }
+	return found(p.MethodByName("MarshalMsg")) || found(p.MethodByName("UnmarshalMsg")) ||
+		found(p.MethodByName("EncodeMsgpack")) || found(p.MethodByName("DecodeMsgpack")) ||
+		found(p.MethodByName("MarshalMsgpack")) || found(p.MethodByName("UnmarshalMsgpack")) ||
+		found(p.MethodByName("MarshalBinary")) || found(p.MethodByName("UnmarshalBinary")) ||
+		found(p.MethodByName("MarshalText")) || found(p.MethodByName("UnmarshalText"))
 }

@@ -60,7 +60,7 @@ func (d *Draft) SumRecord(env *record.Envelope) (err error) {
 // HeadNeedsSum reports whether h, a machine's head at seq, lacks a digest of the latest state, and
 // this process can add one. It cannot if another version wrote the head, or if the kind's Go types
 // are not available. Without the types the phase in the head cannot be checked, and
-// [maintained.RolledBack] assumes that a head with a digest has the correct phase.
+// verification.Machines.RolledBack assumes that a head with a digest has the correct phase.
 func HeadNeedsSum(k *Kind, seq uint64, h *record.Head) bool {
 	return h.StateSeq < seq && h.Version == k.PackedVersion && !k.Untyped()
 }

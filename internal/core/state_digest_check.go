@@ -20,6 +20,7 @@ import (
 // A SumMatch is the result of comparing a state with a stored digest.
 type SumMatch uint8
 
+// The results of [Kind.MatchSum].
 const (
 	SumUnknown SumMatch = iota // they cannot be compared
 	SumEqual
@@ -58,7 +59,8 @@ func (k *Kind) MatchSum(st any, version uint64, stored record.StateSum) SumMatch
 			sum, err := narrow.Sum(enc, now, shape)
 			return err == nil && sum == want
 		}
-		if narrowsTo(codec.NarrowTypes, other.Text, stored.Sum) || narrowsTo(codec.NarrowOmitting, other.Text, stored.Sum) {
+		if narrowsTo(codec.NarrowTypes, other.Text, stored.Sum) ||
+			narrowsTo(codec.NarrowOmitting, other.Text, stored.Sum) {
 			return SumEqual
 		}
 		// An encoding method may write values that the conversion does not preserve.
@@ -72,10 +74,12 @@ func (k *Kind) MatchSum(st any, version uint64, stored record.StateSum) SumMatch
 	return SumDiffers
 }
 
-// MatchSum is like kind.MatchSum, for the state after record seq. A mismatch proves nothing if the
-// same values are now encoded differently, as after a new tag or with the type IDs of encoding/gob.
-// The snapshot before seq shows that without a replay.
-func (l StoredLog) MatchSum(ctx context.Context, seq uint64, st any, version uint64, stored record.StateSum) SumMatch {
+// MatchSum is like [Kind.MatchSum], for the state after record seq. A mismatch proves nothing if
+// the same values are now encoded differently, as after a new tag or with the type IDs of
+// encoding/gob. The snapshot before seq shows that without a replay.
+func (l StoredLog) MatchSum(
+	ctx context.Context, seq uint64, st any, version uint64, stored record.StateSum,
+) SumMatch {
 	k := l.Kind
 	if match := k.MatchSum(st, version, stored); match != SumDiffers {
 		return match
@@ -128,9 +132,9 @@ func (db *DB) checkReplay(ctx context.Context, at Address, st any, h *record.Hea
 	}
 	switch {
 	case match == SumDiffers:
-		db.Maintainer.Diverged(k.Name, at.ID, report.Divergence{Seq: seq, At: seq,
-			What: fmt.Sprintf("the replay from record %d differs from the last stored state%s%s%s",
-				after, k.EncodingCaveat(), db.OtherProcessor(ctx, k, at.ID, after, seq), db.TailAdvice(k, h))})
+		what := fmt.Sprintf("the replay from record %d differs from the last stored state%s%s%s",
+			after, k.EncodingCaveat(), db.OtherProcessor(ctx, k, at.ID, after, seq), db.TailAdvice(k, h))
+		db.Maintainer.Diverged(k.Name, at.ID, report.Divergence{Seq: seq, At: seq, What: what})
 	case match == SumUnknown && k.Patched == nil:
 		db.Maintainer.Unchecked()
 	}
@@ -139,7 +143,7 @@ func (db *DB) checkReplay(ctx context.Context, at Address, st any, h *record.Hea
 // OtherProcessor returns text to append to the report of a replay that differs, if another
 // architecture has written any of the records in (after, to]. Otherwise it returns "".
 func (db *DB) OtherProcessor(ctx context.Context, k *Kind, id string, after, to uint64) string {
-	extract, _ := extract.ReadManifest(ctx, db.Engine)
+	manifest, _ := extract.ReadManifest(ctx, db.Engine)
 	var ends [2]processor.Point
 	for i, seq := range []uint64{min(after+1, to), to} {
 		env, pos, err := db.LogOf(k, id).Record(ctx, seq)
@@ -150,7 +154,7 @@ func (db *DB) OtherProcessor(ctx context.Context, k *Kind, id string, after, to 
 			env.Time = Micros(db.Options.Now())
 		}
 		ends[i].Time = env.Time
-		if extract == nil { // An extract has positions of its own.
+		if manifest == nil { // An extract has positions of its own.
 			ends[i].Pos = pos
 		}
 	}

@@ -18,9 +18,12 @@ const lateBytes = 256
 
 // Limits for the number of late digests.
 var (
-	lateBatch = threshold.New("savepoint.lateBatch", 1024, 1) // this many are stored without waiting for a sweep
-	lateStep  = threshold.New("savepoint.lateStep", 64, 1)    // per group; each occupies a cache entry while it is stored
-	maxLate   = threshold.New("savepoint.maxLate", 1<<16, 1)  // the maximum kept in memory
+	// lateBatch digests are stored without waiting for a sweep.
+	lateBatch = threshold.New("savepoint.lateBatch", 1024, 1)
+	// lateStep digests are stored per group. Each occupies a cache entry while it is stored.
+	lateStep = threshold.New("savepoint.lateStep", 64, 1)
+	// maxLate is the maximum that is kept in memory.
+	maxLate = threshold.New("savepoint.maxLate", 1<<16, 1)
 )
 
 // lateSums holds "late digests": the state digests of machines that were written to and then
@@ -44,6 +47,50 @@ type lateSum struct {
 	sum    record.StateSum
 }
 
+// belongsIn reports whether l should be added to h, a machine's head at seq: h describes the same
+// records as l, and has no digest of the latest state yet.
+func (l *lateSum) belongsIn(h *record.Head, seq uint64) bool {
+	return l.seq == seq && l.digest == h.Digest && HeadNeedsSum(l.kind, seq, h)
+}
+
+func (s *lateSums) add(key string, l lateSum) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.all == nil {
+		s.all = map[string]lateSum{}
+	}
+	if _, known := s.all[key]; known || len(s.all) < maxLate {
+		s.all[key] = l
+	}
+}
+
+func (s *lateSums) count() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.all)
+}
+
+// addTo copies the state digest that s holds for a machine, if there is one and it still fits, into
+// h, the machine's head at seq.
+func (s *lateSums) addTo(h *record.Head, key string, seq uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l, ok := s.all[key]; ok && l.belongsIn(h, seq) {
+		h.State, h.StateSeq = l.sum, l.seq
+	}
+}
+
+// remove removes digests after they have been stored or have failed to be stored.
+func (s *lateSums) remove(some []lateSum) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, l := range some {
+		if key := l.kind.KeyOf(l.id); s.all[key] == l {
+			delete(s.all, key)
+		}
+	}
+}
+
 // needsLateSum reports whether a machine that is being evicted needs an entry in lateSums: this
 // process has written to it, and its head lacks a digest of the latest state.
 func needsLateSum(m *Machine) bool {
@@ -62,7 +109,8 @@ func (db *DB) keepSums(left []*Machine, swept bool) {
 	for _, m := range left {
 		l, err := db.lateSumOf(m)
 		if err != nil {
-			db.Log.Warn("cannot compute the state digest of a machine, so none is stored: no data is lost, but Store.Verify has one checksum fewer to compare a replay with", "kind", m.Kind.Name, "id", m.ID, "error", err)
+			db.Log.Warn("cannot compute the state digest of a machine, so none is stored: no data is lost, but Store.Verify has one checksum fewer to compare a replay with",
+				"kind", m.Kind.Name, "id", m.ID, "error", err)
 			continue
 		}
 		s.add(m.Key, l)
@@ -74,33 +122,25 @@ func (db *DB) keepSums(left []*Machine, swept bool) {
 	if len(s.all) == 0 || !batchDue {
 		return
 	}
-	db.Tasks.Start(task.Task{Name: "store state digests", Stage: task.BeforeWrites, Run: func(ctx context.Context) error {
-		// The task is not retried, because StoreSums drops the digests that it fails to store.
-		if err := db.StoreSums(ctx); err != nil && ctx.Err() == nil {
-			db.Log.Warn("cannot store state digests (checksums that Store.Verify compares a replay with); no events or states are lost", "error", err)
-		}
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		db.Cache.late.Store(int64(len(s.all)))
-		return nil
-	}})
+	db.Tasks.Start(task.Task{
+		Name:  "store state digests",
+		Stage: task.BeforeWrites,
+		Run:   db.storeSumsTask,
+	})
 }
 
-func (s *lateSums) add(key string, l lateSum) {
+// storeSumsTask runs StoreSums in the background. It logs an error instead of returning it: the
+// task is not retried, because StoreSums drops the digests that it fails to store.
+func (db *DB) storeSumsTask(ctx context.Context) error {
+	s := &db.late
+	if err := db.StoreSums(ctx); err != nil && ctx.Err() == nil {
+		db.Log.Warn("cannot store state digests (checksums that Store.Verify compares a replay with); no events or states are lost",
+			"error", err)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.all == nil {
-		s.all = map[string]lateSum{}
-	}
-	if _, known := s.all[key]; known || len(s.all) < maxLate {
-		s.all[key] = l
-	}
-}
-
-func (s *lateSums) count() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.all)
+	db.Cache.late.Store(int64(len(s.all)))
+	return nil
 }
 
 // lateSumOf returns the digest of an evicted machine's state.
@@ -178,34 +218,8 @@ func (db *DB) storeSum(ctx context.Context, l *lateSum) (*Machine, *Ack, error) 
 	})
 }
 
-// remove removes digests after they have been stored or have failed to be stored.
-func (s *lateSums) remove(some []lateSum) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, l := range some {
-		if key := l.kind.KeyOf(l.id); s.all[key] == l {
-			delete(s.all, key)
-		}
-	}
-}
-
-// belongsIn reports whether l should be added to h, a machine's head at seq: h describes the same
-// records as l, and has no digest of the latest state yet.
-func (l *lateSum) belongsIn(h *record.Head, seq uint64) bool {
-	return l.seq == seq && l.digest == h.Digest && HeadNeedsSum(l.kind, seq, h)
-}
-
-// addTo copies the state digest that s holds for a machine, if there is one and it still fits, into
-// h, the machine's head at seq.
-func (s *lateSums) addTo(h *record.Head, key string, seq uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if l, ok := s.all[key]; ok && l.belongsIn(h, seq) {
-		h.State, h.StateSeq = l.sum, l.seq
-	}
-}
-
-// AddLateSum adds to a stored head the digest of an evicted state, if that still waits to be stored.
+// AddLateSum adds to a stored head the digest of an evicted state, if that still waits to be
+// stored.
 func (db *DB) AddLateSum(h *record.Head, key string, seq uint64) { db.late.addTo(h, key, seq) }
 
 // LateSums returns how many digests wait for StoreSums.

@@ -79,7 +79,8 @@ func (d *Draft) noteSave(enc []byte) {
 	wasteful := mostlySameBytes(m.encoded.state, enc)
 	warn := tallyHint(count, wasteful, wastefulSaves)
 	if warn {
-		d.DB.Log.Warn(fmt.Sprintf("Save keeps storing all %d bytes of a %s although little has changed: to store only the changes, use package %s, or append events instead", len(enc), k.Name, codec.KeepPackage),
+		d.DB.Log.Warn(fmt.Sprintf("Save keeps storing all %d bytes of a %s although little has changed: to store only the changes, use package %s, or append events instead",
+			len(enc), k.Name, codec.KeepPackage),
 			"kind", k.Name, "id", m.ID)
 	}
 }

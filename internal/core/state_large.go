@@ -135,7 +135,9 @@ func (c *replayCost) snapshotReason(n uint64, budget time.Duration) string {
 // It is for machines with a large state.
 func (d *Draft) addReplayCost(apply, library time.Duration) {
 	s := d.Machine.spacing()
-	for _, c := range [...]*replayCost{s.sinceSnapshot.since(d.Head.Snapshot), s.sinceEncoded.since(d.Machine.encoded.seq)} {
+	sinceSnapshot := s.sinceSnapshot.since(d.Head.Snapshot)
+	sinceEncoded := s.sinceEncoded.since(d.Machine.encoded.seq)
+	for _, c := range [...]*replayCost{sinceSnapshot, sinceEncoded} {
 		c.apply += apply
 		c.library += library
 	}

@@ -17,6 +17,7 @@ func TestSpacing_Budget(t *testing.T) {
 		{1 << 20, 40 * time.Millisecond, 40 * time.Millisecond}, // an overloaded host
 		{1 << 20, time.Minute, 50 * time.Millisecond},           // a suspended one
 	} {
-		assert.Equal(t, c.want, (&spacing{encodeTook: c.took / 2, digestTook: c.took / 2}).budget(c.size), "%+v", c)
+		s := spacing{encodeTook: c.took / 2, digestTook: c.took / 2}
+		assert.Equal(t, c.want, s.budget(c.size), "%+v", c)
 	}
 }

@@ -12,8 +12,9 @@ import (
 )
 
 // After each Apply the state is normalized: a walk gives it the form in which it comes back from
-// its encoding. Kind.Normalized lets most events on a large state skip the walk. The declaration
-// may be false, so the live state and its replays are kept equal without relying on it:
+// its encoding. The root package's Kind.Normalized lets most events on a large state skip the walk.
+// The declaration may be false, so the live state and its replays are kept equal without relying on
+// it:
 //
 //  1. A record whose walk was skipped has the flag Envelope.Unwalked. Replays follow that flag,
 //     not the declaration, so they skip exactly the same walks in every process.
@@ -67,7 +68,8 @@ func (k *Kind) normalize(id string, t *EventType, value any, marks *codec.Marks)
 	}
 	defer savepoint.Guard("a method of the state", &err)
 	if elements, err = k.settler.Count(value, false, marks); err != nil {
-		return 0, fmt.Errorf("%w: Apply leaves a state that cannot be stored as it is: %w", savepoint.ErrBadEvent, err)
+		return 0, fmt.Errorf("%w: Apply leaves a state that cannot be stored as it is: %w",
+			savepoint.ErrBadEvent, err)
 	}
 	return elements, nil
 }
@@ -184,8 +186,8 @@ func (d *Draft) applyLive(t *EventType, ev any, size int, scope codec.Scope) (er
 	return nil
 }
 
-// applyEvent is the counterpart of draft.applyLive for a replay. ev has the type r.typ. unwalked
-// reports whether normalization was skipped when the event was first appended.
+// applyEvent is the counterpart of Draft.applyLive for a replay. ev has the type r.EventType.
+// unwalked reports whether normalization was skipped when the event was first appended.
 func (r *Replay) applyEvent(ev any, unwalked bool) error {
 	k := r.kind
 	value := k.Value(r.State)
@@ -198,7 +200,9 @@ func (r *Replay) applyEvent(ev any, unwalked bool) error {
 
 // ApplyToCopy applies an event of type t to value, a *S that is not a live state, and normalizes
 // the result unless unwalked is set.
-func (k *Kind) ApplyToCopy(id string, t *EventType, ev, value any, meta *savepoint.Meta, last *WalkMarks, unwalked bool) error {
+func (k *Kind) ApplyToCopy(
+	id string, t *EventType, ev, value any, meta *savepoint.Meta, last *WalkMarks, unwalked bool,
+) error {
 	var p probe
 	p.begin(k, t, value, last, unwalked)
 	if err := k.apply(ev, value, meta); err != nil {

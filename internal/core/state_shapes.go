@@ -11,7 +11,7 @@ import (
 
 // This file relates a state to the other shapes that its type has had.
 
-// CompareCommon is like compareStates, but ignores the fields that any of the stored shapes with
+// CompareCommon is like [compare.States], but ignores the fields that any of the stored shapes with
 // the given numbers lacks. Their values depend on where a replay starts.
 func (k *Kind) CompareCommon(a, b any, shapes ...uint32) (same bool, how []string) {
 	same, how = compare.States(k, a, b)
@@ -33,14 +33,19 @@ func (k *Kind) CompareCommon(a, b any, shapes ...uint32) (same bool, how []strin
 // same rules then give other results.
 func (k *Kind) WidensFloats(shape uint32) bool {
 	other := k.Fields.OtherState(shape, k.Shape)
-	return other != nil && strings.Count(other.Text, "float32") > strings.Count(kindnote.ShapeOf(k.StateType), "float32")
+	if other == nil {
+		return false
+	}
+	own := kindnote.ShapeOf(k.StateType)
+	return strings.Count(other.Text, "float32") > strings.Count(own, "float32")
 }
 
 // ReadsShape reports whether a number stands for another shape of the state that the kind reads
 // without a migration.
 func (k *Kind) ReadsShape(shape uint32) bool {
 	other := k.Fields.OtherState(shape, k.Shape)
-	return other != nil && slices.ContainsFunc(other.Versions, func(v uint64) bool { return !k.Upcasts(v) })
+	needsNoMigration := func(version uint64) bool { return !k.Upcasts(version) }
+	return other != nil && slices.ContainsFunc(other.Versions, needsNoMigration)
 }
 
 // Narrowed returns st, a *State[S], without the fields and registered types that the stored shape

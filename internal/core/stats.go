@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/histogram"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/health"
@@ -14,10 +15,15 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Stats implements DB.Stats of the root package.
+// Stats implements DB.Stats of the root package: it collects the counters of the core and the
+// services, and the engine's size.
 func (db *DB) Stats() report.Stats {
 	m := db.Metrics
-	s := report.Stats{Operations: map[string]report.Latency{}, Errors: map[string]struct{ Refused, Failed int64 }{}, Uptime: time.Since(m.start)}
+	s := report.Stats{
+		Operations: map[string]report.Latency{},
+		Errors:     map[string]struct{ Refused, Failed int64 }{},
+		Uptime:     time.Since(m.start),
+	}
 	var joined [ops]histogram.Histogram
 	byName := map[string]*histogram.Histogram{}
 	for o := range ops {
@@ -50,13 +56,17 @@ func (db *DB) Stats() report.Stats {
 		s.Saves += m.latency[o].Count()
 	}
 	s.Loads = m.latency[opLoad].Count() + m.views.Load()
-	s.Snapshots, s.Recoveries = m.snapshots.Load(), m.latency[OpRecover].Count()
-	s.Checked, s.Lost = m.checked.Load(), m.lost.Load()
-	s.Conflicts, s.Illegal = m.conflicts.Load(), m.illegal.Load()
+	s.Snapshots = m.snapshots.Load()
+	s.Recoveries = m.latency[OpRecover].Count()
+	s.Checked = m.checked.Load()
+	s.Lost = m.lost.Load()
+	s.Conflicts = m.conflicts.Load()
+	s.Illegal = m.illegal.Load()
 	s.Commit = report.Latency(m.commitTime.Summary())
 	s.Groups = m.groups.Load()
 	s.Steps = m.grouped.Load()
-	s.Rebuild, s.Fallbacks = report.Latency(m.rebuildTime.Summary()), m.fallbacks.Load()
+	s.Rebuild = report.Latency(m.rebuildTime.Summary())
+	s.Fallbacks = m.fallbacks.Load()
 	if at := m.backup.Load(); at > 0 {
 		s.Backup = time.UnixMicro(at)
 	}
@@ -65,13 +75,23 @@ func (db *DB) Stats() report.Stats {
 	s.Feeds = db.Projections.Stats(m.recorded.Load())
 	s.Mutations, s.Nondeterminism = m.mutations.snapshot()
 	s.NotNormalized = m.losses.notNormalized.Load()
-	s.Verification, s.Scrub = db.Maintainer.Stats(), db.Scrub.Stats()
+	s.Verification = db.Maintainer.Stats()
+	s.Scrub = db.Scrub.Stats()
 
 	c := db.Cache
 	c.mu.Lock()
-	s.Cache = report.CacheStats{Hits: m.hits.Load(), SecondHits: m.secondHits.Load(), Misses: m.misses.Load(),
-		Live: len(c.live.all), Encoded: len(c.encoded.all), Bytes: c.size, LiveBytes: c.liveSize,
-		Evicted: c.evicted, Demoted: c.demoted, Expired: c.expired}
+	s.Cache = report.CacheStats{
+		Hits:       m.hits.Load(),
+		SecondHits: m.secondHits.Load(),
+		Misses:     m.misses.Load(),
+		Live:       len(c.live.all),
+		Encoded:    len(c.encoded.all),
+		Bytes:      c.size,
+		LiveBytes:  c.liveSize,
+		Evicted:    c.evicted,
+		Demoted:    c.demoted,
+		Expired:    c.expired,
+	}
 	c.mu.Unlock()
 	if uses := s.Cache.Hits + s.Cache.SecondHits + s.Cache.Misses; uses > 0 {
 		s.Cache.Rate = float64(s.Cache.Hits+s.Cache.SecondHits) / float64(uses)
@@ -98,17 +118,58 @@ func (db *DB) Stats() report.Stats {
 	if why := db.committer.stopped.Load(); why != nil {
 		s.Stopped = *why
 	}
-	s.Copies, s.Unavailable = report.CopyStats(size.Copies), silent
+	s.Copies = report.CopyStats(size.Copies)
+	s.Unavailable = silent
 	s.Machines = size.Machines
 	s.FileBytes = size.FileBytes
 	s.FileFree = size.FileFree
-	s.DiskFree, s.DiskBytes = size.DiskFree, size.DiskBytes
+	s.DiskFree = size.DiskFree
+	s.DiskBytes = size.DiskBytes
 	return s
 }
 
-// CheckHealth implements DB.Health of the root package.
+// MachineStats returns the counters and the size of a machine. It waits for the machine's lock, but
+// never loads the machine: ok is false if it is not in memory.
+func (db *DB) MachineStats(
+	ctx context.Context, k *Kind, id string,
+) (st savepoint.MachineStats, ok bool, err error) {
+	m := k.machines.find(id)
+	if m == nil {
+		return st, false, nil
+	}
+	if err := m.Acquire(ctx, callback.Call); err != nil {
+		return st, false, savepoint.Outward(err)
+	}
+	defer m.Release()
+	if m.gone || !m.Known {
+		return st, false, nil
+	}
+	size := m.size()
+	st = savepoint.MachineStats{
+		Head:      m.publicHead(),
+		Writes:    report.Latency(m.writes.Summary()),
+		Failed:    int64(m.notStored.Load()),
+		Refused:   int64(m.counts.refused.Load()),
+		Rebuilds:  int64(m.counts.rebuilds.Load()),
+		Snapshots: int64(m.snapshots.Load()),
+		Recovers:  int64(m.counts.recovers.Load()),
+		Live:      m.Live != nil,
+		Bytes:     size.live + size.encoded,
+	}
+	if loads := m.counts.loads.Load(); loads != nil {
+		st.Loads = report.Latency(loads.Summary())
+	}
+	return st, true, nil
+}
+
+// CheckHealth implements DB.Health of the root package: it judges the statistics, together with the
+// problems that the services and the Health hooks report.
 func (db *DB) CheckHealth() report.Health {
-	c := &health.Counts{Stats: db.Stats(), NoCache: db.Options.Cache.Off, CacheMachines: db.Options.Cache.Machines}
+	c := &health.Counts{
+		Stats:         db.Stats(),
+		NoCache:       db.Options.Cache.Off,
+		CacheMachines: db.Options.Cache.Machines,
+	}
 	if db.Owner != nil && !db.Closed.Load() {
 		if err := db.Owner.Held(); errors.Is(err, savepoint.ErrUnavailable) {
 			c.Unsure = err

@@ -1,11 +1,12 @@
 package core
 
-// These are the switches that package savepointtest and the library's tests reach through the bridge.
+// These are the switches that package savepointtest and the library's tests reach through the
+// bridge.
 
 // FixSeed derives all random numbers from *seed. A nil seed ends that.
 func (db *DB) FixSeed(seed *uint64) { db.seed.value.Store(seed) }
 
-// CheckNormalized makes each write check the declaration Kind.Normalized.
+// CheckNormalized makes each write check the application's declaration Kind.Normalized.
 func (k *Kind) CheckNormalized() { k.normal.testing.Store(true) }
 
 // UnderTest reports whether CheckNormalized was called.

@@ -43,7 +43,11 @@ func newEngineTimeout(e engine.Engine) *EngineTimeout {
 	if !ok || t.Timeout() <= 0 {
 		return nil
 	}
-	return &EngineTimeout{length: t.Timeout(), err: fmt.Errorf("%w: the database has not responded for %v: try again later", savepoint.ErrUnavailable, t.Timeout())}
+	return &EngineTimeout{
+		length: t.Timeout(),
+		err: fmt.Errorf("%w: the database has not responded for %v: try again later",
+			savepoint.ErrUnavailable, t.Timeout()),
+	}
 }
 
 // Now returns the current time, or the zero time if there is no limit to measure.
@@ -55,7 +59,9 @@ func (t *EngineTimeout) Now() (now time.Time) {
 }
 
 // over reports whether a call that began at start has used up the timeout.
-func (t *EngineTimeout) over(start time.Time) bool { return t != nil && time.Since(start) >= t.length }
+func (t *EngineTimeout) over(start time.Time) bool {
+	return t != nil && time.Since(start) >= t.length
+}
 
 // limit calls wait, which must return the cause of its context, and ends it after the timeout.
 func (t *EngineTimeout) limit(ctx context.Context, wait func(context.Context) error) error {

@@ -11,8 +11,8 @@ type Upcalls interface {
 	// NextTimer returns the timer of a draft's new state. Each write calls it while RunTimers runs,
 	// with the machine's lock held.
 	NextTimer(d *Draft) (scheduler.Timer, TimerOutcome)
-	// StateAt returns the *State[S] that a machine had after record seq. A Save calls it without the
-	// lock, to find the common ancestor for a merge.
+	// StateAt returns the *State[S] that a machine had after record seq. A Save calls it without
+	// the lock, to find the common ancestor for a merge.
 	StateAt(ctx context.Context, db *DB, at Address, seq uint64) (any, error)
 	// CheckRebuilt compares what lists know about a machine with r. Each rebuild of a latest state
 	// calls it.

@@ -69,7 +69,7 @@ func (u *Upcaster) State(seq, version uint64, b []byte) ([]byte, error) {
 	return u.runUp(seq, c, b, u.Kind.StateType, "")
 }
 
-// Live is like state, and also decodes the result.
+// Live is like State, and also decodes the result.
 func (u *Upcaster) Live(seq, version uint64, b []byte) (up []byte, st any, err error) {
 	if up, err = u.State(seq, version, b); err == nil {
 		st, err = u.Kind.Decode(up)
@@ -115,7 +115,7 @@ func (u *Upcaster) event(seq, version uint64, name string, b []byte) (string, []
 }
 
 // narrow gives b, an event or a state of the given version, the form of the version that
-// kind.readsAs returns, and returns that version. event is empty for a state.
+// Kind.readsAs returns, and returns that version. event is empty for a state.
 func (u *Upcaster) narrow(event string, version uint64, b []byte) (uint64, []byte, error) {
 	k := u.Kind
 	from := savepoint.UnpackVersion(version)
@@ -128,7 +128,8 @@ func (u *Upcaster) narrow(event string, version uint64, b []byte) (uint64, []byt
 		if err := k.NewerEvent(event); err != nil {
 			return 0, nil, err
 		}
-		return 0, nil, fmt.Errorf("%w: kind %q from version %s to %s: change From in Kind.Migrations from %s to %[3]s", savepoint.ErrNoMigration, k.Name, from, k.Version, as)
+		return 0, nil, fmt.Errorf("%w: kind %q from version %s to %s: change From in Kind.Migrations from %s to %[3]s",
+			savepoint.ErrNoMigration, k.Name, from, k.Version, as)
 	}
 	if slices.Equal(newer, older) {
 		return savepoint.PackVersion(as), b, nil
@@ -156,7 +157,8 @@ func (u *Upcaster) Downcast(seq uint64, to savepoint.Version, b []byte) ([]byte,
 	if known := u.Kind.Fields.Shapes("", savepoint.PackVersion(to)); len(known) > 0 {
 		shape = known[0]
 	}
-	b, err = u.run(seq, course{down, (*upcast.Migration).CallDown, []string{kindnote.ShapeOf(u.Kind.StateType)}}, b, shape)
+	c := course{down, (*upcast.Migration).CallDown, []string{kindnote.ShapeOf(u.Kind.StateType)}}
+	b, err = u.run(seq, c, b, shape)
 	var m *savepoint.MigrationError
 	if errors.As(err, &m) {
 		m.From, m.To = m.To, m.From
@@ -168,7 +170,8 @@ func (u *Upcaster) Downcast(seq uint64, to savepoint.Version, b []byte) ([]byte,
 type course struct {
 	list    []*upcast.Migration
 	convert func(*upcast.Migration, savepoint.Doc) (savepoint.Doc, error) // Up or Down
-	from    []string                                                      // the schemas that the value may have; see codec.Shape
+	// from lists the schemas that the value may have; see codec.Shape.
+	from []string
 }
 
 // runUp runs the Up functions in c on the encoded value b. t is the Go type of the state or, if
@@ -191,7 +194,15 @@ func (u *Upcaster) runUp(seq uint64, c course, b []byte, t reflect.Type, event s
 	}}
 	if err := d.Unmarshal(up, reflect.New(t).Interface()); err != nil {
 		last := c.list[len(c.list)-1]
-		return nil, &savepoint.MigrationError{Kind: u.Kind.Name, ID: u.ID, Seq: seq, Event: last.Event, From: last.From, To: last.To, Err: fmt.Errorf("the result of Up does not fit the application's type: %w", err)}
+		return nil, &savepoint.MigrationError{
+			Kind:  u.Kind.Name,
+			ID:    u.ID,
+			Seq:   seq,
+			Event: last.Event,
+			From:  last.From,
+			To:    last.To,
+			Err:   fmt.Errorf("the result of Up does not fit the application's type: %w", err),
+		}
 	}
 	return up, nil
 }
@@ -217,7 +228,15 @@ func (u *Upcaster) run(seq uint64, c course, b []byte, to string) ([]byte, error
 			}
 		}
 		if err != nil {
-			return nil, &savepoint.MigrationError{Kind: u.Kind.Name, ID: u.ID, Seq: seq, Event: m.Event, From: m.From, To: m.To, Err: err}
+			return nil, &savepoint.MigrationError{
+				Kind:  u.Kind.Name,
+				ID:    u.ID,
+				Seq:   seq,
+				Event: m.Event,
+				From:  m.From,
+				To:    m.To,
+				Err:   err,
+			}
 		}
 	}
 	return b, nil
@@ -291,7 +310,15 @@ func (u *Upcaster) Check(it *machinelog.Entry) (err error) {
 
 // Failed returns the error for an upcast state or event that the kind's functions reject.
 func (u *Upcaster) Failed(seq, version uint64, event string, err error) error {
-	return &savepoint.MigrationError{Kind: u.Kind.Name, ID: u.ID, Seq: seq, Event: event, From: savepoint.UnpackVersion(version), To: u.Kind.Version, Err: err}
+	return &savepoint.MigrationError{
+		Kind:  u.Kind.Name,
+		ID:    u.ID,
+		Seq:   seq,
+		Event: event,
+		From:  savepoint.UnpackVersion(version),
+		To:    u.Kind.Version,
+		Err:   err,
+	}
 }
 
 // stateOfTail replays a StateTail and returns the resulting state, encoded in the kind's version.
@@ -334,17 +361,22 @@ func (k *Kind) Path(from savepoint.Version) ([]*upcast.Hop, error) {
 	case c == 0:
 		return nil, nil
 	case k.Untyped(): // Without its Go types, a kind shows the data of other versions as stored.
-		return []*upcast.Hop{{From: from, To: k.Version, State: &upcast.Migration{From: from, To: k.Version}}}, nil
-	case c > 0 && from.Major == k.Version.Major && k.Fields.Accept: // The newer version only adds fields.
+		asStored := &upcast.Migration{From: from, To: k.Version}
+		return []*upcast.Hop{{From: from, To: k.Version, State: asStored}}, nil
+	case c > 0 && from.Major == k.Version.Major && k.Fields.Accept:
+		// The newer version only adds fields.
 		return nil, nil
 	case c > 0 && from.Major == k.Version.Major:
-		return nil, fmt.Errorf("%w: the data has version %s, but the application has %s: run the newer release, or accept the loss of any added fields with %s=true", savepoint.ErrNewer, from, k.Version, kindnote.AcceptVariable)
+		return nil, fmt.Errorf("%w: the data has version %s, but the application has %s: run the newer release, or accept the loss of any added fields with %s=true",
+			savepoint.ErrNewer, from, k.Version, kindnote.AcceptVariable)
 	case c > 0:
-		return nil, fmt.Errorf("%w: the data has version %s, but the application has %s: only the newer release can read it", savepoint.ErrNewer, from, k.Version)
+		return nil, fmt.Errorf("%w: the data has version %s, but the application has %s: only the newer release can read it",
+			savepoint.ErrNewer, from, k.Version)
 	}
 	path, ok := k.Migrations.Path(k.readsAs(from), k.Version)
 	if !ok {
-		return nil, fmt.Errorf("%w: kind %q from version %s to %s: list the migrations between them in Kind.Migrations", savepoint.ErrNoMigration, k.Name, from, k.Version)
+		return nil, fmt.Errorf("%w: kind %q from version %s to %s: list the migrations between them in Kind.Migrations",
+			savepoint.ErrNoMigration, k.Name, from, k.Version)
 	}
 	return path, nil
 }
@@ -366,7 +398,8 @@ func (k *Kind) Upcasts(version uint64) bool {
 func (k *Kind) Takes(version uint64, event string) bool {
 	path, err := k.Path(savepoint.UnpackVersion(version))
 	if err != nil {
-		return errors.Is(err, savepoint.ErrNewer) // The machine was rolled back; the newer release can read its history.
+		// The machine was rolled back; the newer release can read its history.
+		return errors.Is(err, savepoint.ErrNewer)
 	}
 	last := upcast.Renamed(path, event)
 	return last == "" || k.Events[last] != nil

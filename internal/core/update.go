@@ -14,14 +14,53 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
 
+// A Tx is one run of the callback of [DB.Update], with the machines that it has locked. It must
+// have no exported field, because the root package defines its Tx by it.
+type Tx struct {
+	db     *DB
+	ctx    context.Context
+	opt    savepoint.WriteOptions
+	who    *callback.Waiter
+	known  []*Machine // machines used by earlier runs, sorted by key; they may be evicted
+	locked []*Machine
+	drafts []*Draft // for the locked machines that fn uses, in the order of the In calls
+	ended  bool     // the callback has returned
+	failed error    // the first error, which fails the Update
+	wanted *Machine // the machine that was not locked because the Update backed off; or nil
+	before *Ack     // the Ack of an earlier Update with the same Key; or nil
+	keyed  *Machine // the machine that remembers that Key
+
+	callback any // the application's function, for messages
+}
+
+// Update implements DB.Update of the root package: it runs fn as a transaction over any number of
+// machines, and waits until its writes are durable. fn may run more than once. given is the
+// application's function, which fn wraps; messages name it.
+func (db *DB) Update(
+	ctx context.Context, given any, fn func(*Tx) error, opts ...savepoint.WriteOption,
+) error {
+	_, err := WaitForWrite(ctx, func() *Ack {
+		ack, err := db.updateAcross(ctx, given, fn, opts)
+		if err != nil {
+			db.Metrics.Refuse(opAcross, err)
+			return RefusedAck(fmt.Errorf("update: %w", err))
+		}
+		return ack
+	})
+	return err
+}
+
 // updateAcross runs fn as a transaction and queues its step. Each time the transaction backs off,
 // it waits until the machine that it could not lock is free, and runs fn again.
-func (db *DB) updateAcross(ctx context.Context, given any, fn func(*Tx) error, opts []savepoint.WriteOption) (*Ack, error) {
+func (db *DB) updateAcross(
+	ctx context.Context, given any, fn func(*Tx) error, opts []savepoint.WriteOption,
+) (*Ack, error) {
 	start := time.Now()
 	o := savepoint.NewWriteOptions(opts)
 	allowed := savepoint.Conditions{NoWait: o.NoWait, Key: o.Key}
 	if o.Conditions != allowed {
-		return nil, fmt.Errorf("%w: IfSeq and MustExist apply to one machine: pass them to In", savepoint.ErrUnsupported)
+		return nil, fmt.Errorf("%w: IfSeq and MustExist apply to one machine: pass them to In",
+			savepoint.ErrUnsupported)
 	}
 	tx := &Tx{db: db, ctx: ctx, opt: *o, who: db.Callbacks.NewWaiter(), callback: given}
 	for {
@@ -29,7 +68,8 @@ func (db *DB) updateAcross(ctx context.Context, given any, fn func(*Tx) error, o
 		if tx.wanted == nil {
 			return ack, err
 		}
-		m, err := db.lockMachine(ctx, tx.wanted.Kind.At(tx.wanted.ID), callback.Call) // This may wait indefinitely, since no other lock is held.
+		// This may wait indefinitely, since no other lock is held.
+		m, err := db.lockMachine(ctx, tx.wanted.Kind.At(tx.wanted.ID), callback.Call)
 		if err != nil {
 			return nil, err
 		}
@@ -50,7 +90,9 @@ func (tx *Tx) run(start time.Time, fn func(*Tx) error) (result *Ack, failure err
 	if err := db.reserveAcross(tx.ctx, tx.opt.NoWait); err != nil {
 		return nil, err
 	}
-	db.queue.Lend() // fn may wait for a machine, and holding a queue slot during that wait would block writes to others.
+	// fn may wait for a machine, and holding a queue slot during that wait would block writes to
+	// others.
+	db.queue.Lend()
 	defer db.queue.Reclaim()
 	var ack *Ack
 	queued := false
@@ -82,7 +124,8 @@ func (tx *Tx) run(start time.Time, fn func(*Tx) error) (result *Ack, failure err
 		return tx.before, nil
 	}
 	runsAgain := tx.wanted != nil
-	if ack == nil && !runsAgain && !errors.Is(err, savepoint.ErrUnavailable) { // No step checks what fn has seen.
+	if ack == nil && !runsAgain && !errors.Is(err, savepoint.ErrUnavailable) {
+		// No step checks what fn has seen.
 		if err := db.recheckAll(tx.ctx, tx.locked); err != nil {
 			return undecidedAck(fmt.Errorf("update: %w", err)), nil
 		}
@@ -231,6 +274,19 @@ func (tx *Tx) next() *Tx {
 	return &Tx{db: tx.db, ctx: tx.ctx, opt: tx.opt, who: tx.who, known: known, callback: tx.callback}
 }
 
+// In implements Store.In: it locks a machine of db until the transaction ends, and lends it to the
+// callback. An error fails the entire Update.
+func (tx *Tx) In(db *DB, k *Kind, id string, opts []savepoint.WriteOption) (Borrowed, error) {
+	d, err := tx.machine(db, k, id, opts)
+	if err != nil {
+		if tx.failed == nil {
+			tx.failed = err
+		}
+		return Borrowed{}, err
+	}
+	return Borrowed{id: id, Ctx: tx.ctx, Draft: d, tx: tx}, nil
+}
+
 // machine locks a machine for the Tx, unless the Tx already holds it, and returns its draft.
 func (tx *Tx) machine(db *DB, k *Kind, id string, opts []savepoint.WriteOption) (*Draft, error) {
 	if tx.ended {
@@ -246,7 +302,9 @@ func (tx *Tx) machine(db *DB, k *Kind, id string, opts []savepoint.WriteOption) 
 		return nil, err
 	}
 	o := tx.opt
-	held := slices.IndexFunc(tx.drafts, func(d *Draft) bool { return d.Machine.Kind == k && d.Machine.ID == id })
+	held := slices.IndexFunc(tx.drafts, func(d *Draft) bool {
+		return d.Machine.Kind == k && d.Machine.ID == id
+	})
 	if held >= 0 {
 		o = *tx.drafts[held].Options
 	}
@@ -258,7 +316,8 @@ func (tx *Tx) machine(db *DB, k *Kind, id string, opts []savepoint.WriteOption) 
 	}
 	o.Tags = append(slices.Clip(tags), o.Tags...)
 	if o.Key != tx.opt.Key {
-		return nil, fmt.Errorf("%w: a Key applies to everything that the Update writes: pass it to DB.Update", savepoint.ErrUnsupported)
+		return nil, fmt.Errorf("%w: a Key applies to everything that the Update writes: pass it to DB.Update",
+			savepoint.ErrUnsupported)
 	}
 	if held >= 0 {
 		d := tx.drafts[held]
@@ -266,7 +325,8 @@ func (tx *Tx) machine(db *DB, k *Kind, id string, opts []savepoint.WriteOption) 
 		return d, d.Machine.checkConditions(&d.Options.Conditions)
 	}
 	if len(tx.drafts) > 0 && !db.Engine.Limits().AtomicAcross {
-		return nil, fmt.Errorf("%w: the engine cannot write to several machines atomically", engine.ErrUnsupported)
+		return nil, fmt.Errorf("%w: the engine cannot write to several machines atomically",
+			engine.ErrUnsupported)
 	}
 	m, err := tx.lock(k, id)
 	if err != nil {
@@ -313,47 +373,4 @@ func (tx *Tx) lock(k *Kind, id string) (*Machine, error) {
 	tx.who.Hold(&m.lock)
 	tx.locked = append(tx.locked, m)
 	return m, nil
-}
-
-// Update implements DB.Update of the root package.
-func (db *DB) Update(ctx context.Context, given any, fn func(*Tx) error, opts ...savepoint.WriteOption) error {
-	_, err := WaitForWrite(ctx, func() *Ack {
-		ack, err := db.updateAcross(ctx, given, fn, opts)
-		if err != nil {
-			db.Metrics.Refuse(opAcross, err)
-			return RefusedAck(fmt.Errorf("update: %w", err))
-		}
-		return ack
-	})
-	return err
-}
-
-// Tx must have no exported field, because the root package defines its Tx by it.
-type Tx struct {
-	db     *DB
-	ctx    context.Context
-	opt    savepoint.WriteOptions
-	who    *callback.Waiter
-	known  []*Machine // machines used by earlier runs, sorted by key; they may be evicted
-	locked []*Machine
-	drafts []*Draft // for the locked machines that fn uses, in the order of the In calls
-	ended  bool     // the callback has returned
-	failed error    // the first error, which fails the Update
-	wanted *Machine // the machine that was not locked because the Update backed off; or nil
-	before *Ack     // the Ack of an earlier Update with the same Key; or nil
-	keyed  *Machine // the machine that remembers that Key
-
-	callback any // the application's function, for messages
-}
-
-// In implements Store.In.
-func (tx *Tx) In(db *DB, k *Kind, id string, opts []savepoint.WriteOption) (Borrowed, error) {
-	d, err := tx.machine(db, k, id, opts)
-	if err != nil {
-		if tx.failed == nil {
-			tx.failed = err
-		}
-		return Borrowed{}, err
-	}
-	return Borrowed{id: id, Ctx: tx.ctx, Draft: d, tx: tx}, nil
 }

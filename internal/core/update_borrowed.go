@@ -9,8 +9,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// Borrowed is the part of Machine that does not depend on the state type. The rest is compiled
-// separately for each state type.
+// Borrowed is the part of the root package's Machine that does not depend on the state type: a
+// callback's access to a draft. The rest is compiled separately for each state type.
 type Borrowed struct {
 	id     string
 	Ctx    context.Context
@@ -25,6 +25,27 @@ func (d *Draft) borrow(ctx context.Context, id string, callback any) Borrowed {
 	return Borrowed{id: id, Ctx: ctx, Draft: d}
 }
 
+// Run runs the callback of a Store's Update, and then ends its access to the draft. isNil reports
+// whether the application's function, which callback wraps, is nil.
+func (b *Borrowed) Run(isNil bool, callback func() error) (err error) {
+	defer b.end()
+	if isNil {
+		return errors.New("the callback is nil")
+	}
+	defer savepoint.Guard("the callback", &err)
+	if err := callback(); err != nil {
+		return savepoint.RefusalOfCallback(b.Ctx, b.Draft.Machine.Kind.Name, b.id, err, b.failed)
+	}
+	return b.failed
+}
+
+func (b *Borrowed) end() { b.Draft = nil }
+
+// MachineID returns the machine's ID, even after the callback has returned.
+func (b *Borrowed) MachineID() string { return b.id }
+
+// Head returns the machine's head, including the draft's records, or the zero Head once the
+// callback has returned.
 func (b *Borrowed) Head() savepoint.Head {
 	if b.callbackReturned() {
 		return savepoint.Head{}
@@ -32,14 +53,41 @@ func (b *Borrowed) Head() savepoint.Head {
 	return b.Draft.PublicHead()
 }
 
+// State lends the live state to the callback. It returns a *S, or nil once the callback has
+// returned.
+func (b *Borrowed) State() any {
+	if b.callbackReturned() {
+		return nil
+	}
+	b.Draft.lendToCallback()
+	return b.Draft.valueForCallback()
+}
+
+// Append appends the events event(0) to event(n-1) in order. It stops at the first error, which
+// fails the entire Update.
+func (b *Borrowed) Append(n int, event func(i int) any) error {
+	if err := b.Usable(); err != nil {
+		return err
+	}
+	for i := range n {
+		if err := b.Draft.Append(event(i)); err != nil {
+			return b.Fail(err)
+		}
+	}
+	b.lendAgain()
+	return nil
+}
+
 // lendAgain resumes the check for direct modifications of the state after an event has changed it.
-// The callback may still hold the pointer that Machine.State returned.
+// The callback may still hold the pointer that State returned.
 func (b *Borrowed) lendAgain() {
 	if b.Draft.state.watched {
 		b.Draft.lendToCallback()
 	}
 }
 
+// With sets options for the records that are appended after it. Its tags replace all earlier tags.
+// A change to the write's conditions fails the entire Update with ErrUnsupported.
 func (b *Borrowed) With(opts []savepoint.WriteOption) error {
 	if err := b.Usable(); err != nil {
 		return err
@@ -48,12 +96,14 @@ func (b *Borrowed) With(opts []savepoint.WriteOption) error {
 	o.Tags = nil
 	o.Add(opts)
 	if o.Conditions != b.Draft.Options.Conditions {
-		return b.Fail(fmt.Errorf("%w: IfSeq, MustExist, Key and NoWait apply to the entire write: pass them to the call that starts the write, such as Store.Update, instead of to With", savepoint.ErrUnsupported))
+		return b.Fail(fmt.Errorf("%w: IfSeq, MustExist, Key and NoWait apply to the entire write: pass them to the call that starts the write, such as Store.Update, instead of to With",
+			savepoint.ErrUnsupported))
 	}
 	b.Draft.Options = &o
 	return nil
 }
 
+// Save adds a record that replaces the machine's state. An error fails the entire Update.
 func (b *Borrowed) Save(state any) error {
 	if err := b.Usable(); err != nil {
 		return err
@@ -69,6 +119,7 @@ func (b *Borrowed) Save(state any) error {
 	return nil
 }
 
+// Delete adds a record that deletes the machine. An error fails the entire Update.
 func (b *Borrowed) Delete() error {
 	if err := b.Usable(); err != nil {
 		return err
@@ -93,7 +144,7 @@ func (b *Borrowed) Usable() error {
 
 var errMachineEnded = errors.New("the Machine was used after its callback returned")
 
-// callbackReturned reports whether the callback that was given the Machine has returned.
+// callbackReturned reports whether the callback that was given b has returned.
 func (b *Borrowed) callbackReturned() bool {
 	if b.Draft == nil {
 		return true
@@ -109,63 +160,4 @@ func (b *Borrowed) Fail(err error) error {
 	}
 	b.failed = err
 	return err
-}
-
-func (b *Borrowed) end() { b.Draft = nil }
-
-// UpdateAndWait implements Store.Update. fn is a func(*Machine[S]) error.
-func (db *DB) UpdateAndWait(ctx context.Context, at Address, fn any, opts []savepoint.WriteOption) (savepoint.Head, error) {
-	return WaitForWrite(ctx, func() *Ack { return db.updateOne(ctx, at, fn, OpUpdate, opts) })
-}
-
-// GoUpdate implements Store.GoUpdate. fn is a func(*Machine[S]) error.
-func (db *DB) GoUpdate(ctx context.Context, at Address, fn any, opts []savepoint.WriteOption) *Ack {
-	return db.updateOne(ctx, at, fn, opGoUpdate, opts)
-}
-
-// updateOne queues an Update of one machine.
-func (db *DB) updateOne(ctx context.Context, at Address, fn any, op Op, opts []savepoint.WriteOption) *Ack {
-	return db.Write(ctx, at, op, savepoint.NewWriteOptions(opts), func(d *Draft) error {
-		return at.Kind.Update(fn, d.borrow(ctx, at.ID, fn))
-	})
-}
-
-// Run runs the callback of a Store's Update, and then ends its access to the draft. isNil reports
-// whether the application's function, which callback wraps, is nil.
-func (b *Borrowed) Run(isNil bool, callback func() error) (err error) {
-	defer b.end()
-	if isNil {
-		return errors.New("the callback is nil")
-	}
-	defer savepoint.Guard("the callback", &err)
-	if err := callback(); err != nil {
-		return savepoint.RefusalOfCallback(b.Ctx, b.Draft.Machine.Kind.Name, b.id, err, b.failed)
-	}
-	return b.failed
-}
-
-// MachineID implements Machine.ID.
-func (b *Borrowed) MachineID() string { return b.id }
-
-// State implements Machine.State. It returns an *S, or nil once the callback has returned.
-func (b *Borrowed) State() any {
-	if b.callbackReturned() {
-		return nil
-	}
-	b.Draft.lendToCallback()
-	return b.Draft.valueForCallback()
-}
-
-// Append implements Machine.Append, for the events event(0) to event(n-1).
-func (b *Borrowed) Append(n int, event func(i int) any) error {
-	if err := b.Usable(); err != nil {
-		return err
-	}
-	for i := range n {
-		if err := b.Draft.Append(event(i)); err != nil {
-			return b.Fail(err)
-		}
-	}
-	b.lendAgain()
-	return nil
 }

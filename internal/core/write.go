@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -16,7 +15,7 @@ import (
 )
 
 // The first half of every write runs in the caller's goroutine: lock the machine, reserve a queue
-// slot, fill a draft, queue its step, and unlock. The second half is in core_commit.go.
+// slot, fill a draft, queue its step, and unlock. The second half is in commit.go.
 //
 // No call waits for a slot while it holds a machine's lock. Only DB.Update waits for a lock while
 // it holds a slot or other locks. It lets other writes use its slot while it waits, and releases
@@ -31,8 +30,10 @@ type request struct {
 }
 
 // Write is the common path of all writes to one machine. fn fills the draft, and rejects the write
-// by returning an error. write returns once the step is queued or rejected.
-func (db *DB) Write(ctx context.Context, at Address, op Op, opt *savepoint.WriteOptions, fn func(*Draft) error) *Ack {
+// by returning an error. Write returns once the step is queued or rejected.
+func (db *DB) Write(
+	ctx context.Context, at Address, op Op, opt *savepoint.WriteOptions, fn func(*Draft) error,
+) *Ack {
 	ack, err := db.DraftAndQueue(ctx, at, op, opt, fn)
 	if err != nil {
 		db.Metrics.Refuse(op, err)
@@ -42,7 +43,9 @@ func (db *DB) Write(ctx context.Context, at Address, op Op, opt *savepoint.Write
 }
 
 // DraftAndQueue is like Write, but returns a rejection as an error, and does not count it.
-func (db *DB) DraftAndQueue(ctx context.Context, at Address, op Op, opt *savepoint.WriteOptions, fn func(*Draft) error) (result *Ack, failure error) {
+func (db *DB) DraftAndQueue(
+	ctx context.Context, at Address, op Op, opt *savepoint.WriteOptions, fn func(*Draft) error,
+) (result *Ack, failure error) {
 	r := request{at, op, opt}
 	start := time.Now()
 	m, read, err := db.acquireForWrite(ctx, r, start)
@@ -68,7 +71,8 @@ func (db *DB) DraftAndQueue(ctx context.Context, at Address, op Op, opt *savepoi
 			d.free()
 		}
 		if err := db.awaitPremises(ctx, premises); err != nil {
-			result, failure = RefusedAck(fmt.Errorf("%s %s %q: %w", r.op.phrase(), r.Kind.Name, r.ID, err)), nil
+			result = RefusedAck(fmt.Errorf("%s %s %q: %w", r.op.phrase(), r.Kind.Name, r.ID, err))
+			failure = nil
 		}
 	}()
 	err = db.Callbacks.Run(func() (err error) {
@@ -83,7 +87,8 @@ func (db *DB) DraftAndQueue(ctx context.Context, at Address, op Op, opt *savepoi
 		queued = true
 		return ack, nil
 	}
-	decided := !errors.Is(err, savepoint.ErrUnavailable) // Otherwise the call may have used up its timeout.
+	// After ErrUnavailable, the call may have used up its timeout.
+	decided := !errors.Is(err, savepoint.ErrUnavailable)
 	if decided && !m.compared {
 		if err := db.recheck(ctx, m); err != nil {
 			return undecidedAck(d.errorf(r.op.phrase(), err)), nil
@@ -103,7 +108,9 @@ func (db *DB) DraftAndQueue(ctx context.Context, at Address, op Op, opt *savepoi
 // or the zero time instead.
 func (db *DB) acquireForWrite(ctx context.Context, r request, now time.Time) (*Machine, time.Time, error) {
 	who := callback.Call
-	if r.op == OpFlush { // An internal write, which Close makes after the database is closed to other callers.
+	// A flush is an internal write, which Close makes after the database is closed to other
+	// callers.
+	if r.op == OpFlush {
 		who = callback.Library
 	} else if db.Closed.Load() {
 		return nil, now, savepoint.ErrClosed
@@ -164,7 +171,8 @@ func (db *DB) reserve(ctx context.Context) error {
 	err := db.queue.Reserve(ctx)
 	if errors.Is(err, queue.ErrFull) {
 		n, bytes := db.queue.Len()
-		return fmt.Errorf("%w: the write queue is full: %s with %d bytes %s queued", savepoint.ErrBusy, plural.Count(n, "write"), bytes, plural.Pick(n, "is", "are"))
+		return fmt.Errorf("%w: the write queue is full: %s with %d bytes %s queued",
+			savepoint.ErrBusy, plural.Count(n, "write"), bytes, plural.Pick(n, "is", "are"))
 	}
 	return queueError(err)
 }
@@ -172,14 +180,16 @@ func (db *DB) reserve(ctx context.Context) error {
 // awaitSlot waits until the queue has a free slot. Another goroutine may take it first.
 func (db *DB) awaitSlot(ctx context.Context) error {
 	start := db.Timeout.Now()
-	err := db.Timeout.limit(ctx, func(ctx context.Context) error { return db.Callbacks.Await(ctx, db.queue.Await) })
+	err := db.Timeout.limit(ctx, func(ctx context.Context) error {
+		return db.Callbacks.Await(ctx, db.queue.Await)
+	})
 	if err == nil {
 		err = db.Timeout.since(start)
 	}
 	return queueError(err)
 }
 
-// queueError converts an error from the queue to one of this package.
+// queueError converts an error from the queue to one of the library's errors.
 func queueError(err error) error {
 	switch {
 	case err == nil:
@@ -190,7 +200,7 @@ func queueError(err error) error {
 	return fmt.Errorf("wait for a queue slot: %w", err)
 }
 
-// fill calls draft.begin, and then calls fn to fill the draft. It skips fn if the write repeats an
+// fill calls Draft.begin, and then calls fn to fill the draft. It skips fn if the write repeats an
 // earlier idempotency key or a condition such as IfSeq fails.
 //
 // Append, Go and Save are exceptions, because begin needs a hash of their content. For them, fill
@@ -210,8 +220,8 @@ func (d *Draft) fill(op Op, fn func(*Draft) error) error {
 	return fn(d)
 }
 
-// refusal converts the error of a game rule into a *RefusedError for the draft's machine; see the
-// function refusal. event is the name of the rejected record. For a Save, the error has no event
+// refusal converts the error of a game rule into a *RefusedError for the draft's machine; see
+// [savepoint.Refusal]. event is the name of the rejected record. For a Save, the error has no event
 // name.
 func (d *Draft) refusal(event string, why, err error) error {
 	if event == record.Replaced {
@@ -264,7 +274,8 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 		return db.confirm(ctx, m, d.key.earlier), nil
 	}
 	if d.Empty() && m.unsaved != nil && !async {
-		if err := d.Snapshot(record.SnapshotInterval, nil); err != nil { // what the caller has seen must be durable on return
+		// What the caller has seen must be durable on return.
+		if err := d.Snapshot(record.SnapshotInterval, nil); err != nil {
 			return nil, err
 		}
 	}
@@ -340,6 +351,15 @@ func (d *Draft) publishUnsaved(ack *Ack) {
 	db.wakeViews(m)
 }
 
+// wakeViews wakes the views that watch a locked machine. It is called after a write that stays in
+// memory under SnapshotOnly, because the committer does not see such a write. When a view then
+// reads the machine, the write is stored, as it is by Load.
+func (db *DB) wakeViews(m *Machine) {
+	if m.Kind.viewed.Load() > 0 {
+		db.Notifier.Wake(m.Key)
+	}
+}
+
 // needsEngineCheck reports whether an empty draft must be written anyway, so that the engine checks
 // that the caller has seen the latest state. Unsaved writes get that check when they are stored.
 func (d *Draft) needsEngineCheck(op Op) bool {
@@ -371,7 +391,8 @@ func (d *Draft) complete(ctx context.Context, w *engine.Write) error {
 			return err
 		}
 	}
-	superseded := back && !d.Head.Deleted && k.Strategy == savepoint.SnapshotOnly // GoBack stores the state.
+	// The snapshot is superseded if GoBack stores the state.
+	superseded := back && !d.Head.Deleted && k.Strategy == savepoint.SnapshotOnly
 	reason, due := d.snapshotDue()
 	if due && !superseded && d.acceptsDueSnapshot() {
 		if err := d.Snapshot(reason, tagsFor(reason)); err != nil {
@@ -487,7 +508,8 @@ func (db *DB) Fits(w *engine.Write, size int64, before ...engine.Write) error {
 	limits := db.Engine.Limits()
 	size += int64(len(w.Head))
 	if limits.MaxStep > 0 && size > int64(limits.MaxStep) {
-		return fmt.Errorf("%w: the write has %d bytes, but the engine's limit is %d", savepoint.ErrTooLarge, size, limits.MaxStep)
+		return fmt.Errorf("%w: the write has %d bytes, but the engine's limit is %d",
+			savepoint.ErrTooLarge, size, limits.MaxStep)
 	}
 	if limits.MaxItems == 0 {
 		return nil
@@ -497,7 +519,8 @@ func (db *DB) Fits(w *engine.Write, size int64, before ...engine.Write) error {
 		items += before[i].Items()
 	}
 	if items > limits.MaxItems {
-		return fmt.Errorf("%w: the write has %d events, snapshots and heads, but the engine's limit is %d", savepoint.ErrTooLarge, items, limits.MaxItems)
+		return fmt.Errorf("%w: the write has %d events, snapshots and heads, but the engine's limit is %d",
+			savepoint.ErrTooLarge, items, limits.MaxItems)
 	}
 	return nil
 }
@@ -580,78 +603,4 @@ func (d *Draft) rollback() {
 		d.revertMutations()
 	}
 	d.Machine.snaps = d.snaps.before
-}
-
-func (db *DB) Append(ctx context.Context, at Address, ev any, op Op, opts []savepoint.WriteOption) *Ack {
-	o := savepoint.NewWriteOptions(opts)
-	return db.Write(ctx, at, op, o, func(d *Draft) error {
-		var t *EventType
-		var payload []byte
-		if o.Key != "" {
-			var err error
-			if t, err = at.Kind.TypeOf(ev); err != nil {
-				return err
-			}
-			if payload, err = d.EncodeEvent(t, ev); err != nil {
-				return err
-			}
-		}
-		if done, err := d.beginRecord(ctx, t, payload); done || err != nil {
-			return err
-		}
-		return d.Append(ev)
-	})
-}
-
-// AppendAndWait implements Store.Append.
-func (db *DB) AppendAndWait(ctx context.Context, at Address, ev any, opts []savepoint.WriteOption) (savepoint.Head, error) {
-	return WaitForWrite(ctx, func() *Ack { return db.Append(ctx, at, ev, OpAppend, opts) })
-}
-
-// WaitForWrite calls write and waits for the Ack that it returns. If the engine reports that
-// another process wrote first, it retries after a short random delay.
-func WaitForWrite(ctx context.Context, write func() *Ack) (savepoint.Head, error) {
-	for n := 1; ; n++ {
-		a := write()
-		h, err := a.Wait(ctx)
-		lostRace := err != nil && a.Resolved() && a.LostToOtherProcess()
-		if !lostRace || n >= MaxConflicts {
-			return h, err
-		}
-		if !WaitAfterConflict(ctx, n) {
-			return h, err
-		}
-	}
-}
-
-// MaxConflicts is the maximum number of attempts at a write that keeps conflicting with other
-// processes.
-const MaxConflicts = 16
-
-// WaitAfterConflict sleeps for a random time that grows with the number of conflicts, so that
-// competing processes do not retry in lockstep. It returns false if ctx is done.
-func WaitAfterConflict(ctx context.Context, conflicts int) bool {
-	most := min(time.Duration(conflicts)*200*time.Microsecond, 2*time.Millisecond)
-	select {
-	case <-time.After(rand.N(most)):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-func (db *DB) Delete(ctx context.Context, k *Kind, id string, opts []savepoint.WriteOption) (savepoint.Head, error) {
-	return WaitForWrite(ctx, func() *Ack {
-		o := savepoint.NewWriteOptions(opts)
-		return db.Write(ctx, k.At(id), opDelete, o, (*Draft).delete)
-	})
-}
-
-// wakeViews wakes the views that watch a locked machine. It is called after a write that stays in
-// memory under SnapshotOnly, because the committer does not see such a write. When a view then
-// reads the machine, the write is stored, as it is by Load.
-func (db *DB) wakeViews(m *Machine) {
-	if m.Kind.viewed.Load() > 0 {
-		db.Notifier.Wake(m.Key)
-	}
 }

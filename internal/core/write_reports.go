@@ -18,7 +18,13 @@ func (db *DB) addWriteReport(a *Ack, m *Machine, events []engine.Event) {
 	if a.hookArgs == nil {
 		a.hookArgs = new([]report.Write)
 	}
-	*a.hookArgs = append(*a.hookArgs, report.Write{Kind: m.Kind.Name, ID: m.ID, Op: a.op.String(), Seq: m.Seq, Events: eventsOf(events)})
+	*a.hookArgs = append(*a.hookArgs, report.Write{
+		Kind:   m.Kind.Name,
+		ID:     m.ID,
+		Op:     a.op.String(),
+		Seq:    m.Seq,
+		Events: eventsOf(events),
+	})
 }
 
 func eventsOf(events []engine.Event) []report.Event {
@@ -39,8 +45,8 @@ func withFirst(migration *engine.Write, events []engine.Event) []engine.Event {
 	return slices.Concat(migration.Events, events)
 }
 
-// reportResolved queues the calls of the Committed or Refused hooks for a write that has finished with
-// err.
+// reportResolved queues the calls of the Committed or Refused hooks for a write that has finished
+// with err.
 func (db *DB) reportResolved(a *Ack, err error, now time.Time) {
 	if db.Hooks == nil || a.hookArgs == nil {
 		return
@@ -60,12 +66,20 @@ func (db *DB) reportResolved(a *Ack, err error, now time.Time) {
 	}
 }
 
-// reportRefused queues the calls of the Refused hooks for a write that was rejected before it was queued.
-// m must be locked.
+// reportRefused queues the calls of the Refused hooks for a write that was rejected before it was
+// queued. m must be locked.
 func (db *DB) reportRefused(m *Machine, o Op, start time.Time, err error) {
 	if db.Hooks != nil {
 		now := time.Now()
-		db.Hooks.Refused(report.Write{Kind: m.Kind.Name, ID: m.ID, Op: o.String(), Seq: m.Seq, Took: now.Sub(start), Ended: now, Err: savepoint.Outward(err)})
+		db.Hooks.Refused(report.Write{
+			Kind:  m.Kind.Name,
+			ID:    m.ID,
+			Op:    o.String(),
+			Seq:   m.Seq,
+			Took:  now.Sub(start),
+			Ended: now,
+			Err:   savepoint.Outward(err),
+		})
 	}
 }
 
@@ -77,7 +91,12 @@ func (db *DB) reportStored(s *step) {
 	for _, w := range slices.Concat(s.first, s.writes) {
 		kind, id, _ := db.Kinds.MachineOf(w.Machine)
 		for i := range w.Snapshots {
-			db.Hooks.Snapshot(report.Snapshot{Kind: kind, ID: id, Seq: w.Snapshots[i].Seq, Bytes: len(w.Snapshots[i].Bytes)})
+			db.Hooks.Snapshot(report.Snapshot{
+				Kind:  kind,
+				ID:    id,
+				Seq:   w.Snapshots[i].Seq,
+				Bytes: len(w.Snapshots[i].Bytes),
+			})
 		}
 	}
 }

@@ -1,0 +1,105 @@
+package core
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/liap-tui/savepoint/internal/savepoint"
+)
+
+// AppendAndWait implements Store.Append: it appends an event, and waits until it is durable. It
+// retries as [WaitForWrite] does.
+func (db *DB) AppendAndWait(
+	ctx context.Context, at Address, ev any, opts []savepoint.WriteOption,
+) (savepoint.Head, error) {
+	return WaitForWrite(ctx, func() *Ack { return db.Append(ctx, at, ev, OpAppend, opts) })
+}
+
+// Append applies an event to a machine, and returns the write's Ack without waiting for it. op is
+// OpAppend if the caller is going to wait, and otherwise OpGo.
+func (db *DB) Append(ctx context.Context, at Address, ev any, op Op, opts []savepoint.WriteOption) *Ack {
+	o := savepoint.NewWriteOptions(opts)
+	return db.Write(ctx, at, op, o, func(d *Draft) error {
+		var t *EventType
+		var payload []byte
+		if o.Key != "" {
+			var err error
+			if t, err = at.Kind.TypeOf(ev); err != nil {
+				return err
+			}
+			if payload, err = d.EncodeEvent(t, ev); err != nil {
+				return err
+			}
+		}
+		if done, err := d.beginRecord(ctx, t, payload); done || err != nil {
+			return err
+		}
+		return d.Append(ev)
+	})
+}
+
+// UpdateAndWait implements Store.Update: it calls fn with one machine locked, and waits until the
+// write is durable. fn is a func(*Machine[S]) error, with the root package's Machine. It is called
+// again if another process wrote first.
+func (db *DB) UpdateAndWait(
+	ctx context.Context, at Address, fn any, opts []savepoint.WriteOption,
+) (savepoint.Head, error) {
+	return WaitForWrite(ctx, func() *Ack { return db.updateOne(ctx, at, fn, OpUpdate, opts) })
+}
+
+// GoUpdate implements Store.GoUpdate. It is like UpdateAndWait, but neither waits for the write nor
+// retries it.
+func (db *DB) GoUpdate(ctx context.Context, at Address, fn any, opts []savepoint.WriteOption) *Ack {
+	return db.updateOne(ctx, at, fn, opGoUpdate, opts)
+}
+
+// updateOne queues an Update of one machine.
+func (db *DB) updateOne(ctx context.Context, at Address, fn any, op Op, opts []savepoint.WriteOption) *Ack {
+	return db.Write(ctx, at, op, savepoint.NewWriteOptions(opts), func(d *Draft) error {
+		return at.Kind.Update(fn, d.borrow(ctx, at.ID, fn))
+	})
+}
+
+// Delete implements Store.Delete: it adds a record that deletes a machine, and waits until that
+// record is durable.
+func (db *DB) Delete(
+	ctx context.Context, k *Kind, id string, opts []savepoint.WriteOption,
+) (savepoint.Head, error) {
+	return WaitForWrite(ctx, func() *Ack {
+		o := savepoint.NewWriteOptions(opts)
+		return db.Write(ctx, k.At(id), opDelete, o, (*Draft).delete)
+	})
+}
+
+// WaitForWrite calls write and waits for the Ack that it returns. If the engine reports that
+// another process wrote first, it retries after a short random delay.
+func WaitForWrite(ctx context.Context, write func() *Ack) (savepoint.Head, error) {
+	for n := 1; ; n++ {
+		a := write()
+		h, err := a.Wait(ctx)
+		lostRace := err != nil && a.Resolved() && a.LostToOtherProcess()
+		if !lostRace || n >= MaxConflicts {
+			return h, err
+		}
+		if !WaitAfterConflict(ctx, n) {
+			return h, err
+		}
+	}
+}
+
+// MaxConflicts is the maximum number of attempts at a write that keeps conflicting with other
+// processes.
+const MaxConflicts = 16
+
+// WaitAfterConflict sleeps for a random time that grows with the number of conflicts, so that
+// competing processes do not retry in lockstep. It returns false if ctx is done.
+func WaitAfterConflict(ctx context.Context, conflicts int) bool {
+	most := min(time.Duration(conflicts)*200*time.Microsecond, 2*time.Millisecond)
+	select {
+	case <-time.After(rand.N(most)):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
