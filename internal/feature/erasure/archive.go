@@ -118,18 +118,6 @@ func redactArchive(ctx context.Context, db *core.DB, k *core.Kind, id string, fi
 	return foreign
 }
 
-// mayDropKeys reports whether the redaction clears an actor, or may repeat one that has.
-func (r *redactor) mayDropKeys() bool {
-	return len(r.actors) > 0 || slices.ContainsFunc(r.Seqs, func(seq uint64) bool {
-		was := &r.at(seq).was
-		if was.Actor != "" {
-			return false
-		}
-		// Redact does not change the reason of the library's own records.
-		return was.Reason == reasonRedacted || was.Name[0] == '_'
-	})
-}
-
 // An archivedRun is a range of records that are all in the archive.
 type archivedRun struct{ after, to uint64 }
 
@@ -173,7 +161,8 @@ func dropArchivedKeys(ctx context.Context, db *core.DB, k *core.Kind, listed *ar
 		case err != nil || !slices.ContainsFunc(base.Keys, forgotten):
 			return err
 		case stored:
-			return fmt.Errorf("%w: Archive.Put has not replaced it: call Unarchive, and delete the segment", savepoint.ErrUnsupported)
+			return fmt.Errorf("%w: Archive.Put has not replaced it: call Unarchive, and delete the segment",
+				savepoint.ErrUnsupported)
 		}
 		base.Keys = slices.DeleteFunc(base.Keys, forgotten)
 		s.Base = base.Append(nil, k.KeyOf(u.ID))
@@ -222,7 +211,8 @@ func isStale(ctx context.Context, db *core.DB, k *core.Kind, s *archive.Segment)
 			var digest string
 			digest, err = digestAt(ctx, &u, base, s.To)
 			stale = err == nil && !strings.HasPrefix(digest, s.Digest)
-			if errors.Is(err, archive.ErrNotFound) { // Later records were removed without being archived, so the digest is unknown.
+			if errors.Is(err, archive.ErrNotFound) {
+				// Later records were removed without being archived, so the digest is unknown.
 				return nil
 			}
 		}
@@ -252,7 +242,8 @@ func digestAt(ctx context.Context, u *history.Unarchiver, base *record.Snapshot,
 			return "", err
 		}
 		if base.Seq >= s.To {
-			return "", fmt.Errorf("%w: the archive segment that ends at record %d starts at %d, which is not before its end", savepoint.ErrCorrupt, s.To, base.Seq)
+			return "", fmt.Errorf("%w: the archive segment that ends at record %d starts at %d, which is not before its end",
+				savepoint.ErrCorrupt, s.To, base.Seq)
 		}
 		log = log.In(&machinelog.Copy{Records: s.Records})
 	}
@@ -268,4 +259,62 @@ func digestAt(ctx context.Context, u *history.Unarchiver, base *record.Snapshot,
 		return "", err
 	}
 	return fmt.Sprintf("%x", r.Digest()), nil
+}
+
+// unarchive brings the machine's archived records back into the log, if they are to be redacted.
+func (r *redactor) unarchive(ctx context.Context) error {
+	if r.db.Options.Archive == nil {
+		return nil
+	}
+	if _, err := r.db.AwaitDurable(ctx, r.Kind, r.ID); err != nil {
+		return err
+	}
+	_, h, err := r.db.LogOf(r.Kind, r.ID).ReadHead(ctx)
+	r.floor = h.Base
+	allInLog := r.Game == nil && r.Seqs[0] > h.Base
+	if err != nil || h.Base == 0 || allInLog {
+		return err
+	}
+	u := history.Unarchiver{DB: r.db, Kind: r.Kind, ID: r.ID, Report: &report.Compact{}}
+	if _, lists := r.db.Options.Archive.(archive.Lister); !lists && r.Game != nil {
+		// Its segments cannot be deleted, which only matters if they contain the data.
+		if affected, err := r.affectsArchive(ctx, &u); err != nil || !affected {
+			return err
+		}
+	}
+	if err := u.Run(ctx); err != nil && !errors.Is(err, savepoint.ErrNotFound) {
+		return fmt.Errorf("nothing was redacted: fetch the records up to %d from the archive: %w", h.Base, err)
+	}
+	r.floor = u.Report.Base
+	return nil
+}
+
+// affectsArchive reports whether the callback would change the archived records of a game of
+// package keep.
+func (r *redactor) affectsArchive(ctx context.Context, u *history.Unarchiver) (bool, error) {
+	_, base, err := u.Base(ctx)
+	var segments []*archive.Segment
+	var bases []*record.Snapshot
+	for err == nil && base != nil && base.Seq > 0 {
+		var s *archive.Segment
+		if s, err = u.Get(ctx, base); err != nil {
+			break
+		}
+		end := base.Seq
+		base = new(record.Snapshot)
+		if err := base.Parse(s.Base, r.Kind.KeyOf(r.ID)); err != nil || base.Seq >= end {
+			return true, nil // Unarchiving reports it.
+		}
+		segments = append(segments, s)
+		bases = append(bases, base)
+	}
+	if err != nil && !errors.Is(err, savepoint.ErrNotFound) {
+		return false, fmt.Errorf("nothing was redacted: read the archived records: %w", err)
+	}
+	for i, s := range slices.Backward(segments) {
+		if affected, err := r.affects(ctx, bases[i], s.Records); affected || err != nil {
+			return affected, err
+		}
+	}
+	return false, nil
 }

@@ -203,7 +203,8 @@ func (r *redactedReplay) adviseOnRejection(e *redactedRecord, err error) error {
 	if !r.broken || e.was.Name == record.Replaced || core.UnknownVersion(err) {
 		return err
 	}
-	return fmt.Errorf("%w: nothing was changed, because this release rejects a move that was played: %w; keep the old rule in a branch on Meta.Version, or else Purge the machine", savepoint.ErrUnsupported, err)
+	return fmt.Errorf("%w: nothing was changed, because this release rejects a move that was played: %w; keep the old rule in a branch on Meta.Version, or else Purge the machine",
+		savepoint.ErrUnsupported, err)
 }
 
 // keepOrDrop removes the snapshot of the current state, unless followSnapshot has found it needed,
@@ -295,7 +296,8 @@ func (r *redactedReplay) followNewer(e *redactedRecord) *record.Newer {
 	if err := errors.Join(err1, err2); err != nil {
 		r.listUnredactable("record", e.Seq, err)
 	} else {
-		n.State = r.carryInto("record", e.Seq, envelopeOfFullState(n.Version, n.State), r.Kind.EncodeOrNil(was), r.Kind.EncodeOrNil(now))
+		before, after = r.Kind.EncodeOrNil(was), r.Kind.EncodeOrNil(now)
+		n.State = r.carryInto("record", e.Seq, envelopeOfFullState(n.Version, n.State), before, after)
 	}
 	return &n
 }
@@ -343,9 +345,10 @@ func (r *redactedReplay) followSnapshot(s *record.Snapshot) bool {
 	return true
 }
 
-// isResult reports whether s keeps a machine from depending on a later Apply: it is the one from which
-// loads start, or holds the result of a finished machine. Once a migration has stored the state, the
-// older version's snapshots do not count, because they may have text that the callback cannot see.
+// isResult reports whether s keeps a machine from depending on a later Apply: it is the one from
+// which loads start, or holds the result of a finished machine. Once a migration has stored the
+// state, the older version's snapshots do not count, because they may have text that the callback
+// cannot see.
 func (r *redactor) isResult(s *record.Snapshot) bool {
 	k := r.Kind
 	switch {
@@ -386,9 +389,10 @@ func (r *redactedReplay) redactResult(s *record.Snapshot) bool {
 	return true
 }
 
-// withoutDerivedText returns the state in env without the text that Apply has made up in fields that
-// this version does not read. It may contain the data in any form, and no replay shows where. Text
-// that was copied from the log stays for a rollback, unless carryInto finds that it is the player's.
+// withoutDerivedText returns the state in env without the text that Apply has made up in fields
+// that this version does not read. It may contain the data in any form, and no replay shows where.
+// Text that was copied from the log stays for a rollback, unless carryInto finds that it is the
+// player's.
 func (r *redactor) withoutDerivedText(seq uint64, env record.Envelope) (state []byte, ok bool) {
 	current, err := r.inCurrentVersion(seq, env.Version, env.Payload)
 	if err != nil {
@@ -403,10 +407,17 @@ func (r *redactor) withoutDerivedText(seq uint64, env record.Envelope) (state []
 	for _, text := range copied {
 		seen = codec.AppendString(seen, text)
 	}
-	// An Event loses all dropped text that is not in Seen. It may be anyone's, so r.changes must not learn it.
+	// An Event loses all dropped text that is not in Seen. It may be anyone's, so r.changes must
+	// not learn it.
 	var own carry.Changes
-	state, err = own.ClearDropped(carry.Older{Role: carry.Event, Stored: env.Payload, Redacted: env.Payload, Seen: seen,
-		IsField: fieldNames(r.Kind, &env), Fits: fits})
+	state, err = own.ClearDropped(carry.Older{
+		Role:     carry.Event,
+		Stored:   env.Payload,
+		Redacted: env.Payload,
+		Seen:     seen,
+		IsField:  fieldNames(r.Kind, &env),
+		Fits:     fits,
+	})
 	return state, err == nil && len(own.Left()) == 0
 }
 
@@ -437,8 +448,9 @@ func (r *redactedReplay) carryInto(part string, seq uint64, env record.Envelope,
 	differsFrom := func(replayed []byte) bool { return len(compare.Encoded(k, stored, replayed)) > 0 }
 	if err == nil && differsFrom(before) && differsFrom(after) {
 		if k.Upcasts(env.Version) { // A rollback has not copied the values that it drops.
-			was, err1 := migration.RollBack(&r.redactor.Upcaster, seq, savepoint.UnpackVersion(env.Version), before)
-			now, err2 := migration.RollBack(&r.redactor.Upcaster, seq, savepoint.UnpackVersion(env.Version), after)
+			version := savepoint.UnpackVersion(env.Version)
+			was, err1 := migration.RollBack(&r.Upcaster, seq, version, before)
+			now, err2 := migration.RollBack(&r.Upcaster, seq, version, after)
 			if err1 == nil && err2 == nil && k.HasValues(was.State, stored) {
 				before, after = stored, k.EncodeOrNil(now.State)
 			}
@@ -521,7 +533,8 @@ func (r *redactedReplay) checkState(env *record.Envelope) error {
 	was, now := k.Value(r.was.State), k.Value(r.now.State)
 	if phase, err := k.PhaseOf(now); err != nil || phase != env.To {
 		if before, _ := k.PhaseOf(was); err != nil || r.broken || phase != before {
-			return errors.Join(err, fmt.Errorf("the machine would be in phase %q after this record, instead of %q", phase, env.To))
+			return errors.Join(err, fmt.Errorf("the machine would be in phase %q after this record, instead of %q",
+				phase, env.To))
 		}
 	}
 	if env.Name == record.Deleted || env.Name == record.Marked {

@@ -2,16 +2,13 @@ package erasure
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/carry"
-	"github.com/liap-tui/savepoint/internal/codec/patch"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/feature/history"
@@ -153,7 +150,15 @@ func (r *redactor) redactOlder(role carry.Role, part string, seq uint64, env rec
 	}
 	switch {
 	case merged, grafted:
-		b, err = r.clearDropped(&env, carry.Older{Role: role, Stored: stored, Redacted: b, Seen: after, Fits: fits, Place: storedPlace{part, seq}}, grafted)
+		older := carry.Older{
+			Role:     role,
+			Stored:   stored,
+			Redacted: b,
+			Seen:     after,
+			Fits:     fits,
+			Place:    storedPlace{part, seq},
+		}
+		b, err = r.clearDropped(&env, older, grafted)
 		if err != nil {
 			r.listUnredactable(part, seq, err)
 			return stored
@@ -168,7 +173,8 @@ func (r *redactor) redactOlder(role carry.Role, part string, seq uint64, env rec
 	case !k.Upcasts(env.Version):
 		return after
 	}
-	r.listUnredactable(part, seq, fmt.Errorf("the change cannot be converted to version %s", savepoint.UnpackVersion(env.Version)))
+	r.listUnredactable(part, seq, fmt.Errorf("the change cannot be converted to version %s",
+		savepoint.UnpackVersion(env.Version)))
 	return stored
 }
 
@@ -223,239 +229,4 @@ func redactReport(edited string, env *record.Envelope) (string, error) {
 	}
 	text, err := json.Marshal(&rep)
 	return string(text), err
-}
-
-// clearKeys removes the idempotency key from all records of each write whose actor was cleared,
-// because keys usually contain the player's name.
-func (r *redactor) clearKeys() {
-	for rest := r.records; len(rest) > 0; {
-		key := rest[0].was.Key
-		n := 1
-		for n < len(rest) && rest[n].was.Key == key && !isKeyedDelete(&rest[n-1].was) {
-			n++
-		}
-		write := rest[:n]
-		rest = rest[n:]
-		lostOwnerOfKey := func(e redactedRecord) bool {
-			return e.now.Actor != e.was.Actor && r.ofClearedActor(key, e.was.ActorOfKey())
-		}
-		if key == "" || !slices.ContainsFunc(write, lostOwnerOfKey) {
-			continue
-		}
-		for i := range write {
-			if e := &write[i]; e.now.Key == key {
-				e.now.Key = ""
-				r.first = min(r.first, e.Seq)
-			}
-		}
-	}
-}
-
-// isKeyedDelete reports whether env ends a Store.Delete with a key, which the next write may reuse.
-func isKeyedDelete(env *record.Envelope) bool {
-	return env.Name == record.Deleted && env.KeySum == core.DeletionSum
-}
-
-// ofClearedActor reports whether a key with the given record.ActorSum belongs to an actor that was
-// cleared. If the key was stored without an actor, its text decides.
-func (r *redactor) ofClearedActor(key string, sum uint64) bool {
-	return slices.ContainsFunc(r.actors, func(actor string) bool {
-		return sum == record.ActorSum(key, actor) || (sum == 0 && carry.Mentions(key, actor))
-	})
-}
-
-// redactKeys updates the keys that a snapshot remembers, and reports whether any has changed.
-func (r *redactor) redactKeys(s *record.Snapshot) bool {
-	var keys []record.Key
-	for _, k := range s.Keys {
-		e := r.at(k.Seq)
-		if e != nil && core.EndsWrite(&e.was) {
-			e = r.at(k.Seq - 1)
-		}
-		switch {
-		case e != nil && e.was.Key == k.Name:
-			if e.now.Key != k.Name || e.now.Actor != e.was.Actor {
-				k.Actor = e.now.ActorOfKey()
-				k.Player = e.now.PlayerOfKey()
-			}
-			k.Name = e.now.Key
-			k.Sum = e.now.KeySum
-		case r.ofClearedActor(k.Name, k.Actor):
-			continue
-		}
-		if k.Name != "" {
-			keys = append(keys, k)
-		}
-	}
-	changed := !slices.Equal(keys, s.Keys)
-	s.Keys = keys
-	return changed
-}
-
-// A ShownState is the state of a snapshot as the callback sees it.
-type ShownState struct {
-	seq uint64
-	doc string
-}
-
-// editBaseEarly runs the callback for the base and the earlier snapshots before the game is locked.
-// Applications may rely on using the database in those calls.
-func (r *redactor) editBaseEarly(ctx context.Context) (err error) {
-	if r.Game == nil {
-		return nil
-	}
-	early := redactor{db: r.db, Upcaster: r.Upcaster, Redaction: r.Redaction}
-	if _, err = r.db.AwaitDurable(ctx, r.Kind, r.ID); err == nil {
-		early.floor = r.floor
-		early.first = r.first
-		_, err = early.readHeadAndSnapshots(ctx, r.db.LogOf(r.Kind, r.ID))
-	}
-	if err != nil { // The read under the lock decides.
-		return nil
-	}
-	return early.edit()
-}
-
-// passToCallback passes a state to the callback, but a snapshot's state only once.
-func (r *redactor) passToCallback(doc []byte, meta *savepoint.Meta) (before, after []byte, err error) {
-	if meta.Name != "" {
-		return r.Game.Edit(doc, meta)
-	}
-	key := ShownState{meta.Seq, string(doc)}
-	if result, ok := r.Edited[key]; ok {
-		return result[0], result[1], nil
-	}
-	if before, after, err = r.Game.Edit(doc, meta); err == nil {
-		r.Edited[key] = [2][]byte{before, after}
-	}
-	return before, after, err
-}
-
-// editGame passes every stored state of a game of package keep to the callback, and computes the
-// patches between the results.
-func (r *redactor) editGame() error {
-	base := r.snaps[r.head.Base]
-	stored := base.State
-	version := base.Version
-	var unreadable []*record.Snapshot
-	for _, seq := range slices.Sorted(maps.Keys(r.snaps)) {
-		s := r.snaps[seq]
-		if seq > base.Seq || bytes.Equal(s.State, patch.Empty) {
-			continue
-		}
-		if _, err := r.Hops(s.Version); err != nil {
-			unreadable = append(unreadable, s)
-			continue
-		}
-		doc, changed, err := r.editState("snapshot", s.Version, s.State, &savepoint.Meta{Kind: r.Kind.Name, ID: r.ID, Seq: seq})
-		newer := s.Newer
-		if err == nil {
-			s.Newer, err = r.editNewer("snapshot", newer, savepoint.Meta{Kind: r.Kind.Name, ID: r.ID, Seq: seq})
-		}
-		if err != nil {
-			return fmt.Errorf("snapshot %d: %w", seq, err)
-		}
-		if changed || s.Newer != newer {
-			s.State = doc
-			r.amended[seq] = true
-		}
-	}
-	if r.amended[base.Seq] && !r.forked() { // Readers notice a redaction by the digest, and no record need change.
-		base.Digest = base.Digest.Next(base.State)
-	}
-	redacted := base.State
-	for i := range r.records {
-		e := &r.records[i]
-		var doc []byte
-		var err error
-		switch e.was.Name {
-		case record.Replaced:
-			stored = e.was.Payload
-			version = e.was.Version
-		case record.Changed:
-			stored, err = patch.Apply(stored, e.was.Payload)
-			version = e.was.Version
-		}
-		meta := core.MetaOf(r.Kind, r.ID, e.Seq, e.Pos, &e.now)
-		meta.Tags = slices.Clone(meta.Tags)
-		if err == nil {
-			doc, _, err = r.editState("record", version, stored, &meta)
-		}
-		if err == nil {
-			switch e.was.Name {
-			case record.Replaced:
-				e.now.Payload = doc
-				redacted = doc
-			case record.Changed:
-				e.now.Payload = patch.Diff(redacted, doc)
-				redacted = doc
-				if e.now.Payload == nil {
-					e.now.Payload = patch.Empty
-				}
-			}
-			err = r.setMeta(e, &meta)
-		}
-		if err == nil {
-			e.now.Newer, err = r.editNewer("record", e.was.Newer, core.MetaOf(r.Kind, r.ID, e.Seq, e.Pos, &e.was))
-		}
-		if err != nil {
-			return fmt.Errorf("record %d: %w", e.Seq, err)
-		}
-	}
-	for _, s := range unreadable {
-		if r.changes.FoundIn(s.State) {
-			r.listUnredactable("snapshot", s.Seq, fmt.Errorf("this release cannot read version %s; DeleteSnapshot removes it", savepoint.UnpackVersion(s.Version)))
-		}
-	}
-	return nil
-}
-
-// editNewer passes the state in n, if there is one, to the callback. It returns n if nothing changes.
-func (r *redactor) editNewer(part string, n *record.Newer, meta savepoint.Meta) (*record.Newer, error) {
-	if n == nil || !r.canEdit(n) {
-		return nil, nil
-	}
-	meta.Tags = slices.Clone(meta.Tags)
-	doc, changed, err := r.editState(part, n.Version, n.State, &meta)
-	if changed {
-		n = new(*n)
-		n.State = doc
-	}
-	return n, err
-}
-
-// editState passes a game that the given version has stored to the callback. It returns the result
-// in the form of that version.
-func (r *redactor) editState(part string, version uint64, stored []byte, meta *savepoint.Meta) (doc []byte, changed bool, err error) {
-	seq := meta.Seq
-	up, err := r.State(seq, version, stored)
-	if err != nil {
-		return nil, false, err
-	}
-	before, after, err := r.passToCallback(r.Kind.WithoutOrigin(up), meta)
-	switch {
-	case err != nil || bytes.Equal(stored, patch.Empty):
-		return stored, false, err
-	case version != r.Kind.PackedVersion:
-		doc = r.redactOlder(carry.State, part, seq, envelopeOfFullState(version, stored), before, after)
-		return doc, !bytes.Equal(doc, stored), nil
-	case bytes.Equal(before, after): // The stored game may have a field that Without lists.
-		return after, carry.Loses(stored, after), nil
-	}
-	return after, true, r.changes.LearnState(before, after)
-}
-
-// checkFit fails if an edit of its patches has left a game with something that cannot be loaded.
-func (r *redactedReplay) checkFit() error {
-	k := r.Kind
-	if k.Patched == nil || r.Game != nil {
-		return nil
-	}
-	before, after := r.states()
-	for _, m := range k.Misfits(after) {
-		if !slices.Contains(k.Misfits(before), m) {
-			return fmt.Errorf("the result does not fit the game's type: %s: clear only the fields that hold the data%s", m.Problem, k.IfTypesDiffer(m))
-		}
-	}
-	return nil
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// Each state of a game of package keep contains its labels, which often name the players. An edit of
-// the game's records does not reach them, so they are computed again.
+// Each state of a game of package keep contains its labels, which often name the players. An edit
+// of the game's records does not reach them, so they are computed again.
 
 var errLabelsNeedTypes = errors.New("in its labels, which only a running server or a binary with the game's Go types can compute again")
 

@@ -19,19 +19,21 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
-	"github.com/liap-tui/savepoint/report"
 )
 
 // A Redaction says what to change: either some records, or all states of a game of package keep.
 type Redaction struct {
-	Seqs []uint64
-	Edit func(*savepoint.AnyRecord) error
-	Game *bridge.Redaction
+	Seqs []uint64                         // the records to change
+	Edit func(*savepoint.AnyRecord) error // called for each of them
+	Game *bridge.Redaction                // set instead of Seqs and Edit, for package keep
 
-	Edited map[ShownState][2][]byte // the results of game.Edit for snapshots, kept across attempts
+	// Edited holds the results of Game.Edit for snapshots, and is kept across attempts. It must not
+	// be nil if Game is set.
+	Edited map[ShownState][2][]byte
 }
 
-// Redact implements [Store.Redact].
+// Redact implements Store.Redact: it rewrites a machine's records and the states derived from them,
+// and removes the old data from the archive and the mirrors.
 func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Redaction) error {
 	what.Seqs = slices.Compact(slices.Sorted(slices.Values(what.Seqs)))
 	proof := OwnershipProofOf(ctx, db, k, id)
@@ -70,11 +72,11 @@ func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Reda
 // reasonRedacted is the reason of an event that Redact has changed.
 const reasonRedacted = record.Redacted
 
-var errNothingToRedact = fmt.Errorf("%w: the SnapshotOnly strategy keeps no records to redact: instead, save a state without the data to be erased, and delete the snapshots before it", savepoint.ErrUnsupported)
+var errNothingToRedact = fmt.Errorf("%w: the SnapshotOnly strategy keeps no records to redact: instead, save a state without the data to be erased, and delete the snapshots before it",
+	savepoint.ErrUnsupported)
 
-// A redactor redacts one machine. It reads the log into memory, lets the caller edit it
-// (feature_erasure_edit.go), brings the library's copies in line (feature_erasure_copies.go), and
-// writes the result.
+// A redactor redacts one machine. It reads the log into memory, lets the caller edit it (edit.go),
+// brings the library's copies in line (copies.go), and writes the result.
 type redactor struct {
 	db *core.DB
 	core.Upcaster
@@ -132,14 +134,15 @@ func (r *redactor) run(ctx context.Context) error {
 	if r.Game == nil {
 		r.first = r.Seqs[0]
 	}
-	if err := db.LogOf(k, r.ID).RetryPruned(ctx, func() error { return checkRedactable(ctx, db, k, r.ID, r.first) }); err != nil {
+	check := func() error { return checkRedactable(ctx, db, k, r.ID, r.first) }
+	if err := db.LogOf(k, r.ID).RetryPruned(ctx, check); err != nil {
 		return err
 	}
 	if err := r.editBaseEarly(ctx); err != nil {
 		return err
 	}
 	ack := core.NewAck(core.OpCompact, time.Now())
-	err := db.Rewrite(ctx, k.At(r.ID), core.Rewriting{Queue: func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
+	queue := func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
 		w, err := r.buildWrite(ctx, db.LogOf(k, r.ID))
 		if err == nil {
 			err = history.FitsRestore(db, &w)
@@ -153,16 +156,18 @@ func (r *redactor) run(ctx context.Context) error {
 		m.Forget()
 		k.ChangedOutsideKeep(r.ID, !r.head.Deleted)
 		return db.PushHead(m, r.head, w, ack), nil
-	}})
-	if err != nil {
+	}
+	if err := db.Rewrite(ctx, k.At(r.ID), core.Rewriting{Queue: queue}); err != nil {
 		return err
 	}
 	db.Log.Info("records were redacted", "kind", k.Name, "id", r.ID, "from", r.first, "records", r.Seqs)
 	if r.dropsNewer {
-		db.Log.Warn("a machine was redacted after a rollback, so it may have lost the values of fields that this release lacks: check it when you deploy the newer release again", "kind", k.Name, "id", r.ID)
+		db.Log.Warn("a machine was redacted after a rollback, so it may have lost the values of fields that this release lacks: check it when you deploy the newer release again",
+			"kind", k.Name, "id", r.ID)
 	}
 	if r.Game == nil && len(r.actors) > 0 && r.snaps[r.head.Base].Removed == record.Archived {
-		db.Log.Warn("an actor was redacted, but may also appear in earlier records, which are archived: call Unarchive to find them, and redact them too", "kind", k.Name, "id", r.ID, "to", r.head.Base)
+		db.Log.Warn("an actor was redacted, but may also appear in earlier records, which are archived: call Unarchive to find them, and redact them too",
+			"kind", k.Name, "id", r.ID, "to", r.head.Base)
 	}
 	return nil
 }
@@ -244,17 +249,21 @@ func (r *redactor) readHeadAndSnapshots(ctx context.Context, log core.StoredLog)
 	case r.Game != nil:
 		r.first = h.Base + 1
 	case r.first <= h.Base:
-		return stored, fmt.Errorf("%w: record %d: the log starts after record %d; if the record is archived, set Options.Archive to that archive", savepoint.ErrCompacted, r.first, h.Base)
+		return stored, fmt.Errorf("%w: record %d: the log starts after record %d; if the record is archived, set Options.Archive to that archive",
+			savepoint.ErrCompacted, r.first, h.Base)
 	case slices.Max(r.Seqs) > stored.Seq:
-		return stored, fmt.Errorf("%w: record %d does not exist: the machine is at seq %d", savepoint.ErrNoPoint, slices.Max(r.Seqs), stored.Seq)
+		return stored, fmt.Errorf("%w: record %d does not exist: the machine is at seq %d",
+			savepoint.ErrNoPoint, slices.Max(r.Seqs), stored.Seq)
 	}
 	switch {
 	case len(h.Gaps) > 0:
-		return stored, fmt.Errorf("%w: a recovery has left gaps in the log, so it cannot be redacted: Purge the machine", savepoint.ErrUnsupported)
+		return stored, fmt.Errorf("%w: a recovery has left gaps in the log, so it cannot be redacted: Purge the machine",
+			savepoint.ErrUnsupported)
 	case base == nil:
 		return stored, core.Corrupt(r.Kind, r.ID, "snapshot", h.Base, machinelog.ErrMissing)
 	case r.Game != nil && base.Removed == record.Archived && r.db.Options.Archive == nil:
-		return stored, fmt.Errorf("%w: nothing was changed, because the records up to %d are in an archive: set Options.Archive to it, or to an empty one if it is gone", savepoint.ErrCompacted, h.Base)
+		return stored, fmt.Errorf("%w: nothing was changed, because the records up to %d are in an archive: set Options.Archive to it, or to an empty one if it is gone",
+			savepoint.ErrCompacted, h.Base)
 	}
 	r.base = new(*base)
 	return stored, new(r.Kind.Replay(r.ID)).Start(base)
@@ -271,9 +280,11 @@ func (r *redactor) readRecords(ctx context.Context, log core.StoredLog, top uint
 		env := e.KeepRecord()
 		switch v := env.Version; {
 		case v > k.PackedVersion && !knowsAllOf(k, &env):
-			return fmt.Errorf("%w: record %d was written by the newer version %s: redact with that release, or Purge the machine", savepoint.ErrUnsupported, e.Seq, savepoint.UnpackVersion(v))
+			return fmt.Errorf("%w: record %d was written by the newer version %s: redact with that release, or Purge the machine",
+				savepoint.ErrUnsupported, e.Seq, savepoint.UnpackVersion(v))
 		case k.Patched != nil && r.Game == nil && k.Upcasts(v):
-			return fmt.Errorf("%w: record %d was saved by version %s, and converting it needs the entire game: call Store.Redact of package keep", savepoint.ErrUnsupported, e.Seq, savepoint.UnpackVersion(v))
+			return fmt.Errorf("%w: record %d was saved by version %s, and converting it needs the entire game: call Store.Redact of package keep",
+				savepoint.ErrUnsupported, e.Seq, savepoint.UnpackVersion(v))
 		}
 		for rest[0].Seq < e.Seq {
 			rest = rest[1:]
@@ -283,7 +294,8 @@ func (r *redactor) readRecords(ctx context.Context, log core.StoredLog, top uint
 	})
 }
 
-// knowsAllOf reports whether the kind has the event and all fields of env, a newer version's record.
+// knowsAllOf reports whether the kind has the event and all fields of env, a newer version's
+// record.
 func knowsAllOf(k *core.Kind, env *record.Envelope) bool {
 	_, err := k.Path(savepoint.UnpackVersion(env.Version))
 	lacksFields := k.Untyped() || k.Fields.Lossy || k.Fields.Waiver.LacksFields()
@@ -309,62 +321,4 @@ func (r *redactor) furtherAdvice() (advice string) {
 		advice += "migrate the machine first, "
 	}
 	return advice
-}
-
-// unarchive brings the machine's archived records back into the log, if they are to be redacted.
-func (r *redactor) unarchive(ctx context.Context) error {
-	if r.db.Options.Archive == nil {
-		return nil
-	}
-	if _, err := r.db.AwaitDurable(ctx, r.Kind, r.ID); err != nil {
-		return err
-	}
-	_, h, err := r.db.LogOf(r.Kind, r.ID).ReadHead(ctx)
-	r.floor = h.Base
-	allInLog := r.Game == nil && r.Seqs[0] > h.Base
-	if err != nil || h.Base == 0 || allInLog {
-		return err
-	}
-	u := history.Unarchiver{DB: r.db, Kind: r.Kind, ID: r.ID, Report: &report.Compact{}}
-	if _, lists := r.db.Options.Archive.(archive.Lister); !lists && r.Game != nil {
-		// Its segments cannot be deleted, which only matters if they contain the data.
-		if affected, err := r.affectsArchive(ctx, &u); err != nil || !affected {
-			return err
-		}
-	}
-	if err := u.Run(ctx); err != nil && !errors.Is(err, savepoint.ErrNotFound) {
-		return fmt.Errorf("nothing was redacted: fetch the records up to %d from the archive: %w", h.Base, err)
-	}
-	r.floor = u.Report.Base
-	return nil
-}
-
-// affectsArchive reports whether the callback would change the archived records of a game of
-// package keep.
-func (r *redactor) affectsArchive(ctx context.Context, u *history.Unarchiver) (bool, error) {
-	_, base, err := u.Base(ctx)
-	var segments []*archive.Segment
-	var bases []*record.Snapshot
-	for err == nil && base != nil && base.Seq > 0 {
-		var s *archive.Segment
-		if s, err = u.Get(ctx, base); err != nil {
-			break
-		}
-		end := base.Seq
-		base = new(record.Snapshot)
-		if err := base.Parse(s.Base, r.Kind.KeyOf(r.ID)); err != nil || base.Seq >= end {
-			return true, nil // Unarchiving reports it.
-		}
-		segments = append(segments, s)
-		bases = append(bases, base)
-	}
-	if err != nil && !errors.Is(err, savepoint.ErrNotFound) {
-		return false, fmt.Errorf("nothing was redacted: read the archived records: %w", err)
-	}
-	for i, s := range slices.Backward(segments) {
-		if affected, err := r.affects(ctx, bases[i], s.Records); affected || err != nil {
-			return affected, err
-		}
-	}
-	return false, nil
 }

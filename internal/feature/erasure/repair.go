@@ -121,7 +121,8 @@ func (r *redactedReplay) followRepair(e *redactedRecord) error {
 		if remains {
 			r.listUnredactable("record", e.Seq, errNoPaths)
 		} else if e.Seq >= r.first && e.was.Version != r.Kind.PackedVersion && !named {
-			e.now.Payload = r.inOwnVersion("record", e.Seq, e.now, stored, stored) // It may have dropped fields.
+			// It may have dropped fields.
+			e.now.Payload = r.inOwnVersion("record", e.Seq, e.now, stored, stored)
 		}
 	case !edited:
 		r.carryAroundRepair(e, paths, stored, before, after)
@@ -138,7 +139,8 @@ func (r *redactedReplay) followRepair(e *redactedRecord) error {
 		if stored, err = r.inCurrentVersion(e.Seq, e.now.Version, e.now.Payload); err != nil {
 			return err
 		}
-		if again, _ := history.RepeatRepair(r.Kind, e.now.Assigned, stored, after); len(compare.Encoded(r.Kind, again, stored)) > 0 {
+		again, _ := history.RepeatRepair(r.Kind, e.now.Assigned, stored, after)
+		if len(compare.Encoded(r.Kind, again, stored)) > 0 {
 			e.now.Assigned = append(e.now.Assigned, "")
 		}
 	}

@@ -29,8 +29,8 @@ type storedPlace struct {
 	seq  uint64
 }
 
-// clearDropped returns d.Redacted, the payload of env, without the player's text in fields that this
-// version does not read. grafted means that carry.Changes.Into has not checked d.Redacted.
+// clearDropped returns d.Redacted, the payload of env, without the player's text in fields that
+// this version does not read. grafted means that carry.Changes.Into has not checked d.Redacted.
 func (r *redactor) clearDropped(env *record.Envelope, d carry.Older, grafted bool) (b []byte, err error) {
 	d.IsField = fieldNames(r.Kind, env)
 	d.All = r.Kind.Patched != nil && d.Role == carry.State
@@ -67,7 +67,9 @@ func fieldNames(k *core.Kind, env *record.Envelope) func(key string) bool {
 		event = ""
 	}
 	var schema strings.Builder
-	own := slices.DeleteFunc(k.Fields.Shapes(event, env.Version), func(text string) bool { return text == core.UnknownGraph })
+	own := slices.DeleteFunc(k.Fields.Shapes(event, env.Version), func(text string) bool {
+		return text == core.UnknownGraph
+	})
 	for _, s := range k.Fields.Stored { // A rollback can leave fields of other versions.
 		if s.Event == event && len(own) > 0 {
 			schema.WriteString(s.Text + " ")
@@ -140,7 +142,8 @@ func (r *redactor) listLeftovers(ctx context.Context) error {
 	}
 	affected, err := r.affects(ctx, nil, left)
 	if affected {
-		r.unredactable = append(r.unredactable, fmt.Sprintf("records %d to %d (from before the switch to SnapshotOnly; Compact without an archive removes them)", left[0].Seq, left[len(left)-1].Seq))
+		r.unredactable = append(r.unredactable, fmt.Sprintf("records %d to %d (from before the switch to SnapshotOnly; Compact without an archive removes them)",
+			left[0].Seq, left[len(left)-1].Seq))
 	}
 	return err
 }
@@ -172,7 +175,8 @@ func (r *redactor) affects(ctx context.Context, base *record.Snapshot, records [
 		}
 	}
 	log := r.db.LogOf(r.Kind, r.ID)
-	_, err = log.In(&machinelog.Copy{Records: records}).Walk(ctx, machinelog.Records(0, engine.All), func(e *machinelog.Entry) (err error) {
+	copied := log.In(&machinelog.Copy{Records: records})
+	_, err = copied.Walk(ctx, machinelog.Records(0, engine.All), func(e *machinelog.Entry) (err error) {
 		if e.Err != nil {
 			return log.Lost(e)
 		}

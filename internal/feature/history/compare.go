@@ -8,17 +8,19 @@ import (
 	"github.com/liap-tui/savepoint/internal/core/compare"
 )
 
-// These comparisons ignore the differences between a replay and a stored state that no rule has caused.
+// These comparisons ignore the differences between a replay and a stored state that no rule has
+// caused.
 
-// sameWithout reports whether a and b, each a *State[S], are equal once blank has cleared some values.
+// sameWithout reports whether a and b, each a *State[S], are equal once blank has cleared some
+// values.
 func sameWithout(k *core.Kind, blank func([]byte) ([]byte, error), a, b any) bool {
 	x, errX := blank(k.EncodeOrNil(a))
 	y, errY := blank(k.EncodeOrNil(b))
 	return errX == nil && errY == nil && len(compare.Documents(x, y)) == 0
 }
 
-// sameInStoredFields reports whether replayed equals decoded, the state in payload, except in fields
-// that payload lacks. Both are a *State[S].
+// sameInStoredFields reports whether replayed equals decoded, the state in payload, except in
+// fields that payload lacks. Both are a *State[S].
 func sameInStoredFields(k *core.Kind, payload []byte, decoded, replayed any) bool {
 	stored, errStored := codec.Document(payload)
 	full, errFull := codec.Document(k.EncodeOrNil(decoded))

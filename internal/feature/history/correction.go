@@ -17,6 +17,8 @@ import (
 // base. Store.Rebuild uses it after a bug in Apply has been fixed. It ignores the states that the
 // earlier code computed and stored: snapshots, and the full states in the records of undos,
 // recoveries, migrations, rebuilds and the command set.
+//
+// Set Kind and ID, and then call [Correction.ReadLog] and [Correction.ReplayTo].
 type Correction struct {
 	Kind *core.Kind
 	ID   string
@@ -32,7 +34,7 @@ type Correction struct {
 	// States holds, by seq, the encoded states that are needed later, such as the state to which an
 	// undo returns. An entry is nil until the replay reaches its seq.
 	States map[uint64][]byte
-	// handed holds, for the entries of states that are the newer state in a rollback's record, the
+	// handed holds, for the entries of States that are the newer state in a rollback's record, the
 	// state that the older release was given instead.
 	handed map[uint64]handedState
 
@@ -40,7 +42,7 @@ type Correction struct {
 	version  uint64 // of the last record that was replayed
 	deleted  bool   // by that record; a rollback keeps no newer state of a deleted machine
 	lacking  uint32 // the shape of the latest release that has stored a loss of fields
-	Replayed int
+	Replayed int    // the number of records
 	// omitted holds the states before the rollbacks that were just replayed, if their records lack
 	// the newer state, as they do after an export and an import.
 	omitted []any
@@ -50,7 +52,7 @@ type Correction struct {
 	// the record of a Rebuild, which has replaced the wrong state.
 	Stale bool
 	// Uncorrected lists the repairs on which the replay's state depends, and that may have kept a
-	// mistake. uncorrectedAt holds that list for the entries of states.
+	// mistake. uncorrectedAt holds that list for the entries of States.
 	Uncorrected   []UncorrectedRepair
 	uncorrectedAt map[uint64][]UncorrectedRepair
 	repairs       []replayedRepair // oldest first
@@ -59,7 +61,7 @@ type Correction struct {
 	trusted *core.Outcomes
 }
 
-// A handedState is an OlderBranch whose state is encoded.
+// A handedState is a core.OlderBranch whose state is encoded.
 type handedState struct {
 	enc   []byte
 	newer uint64
@@ -89,7 +91,8 @@ func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.
 	}
 	// A compaction may have removed the records from which the Rebuild computed this state.
 	if c.States[s.Seq] == nil || (c.Head.Base > 0 && c.Stale) {
-		return fmt.Errorf("%w: the state after record %d predates the Rebuild in record %d, so it may contain mistakes that Store.Rebuild corrected, and the records needed to recompute it have been removed%s", savepoint.ErrCompacted, s.Seq, rebuilt, UnarchiveAdvice(ctx, log, c.Head.Base))
+		return fmt.Errorf("%w: the state after record %d predates the Rebuild in record %d, so it may contain mistakes that Store.Rebuild corrected, and the records needed to recompute it have been removed%s",
+			savepoint.ErrCompacted, s.Seq, rebuilt, UnarchiveAdvice(ctx, log, c.Head.Base))
 	}
 	st, err := k.Decode(c.States[s.Seq])
 	if err == nil {
@@ -106,7 +109,8 @@ func CorrectIfPossible(ctx context.Context, db *core.DB, k *core.Kind, id string
 	if !core.IsUnreadable(err) && !errors.Is(err, savepoint.ErrCompacted) {
 		return err
 	}
-	db.Log.Warn("an earlier state of a machine cannot be recomputed from the log, so it is used as it was stored: it may still contain mistakes that a later Store.Rebuild corrected", "kind", k.Name, "id", id, "seq", s.Seq, "error", err)
+	db.Log.Warn("an earlier state of a machine cannot be recomputed from the log, so it is used as it was stored: it may still contain mistakes that a later Store.Rebuild corrected",
+		"kind", k.Name, "id", id, "seq", s.Seq, "error", err)
 	return nil
 }
 
@@ -228,7 +232,8 @@ func (c *Correction) next(ctx context.Context, e *machinelog.Entry) error {
 		}
 		return c.Replay.Pass(e)
 	default:
-		if c.deleted && env.Name == record.Replaced && env.Reason != record.Migrated { // A new game has taken the ID.
+		if c.deleted && env.Name == record.Replaced && env.Reason != record.Migrated {
+			// A new game has taken the ID.
 			c.Uncorrected, c.repairs = nil, nil
 		}
 		return c.Replay.Next(e)
@@ -246,7 +251,8 @@ func (c *Correction) dropLacked(e *record.Envelope) (err error) {
 	return err
 }
 
-// nextRollback applies the record of a rollback that holds a newer state, and recomputes that state.
+// nextRollback applies the record of a rollback that holds a newer state, and recomputes that
+// state.
 func (c *Correction) nextRollback(e *machinelog.Entry) error {
 	n := e.Record.Newer
 	c.Replay.ContinueAs(n.Version)
@@ -259,7 +265,7 @@ func (c *Correction) nextRollback(e *machinelog.Entry) error {
 	return err
 }
 
-// compare sets c.stale if a stored state differs from the replay's current state.
+// compare sets c.Stale if a stored state differs from the replay's current state.
 func (c *Correction) compare(seq, version uint64, state []byte) {
 	c.Stale = c.Stale || c.differs(cmp.Or(c.Replay.Converted, c.Replay.State), seq, version, state)
 }
@@ -275,7 +281,7 @@ func (c *Correction) differs(st any, seq, version uint64, state []byte) bool {
 	return a != nil && b != nil && len(compare.Encoded(c.Kind, a, b)) > 0
 }
 
-// keep stores the replay's current state, the state after record seq, in c.states if there is an
+// keep stores the replay's current state, the state after record seq, in c.States if there is an
 // entry for seq.
 func (c *Correction) keep(seq uint64) error {
 	if _, needed := c.States[seq]; !needed {

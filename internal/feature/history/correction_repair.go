@@ -61,7 +61,8 @@ func (c *Correction) nextRepair(e *machinelog.Entry) error {
 	case len(env.Assigned) == 0:
 		why = errors.New("it does not list the paths that were assigned")
 	case why == nil && k.Upcasts(env.Version):
-		why = fmt.Errorf("its paths belong to version %s, and a migration may have given the values other places", savepoint.UnpackVersion(env.Version))
+		why = fmt.Errorf("its paths belong to version %s, and a migration may have given the values other places",
+			savepoint.UnpackVersion(env.Version))
 	case why == nil:
 		corrected, why = k.Decode(state)
 		if why == nil {

@@ -10,7 +10,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-func Fork(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, newID string, opts []savepoint.WriteOption) (h savepoint.Head, err error) {
+// Fork implements Store.Fork: it creates the machine newID from the state of machine id at p, and
+// waits until the new machine is durable.
+func Fork(
+	ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, newID string,
+	opts []savepoint.WriteOption,
+) (h savepoint.Head, err error) {
 	defer func() {
 		if err != nil {
 			h, err = savepoint.Head{}, savepoint.Outwardf("fork %s %.60q at %s: %w", k.Name, id, p, err)
@@ -32,7 +37,8 @@ func Fork(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, ne
 	if err := CorrectIfPossible(ctx, db, k, id, r); err != nil {
 		return savepoint.Head{}, err
 	}
-	if r.Head.Phase, err = db.PhaseOfRebuilt(k, id, &r.State); err != nil { // The stored phase may be another version's.
+	if r.Head.Phase, err = db.PhaseOfRebuilt(k, id, &r.State); err != nil {
+		// The stored phase may be another version's.
 		return savepoint.Head{}, err
 	}
 	saved, err := savedRevision(ctx, db, k, id, r.Seq)
@@ -48,7 +54,9 @@ func Fork(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, ne
 		if o.Cause == "" {
 			o.Cause = fmt.Sprintf("fork of %s %q at %d", k.Name, id, r.Seq)
 		}
-		return db.Write(ctx, k.At(newID), core.OpFork, &o, func(d *core.Draft) error { return startFork(ctx, d, id, r, saved, origins.With(id)) })
+		return db.Write(ctx, k.At(newID), core.OpFork, &o, func(d *core.Draft) error {
+			return startFork(ctx, d, id, r, saved, origins.With(id))
+		})
 	})
 }
 
@@ -63,9 +71,18 @@ func startFork(ctx context.Context, d *core.Draft, id string, r *core.RebuiltSta
 	if err != nil {
 		return err
 	}
-	base := record.Head{Phase: r.Head.Phase, Version: m.Kind.PackedVersion, Created: d.Now, Updated: d.Now, Base: r.Seq, Origins: origins,
-		Revision: r.Head.Revision, RevisionName: r.Head.RevisionName}
-	if resumed.Postponed != 0 { // RevertTo can return to the base, so the base must keep the timer's postponement.
+	base := record.Head{
+		Phase:        r.Head.Phase,
+		Version:      m.Kind.PackedVersion,
+		Created:      d.Now,
+		Updated:      d.Now,
+		Base:         r.Seq,
+		Origins:      origins,
+		Revision:     r.Head.Revision,
+		RevisionName: r.Head.RevisionName,
+	}
+	if resumed.Postponed != 0 {
+		// RevertTo can return to the base, so the base must keep the timer's postponement.
 		base.Timing = record.Timing{Resumed: d.Now, Postponed: resumed.Postponed}
 	}
 	d.StartLogAt(base)

@@ -10,7 +10,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// LivesFrom implements [bridge.Results.Lives].
+// LivesFrom implements [bridge.Results.Lives]: it returns the lives of a machine, starting with the
+// one that record from belongs to.
 func LivesFrom(ctx context.Context, db *core.DB, k *core.Kind, id string, from uint64) (lives bridge.Lives, err error) {
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
 		return lives, err
@@ -101,15 +102,4 @@ func mayHaveOtherPhase(k *core.Kind, r *record.Envelope) bool {
 	newer := savepoint.UnpackVersion(r.Version).Major > k.Version.Major
 	converted := r.Reason == record.Migrated // A rollback stores the phase of the newer version.
 	return newer || converted || k.Upcasts(r.Version)
-}
-
-// SnapshotState implements [bridge.Results.SnapshotState].
-func SnapshotState(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64) (any, error) {
-	r, err := Reach(ctx, db, k, id, AtSnapshot(seq))
-	if err != nil {
-		return nil, err
-	}
-	h := core.PublicHead(k, id, r.Seq, &r.Head)
-	k.SetHead(r.State, &h)
-	return r.State, nil
 }

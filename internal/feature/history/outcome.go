@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// Outcome implements DB.Outcome of the root package.
+// Outcome implements DB.Outcome: it reports whether the write that token identifies was stored.
 func Outcome(ctx context.Context, db *core.DB, token string) (stored bool, err error) {
 	if db.Closed.Load() {
 		return false, savepoint.ErrClosed
@@ -21,7 +21,8 @@ func Outcome(ctx context.Context, db *core.DB, token string) (stored bool, err e
 	}
 	kindName, id, _ := db.Kinds.MachineOf(key)
 	if k := db.Kinds.Find(kindName); k != nil { // the write may be queued
-		if _, err := db.AwaitDurable(ctx, k, id); ctx.Err() != nil || errors.Is(err, savepoint.ErrNested) || db.Timeout.Caused(err) {
+		_, err := db.AwaitDurable(ctx, k, id)
+		if ctx.Err() != nil || errors.Is(err, savepoint.ErrNested) || db.Timeout.Caused(err) {
 			return false, savepoint.Outwardf("outcome: %w", err)
 		}
 	}
@@ -37,7 +38,8 @@ func Outcome(ctx context.Context, db *core.DB, token string) (stored bool, err e
 	case head.Seq == seq:
 		var h record.Head
 		if err := h.Parse(head.Bytes, key); err != nil {
-			return false, savepoint.Outwardf("outcome: %w", core.Corrupt(core.KindNamed(kindName), id, "head", seq, err))
+			return false, savepoint.Outwardf("outcome: %w",
+				core.Corrupt(core.KindNamed(kindName), id, "head", seq, err))
 		}
 		return h.Digest == digest, nil
 	}
@@ -47,7 +49,8 @@ func Outcome(ctx context.Context, db *core.DB, token string) (stored bool, err e
 	}
 	var h record.Head
 	if h.Parse(head.Bytes, key) == nil && seq < h.Base {
-		return false, savepoint.Outwardf("outcome: record %d of %s %q: %w", seq, kindName, id, Compacted(ctx, db.LogOf(kinds[0], id), h.Base))
+		return false, savepoint.Outwardf("outcome: record %d of %s %q: %w",
+			seq, kindName, id, Compacted(ctx, db.LogOf(kinds[0], id), h.Base))
 	}
 	r, _, _, err := db.Rebuild(ctx, kinds[0], id, seq, 0)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 // A past state is usually computed by a replay, and so by today's rules. It is refused if anything
 // stored shows that the players saw another one.
 
-// reachPlayed is like reach, but returns ErrOtherRules for a state that is not what was played.
+// reachPlayed is like [Reach], but returns ErrOtherRules for a state that is not what was played.
 func reachPlayed(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point) (s *core.RebuiltState, err error) {
 	err = core.RetryRewritten(ctx, func() error {
 		if s, err = Reach(ctx, db, k, id, p); err != nil {
@@ -89,8 +89,8 @@ func LogUnconfirmed(ctx context.Context, db *core.DB, k *core.Kind, id string, s
 	}
 }
 
-// A PlayedSpan is the result of CheckPlayed. It holds for the records from the one in question up to
-// the next stored state.
+// A PlayedSpan is the result of CheckPlayed. It holds for the records from the one in question up
+// to the next stored state.
 type PlayedSpan struct {
 	Until     uint64           // the last record
 	end       *record.Snapshot // the state after that record, or nil
@@ -98,9 +98,9 @@ type PlayedSpan struct {
 	confirmed bool             // something stored at or after the record in question has matched
 }
 
-// CheckPlayed returns ErrOtherRules if a replay up to record seq does not give what the players saw.
-// It replays from the snapshot before seq to the next one, and compares the result with each stored
-// state and digest on the way. seen is the version of the log that the caller has read.
+// CheckPlayed returns ErrOtherRules if a replay up to record seq does not give what the players
+// saw. It replays from the snapshot before seq to the next one, and compares the result with each
+// stored state and digest on the way. seen is the version of the log that the caller has read.
 func CheckPlayed(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64, seen core.LogVersion) (PlayedSpan, error) {
 	c := playedCheck{log: db.LogOf(k, id), seq: seq, PlayedSpan: PlayedSpan{Until: seq}}
 	err := c.run(ctx, seen)
@@ -121,11 +121,13 @@ type playedCheck struct {
 	head record.Head
 
 	from   *record.Snapshot
-	before record.StateSum // of the state at until, if a nondeterministic event follows
+	before record.StateSum // of the state at Until, if a nondeterministic event follows
 
-	replay   core.Replay
-	sources  map[uint64][]byte // by seq, the states from which later records were made
-	redacted bool              // a record was redacted, and savepoint 0.4.0 and earlier left its text in such states
+	replay  core.Replay
+	sources map[uint64][]byte // by seq, the states from which later records were made
+	// redacted reports that a record was redacted. savepoint 0.4.0 and earlier left its text in
+	// such states.
+	redacted bool
 }
 
 func (c *playedCheck) run(ctx context.Context, seen core.LogVersion) error {
@@ -266,7 +268,8 @@ func (c *playedCheck) compareRecord(ctx context.Context, e *machinelog.Entry) {
 		}
 		switch {
 		case err != nil || (paused > 0 && k.Resume == nil):
-		case !k.ReadsShape(env.State.Shape) && sameInStoredFields(k, env.Payload, r.State, st): // See copiesFewerFields.
+		case !k.ReadsShape(env.State.Shape) && sameInStoredFields(k, env.Payload, r.State, st):
+			// See copiesFewerFields in package imports.
 			c.note(source, core.SumEqual)
 		default:
 			c.compareStates(source, st, r.State, env.State.Shape)
@@ -329,7 +332,8 @@ func (c *playedCheck) refuse(ctx context.Context) error {
 		c.PlayedSpan = PlayedSpan{Until: last, confirmed: true}
 		return nil
 	}
-	err = fmt.Errorf("%w: this release does not replay records %d to %d as they were played; %s", core.ErrOtherRules, c.from.Seq+1, c.Until, errs.KeepOldRule)
+	err = fmt.Errorf("%w: this release does not replay records %d to %d as they were played; %s",
+		core.ErrOtherRules, c.from.Seq+1, c.Until, errs.KeepOldRule)
 	if later.HandsBack() {
 		return byNewerRules{err}
 	}
@@ -359,12 +363,14 @@ func isEvent(e *record.Envelope) bool {
 
 // HasAfter reports whether a record after seq matches.
 func HasAfter(ctx context.Context, l core.StoredLog, seq uint64, matches func(*record.Envelope) bool) (bool, error) {
-	later, err := l.Last(ctx, machinelog.Records(seq, engine.All), func(e *machinelog.Entry) bool { return matches(e.Record) })
+	later, err := l.Last(ctx, machinelog.Records(seq, engine.All), func(e *machinelog.Entry) bool {
+		return matches(e.Record)
+	})
 	return later > 0, err
 }
 
-// CopiedFrom returns the seq of the state from which the library has made the one in record seq, and
-// the argument of Kind.Resume. ok is false unless there is one.
+// CopiedFrom returns the seq of the state from which the library has made the one in record seq,
+// and the argument of Kind.Resume. ok is false unless there is one.
 func CopiedFrom(seq uint64, env *record.Envelope) (source uint64, paused time.Duration, ok bool) {
 	switch {
 	case env.Name != record.Replaced:

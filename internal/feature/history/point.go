@@ -2,23 +2,28 @@ package history
 
 import (
 	"fmt"
+	"strconv"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // A Point identifies a point in a machine's history. The zero Point is Latest.
 type Point struct {
 	What PointKind
-	Seq  uint64
-	At   time.Time
-	Name string
+	Seq  uint64    // for PointSeq and PointSnapshot; for PointRevision, the revision's number
+	At   time.Time // for PointTime
+	Name string    // for PointRevisionName
 
 	// Recovering is set for the target of a recovery. Such a point may be among the records that an
 	// earlier recovery discarded, and may reverse an earlier recovery.
 	Recovering bool
 }
 
+// A PointKind specifies how a Point identifies its record.
 type PointKind uint8
 
+// The kinds of points. The root package documents each on its constructor, such as AtSeq.
 const (
 	PointLatest PointKind = iota
 	PointSeq
@@ -31,21 +36,20 @@ const (
 	PointRevisionName
 )
 
+// Latest returns the point after the latest record.
 func Latest() Point { return Point{} }
 
+// AtSeq returns the point right after record seq.
 func AtSeq(seq uint64) Point { return Point{What: PointSeq, Seq: seq} }
 
+// AtTime returns the point after the latest record whose time is not later than t.
 func AtTime(t time.Time) Point { return Point{What: PointTime, At: t} }
 
-func AtSnapshot(seq uint64) Point { return Point{What: PointSnapshot, Seq: seq} }
-
+// BeforeError returns the point before the record that an error mark names, or else before the
+// first record that prevents the latest state from being rebuilt.
 func BeforeError() Point { return Point{What: PointBeforeError} }
 
-func BeforeLast() Point { return Point{What: PointBeforeLast} }
-
-func BeforeUndo() Point { return Point{What: PointBeforeUndo} }
-
-// String implements Point.String of the root package.
+// String describes the point for use in messages.
 func (p Point) String() string {
 	switch p.What {
 	case PointSeq:
@@ -66,4 +70,42 @@ func (p Point) String() string {
 		return fmt.Sprintf("revision %q", p.Name)
 	}
 	return "latest"
+}
+
+// StoredText returns the point as a recovery report stores it. Unlike the result of String, it is
+// part of the file format.
+func (p Point) StoredText() string {
+	switch p.What {
+	case PointSeq:
+		return fmt.Sprintf(record.PointSeq, p.Seq)
+	case PointTime:
+		return fmt.Sprintf(record.PointTime, p.At.UTC().Format(time.RFC3339Nano))
+	case PointSnapshot:
+		return fmt.Sprintf(record.PointSnapshot, p.Seq)
+	case PointBeforeError:
+		return record.PointBeforeError
+	case PointBeforeLast:
+		return record.PointBeforeLast
+	case PointBeforeUndo:
+		return record.PointBeforeUndo
+	case PointRevision:
+		return fmt.Sprintf(record.PointRevision, p.Seq)
+	case PointRevisionName:
+		return fmt.Sprintf(record.PointRevisionName, p.Name)
+	}
+	return record.PointLatest
+}
+
+// isRevision reports whether the point refers to the revision with the given number and name.
+// Number 0 means no revision.
+func (p Point) isRevision(number uint64, name string) bool {
+	switch {
+	case number == 0:
+		return false
+	case p.What == PointRevision:
+		return number == p.Seq
+	case name == "":
+		return strconv.FormatUint(number, 10) == p.Name
+	}
+	return name == p.Name
 }

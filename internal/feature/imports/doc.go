@@ -1,2 +1,5 @@
-// Package imports adds the records of another database or application.
+// Package imports adds records and snapshots that another database or application has written.
+//
+// [Put] is the only entry point, and imports one of them at a time. An export may have been played
+// under other rules than this release has; rules.go handles that case.
 package imports

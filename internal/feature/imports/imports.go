@@ -8,8 +8,6 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/codec/edit"
-	"github.com/liap-tui/savepoint/internal/codec/patch"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -24,7 +22,8 @@ func Put(ctx context.Context, db *core.DB, kind, id string, r *bridge.Record) (*
 	}
 	k := kinds[0]
 	core.Attached[firstImport](db).Do(func() { db.Projections.RecordImport(ctx) })
-	seed, computed := r.Seed, r.Unknown == nil
+	seed := r.Seed
+	computed := r.Unknown == nil
 	ack, err := putOnce(ctx, db, k, id, r)
 	if err != nil && computed && isRejectedMove(r.Unknown) { // Now it is stored without being applied.
 		r.Seed = seed
@@ -33,9 +32,10 @@ func Put(ctx context.Context, db *core.DB, kind, id string, r *bridge.Record) (*
 	return ack, err
 }
 
-// firstImport is attached to a database, and records the first import since Open.
+// firstImport records the first import into a database since Open; see [core.Attached].
 type firstImport struct{ sync.Once }
 
+// putOnce is one attempt of Put.
 func putOnce(ctx context.Context, db *core.DB, k *core.Kind, id string, r *bridge.Record) (*core.Ack, error) {
 	ack, err := db.DraftAndQueue(ctx, k.At(id), core.OpAppend, savepoint.DefaultWriteOptions, func(d *core.Draft) error {
 		fill := func() error { return importer{d, r}.fill(ctx) }
@@ -45,7 +45,8 @@ func putOnce(ctx context.Context, db *core.DB, k *core.Kind, id string, r *bridg
 		return d.ChangeIfFits(fill)
 	})
 	if err != nil && (r.Snapshot != nil || r.First != nil) {
-		err = errors.Join(err, db.ForgetLive(ctx, k, id)) // A rollback of the draft does not restore the machine's initial state.
+		// A rollback of the draft does not restore the machine's initial state.
+		err = errors.Join(err, db.ForgetLive(ctx, k, id))
 	}
 	return ack, err
 }
@@ -56,6 +57,7 @@ type importer struct {
 	r *bridge.Record
 }
 
+// fill adds the record or snapshot to the draft.
 func (d importer) fill(ctx context.Context) error {
 	m := d.Machine
 	k := m.Kind
@@ -65,8 +67,15 @@ func (d importer) fill(ctx context.Context) error {
 	}
 	d.Backdate(r.Time)
 	d.SetKeySum(r.KeySum)
-	d.SetOptions(&savepoint.WriteOptions{Conditions: savepoint.Conditions{Key: r.Key}, Actor: r.Actor, Cause: r.Cause, Correlation: r.Correlation, Tags: r.Tags,
-		Origin: savepoint.Origin(r.Origin), Because: r.Because})
+	d.SetOptions(&savepoint.WriteOptions{
+		Conditions:  savepoint.Conditions{Key: r.Key},
+		Actor:       r.Actor,
+		Cause:       r.Cause,
+		Correlation: r.Correlation,
+		Tags:        r.Tags,
+		Origin:      savepoint.Origin(r.Origin),
+		Because:     r.Because,
+	})
 	switch {
 	case r.Snapshot != nil && r.Seq == r.After:
 		return d.importSnapshot(ctx, r.Snapshot)
@@ -109,7 +118,8 @@ func (d importer) fill(ctx context.Context) error {
 		env.From = cmp.Or(r.From, env.From)
 	}
 	if r.From != "" && r.From != env.From {
-		return fmt.Errorf("record %d starts in phase %q, but the machine is in %q: correct the phase or omit it", d.Seq+1, r.From, env.From)
+		return fmt.Errorf("record %d starts in phase %q, but the machine is in %q: correct the phase or omit it",
+			d.Seq+1, r.From, env.From)
 	}
 	if err := d.dropComputedSnapshots(ctx, version); err != nil {
 		return err
@@ -118,7 +128,8 @@ func (d importer) fill(ctx context.Context) error {
 		return err
 	}
 	if r.To != "" && r.To != d.Head.Phase && r.To != env.To {
-		return d.reject(d.Seq, fmt.Errorf("record %d should end in phase %q, but applying it results in %q: correct the phase or omit it", d.Seq, r.To, d.Head.Phase))
+		return d.reject(d.Seq, fmt.Errorf("record %d should end in phase %q, but applying it results in %q: correct the phase or omit it",
+			d.Seq, r.To, d.Head.Phase))
 	}
 	if !d.verbatim(version) || d.HasSnapshot() {
 		return nil
@@ -129,7 +140,8 @@ func (d importer) fill(ctx context.Context) error {
 	case r.Name == record.Replaced:
 		d.StateSnapshot(version, env.Payload, record.SnapshotEveryWrite, nil)
 	case !d.CanSnapshot():
-		return fmt.Errorf("%w: a kind with the SnapshotOnly strategy cannot store an event of version %s: convert it to version %s", savepoint.ErrUnsupported, savepoint.UnpackVersion(version), k.Version)
+		return fmt.Errorf("%w: a kind with the SnapshotOnly strategy cannot store an event of version %s: convert it to version %s",
+			savepoint.ErrUnsupported, savepoint.UnpackVersion(version), k.Version)
 	}
 	return nil
 }
@@ -143,8 +155,8 @@ func (d importer) verbatim(version uint64) bool {
 	return k.Upcasts(version) || historyOfOtherVersion || d.detached()
 }
 
-// detached reports whether the record or snapshot follows missing records or a rejected move, and so
-// cannot be derived from the state in memory.
+// detached reports whether the record or snapshot follows missing records or a rejected move, and
+// so cannot be derived from the state in memory.
 func (d importer) detached() bool {
 	return (d.r.AfterGap || isRejectedMove(d.r.Unknown)) && d.r.Name != record.Replaced
 }
@@ -153,7 +165,8 @@ var errNoStateAfterGap = errors.New("the machine cannot be replayed: some of its
 
 func (d importer) importRecord(env *record.Envelope) error {
 	k, r := d.Machine.Kind, d.r
-	thirdVersion := env.Version != k.PackedVersion && env.Version != d.Head.Version // neither the kind's nor the machine's
+	// neither the kind's nor the machine's
+	thirdVersion := env.Version != k.PackedVersion && env.Version != d.Head.Version
 	switch {
 	case r.Name == record.Replaced:
 		return d.importState(env)
@@ -163,10 +176,12 @@ func (d importer) importRecord(env *record.Envelope) error {
 		return r.Unknown
 	case r.Name == record.Deleted, r.Name == record.Marked:
 		return d.add(env)
-	case d.verbatim(env.Version), k.Untyped() && d.r.History && k.Upcasts(d.Head.Version): // A minor version may have no migration.
+	case d.verbatim(env.Version), k.Untyped() && d.r.History && k.Upcasts(d.Head.Version):
+		// A minor version may have no migration.
 		return d.importOther(env)
 	case d.Seq > 0 && (k.Upcasts(d.Head.Version) || thirdVersion):
-		return fmt.Errorf("%w: the machine is at version %s: migrate it to the kind's current version before importing this event", savepoint.ErrConflict, savepoint.UnpackVersion(d.Head.Version))
+		return fmt.Errorf("%w: the machine is at version %s: migrate it to the kind's current version before importing this event",
+			savepoint.ErrConflict, savepoint.UnpackVersion(d.Head.Version))
 	}
 	return d.importEvent(env)
 }
@@ -282,7 +297,8 @@ func (d importer) sumKey(name string, content []byte) error {
 }
 
 // keepsUnwalked reports whether an imported event keeps its Unwalked flag, so that the state is not
-// normalized after it, just as in the original database; see the type normalization.
+// normalized after it, just as in the original database; see the type normalization in package
+// core.
 //
 // An import avoids encoding a state that violates Kind.Normalized. If it could not, for example
 // because it was interrupted there, the flag is dropped so that all replays agree.
@@ -308,204 +324,4 @@ func (d importer) importOther(env *record.Envelope) error {
 		}
 	}
 	return d.add(env)
-}
-
-// importState adds a record that holds the full state.
-func (d importer) importState(env *record.Envelope) error {
-	k, r := d.Machine.Kind, d.r
-	st, enc, err := d.stateOf(d.Seq+1, env.Version, env.Payload)
-	if err != nil {
-		return err
-	}
-	if err := d.sumKey(record.Replaced, enc); err != nil {
-		return err
-	}
-	if env.Reason == "" { // The record does not come from a database.
-		if r.Unknown != nil {
-			return r.Unknown
-		}
-		return d.Replace(record.Saved, enc)
-	}
-	migrated := env.Reason == record.Migrated
-	if migrated && env.Version > d.Head.Version {
-		d.KeepOlder() // does nothing if the export had that snapshot
-	}
-	stored := env.Payload
-	if !d.verbatim(env.Version) && !record.IsStateTail(stored) && !d.copiesFewerFields(env, enc) {
-		env.Payload, env.Assigned = enc, edit.Surviving(env.Assigned, stored, enc)
-	}
-	env.Revision, env.RevisionName = r.Revision, r.RevisionName
-	gap := len(d.Head.Gaps) > 0 && d.Head.Gaps[len(d.Head.Gaps)-1].To == d.Seq
-	d.SetLive(st)
-	if err := d.add(env); err != nil {
-		return err
-	}
-	d.SetEncoded(enc)
-	reason := record.Migrated
-	switch {
-	case gap: // A replay cannot cross the gap, so a snapshot must follow it.
-		reason = record.Restored
-	case !migrated || k.Strategy == savepoint.EventSourced:
-		return nil
-	}
-	if !d.verbatim(env.Version) {
-		return d.Snapshot(reason, nil)
-	}
-	d.StateSnapshot(env.Version, stored, reason, nil)
-	return nil
-}
-
-// stateOf decodes a state stored by the given version, and also returns its encoding in the current
-// version. If the state cannot be decoded but the import can continue (see tolerate), stateOf
-// returns the state of a new machine as a placeholder.
-func (d importer) stateOf(seq, version uint64, stored []byte) (st any, enc []byte, err error) {
-	k := d.Machine.Kind
-	up := core.Upcaster{Kind: k, ID: d.Machine.ID}
-	if enc, err = up.State(seq, version, stored); err == nil {
-		st, err = k.Decode(enc)
-	}
-	if err == nil {
-		enc, err = k.Encode(k.Value(st))
-	}
-	if err == nil {
-		err = d.CheckStateSize(enc)
-	}
-	if err = d.tolerate(version, err); err == nil && d.r.Unknown != nil {
-		if enc, err = k.EncodeInitial(); err == nil {
-			st, err = k.Decode(enc)
-		}
-	}
-	return st, enc, err
-}
-
-// startFrom sets the initial state of a new machine whose first record has the given version. The
-// state is Record.First if that is set. Otherwise it is the result of New, converted back to that
-// version.
-func (d importer) startFrom(version uint64) error {
-	m := d.Machine
-	k := m.Kind
-	r := d.r
-	if d.Seq != 0 {
-		return errors.New("only a new machine can be given an initial state")
-	}
-	first := r.First
-	if first == nil && k.Patched != nil { // A game of package keep starts empty in every version.
-		first = patch.Empty
-	}
-	if first == nil { // The record is from an older version, so its base should be too.
-		enc, err := k.EncodeInitial()
-		if err != nil {
-			return err
-		}
-		up := core.Upcaster{Kind: k, ID: m.ID}
-		if first, err = up.Downcast(0, savepoint.UnpackVersion(version), enc); err != nil {
-			return nil // Without a Down, the machine starts from New.
-		}
-	}
-	st, enc, err := d.stateOf(0, version, first)
-	if err != nil {
-		return err
-	}
-	phase, err := k.PhaseOf(k.Value(st))
-	if err != nil {
-		return err
-	}
-	stored := enc
-	if d.verbatim(version) {
-		stored, phase = first, r.From
-	}
-	d.SetPhase(phase)
-	d.SetBaseState(st, enc, nil)
-	if savepoint.KeepsEvents(k.Strategy) {
-		d.BeginLog()
-		d.AddInitial(version, phase, d.Now, stored)
-	}
-	return nil
-}
-
-// startAt makes the imported snapshot s, at seq, the base of the machine's log. The machine must
-// not have any records yet, but earlier snapshots may have been imported.
-func (d importer) startAt(seq uint64, s *record.Snapshot) error {
-	m, k := d.Machine, d.Machine.Kind
-	if m.Seq != d.Head.Base {
-		return fmt.Errorf("%w: the machine already has records", savepoint.ErrConflict)
-	}
-	if s.Version == 0 {
-		s.Version = k.PackedVersion
-	}
-	st, enc, err := d.stateOf(seq, s.Version, s.State)
-	if err != nil {
-		return err
-	}
-	if !d.verbatim(s.Version) {
-		if err := k.Validate(k.Value(st)); err != nil && !s.Deleted {
-			return fmt.Errorf("the state is not valid: %w", err)
-		}
-		if !record.IsStateTail(s.State) {
-			s.State = enc
-		}
-	}
-	if m.Seq == 0 {
-		d.BeginLog()
-		if first := d.r.Initial; first != nil {
-			d.AddInitial(first.Version, first.Phase, s.Created, first.State)
-		}
-	}
-	handedBack := s.Reason == record.Migrated && k.Upcasts(s.Version) && !s.Deleted && !k.Untyped() // Down may have left newer fields.
-	d.StartLogAt(record.Head{Deleted: s.Deleted, Version: s.Version, Phase: s.Phase, Created: s.Created, Updated: s.Updated, Base: seq, Snapshot: seq, SnapshotTime: s.Time,
-		Revision: s.Revision, RevisionName: s.RevisionName, Mark: s.Mark, Life: s.Life, Timing: s.Timing, HandedBack: handedBack})
-	d.SetBaseState(st, enc, s.Keys)
-	if err := d.SumHead(enc); err != nil {
-		return err
-	}
-	if err := d.ownPhase(); err != nil {
-		return err
-	}
-	made := core.NewSnapshot(m, seq, s.Version, &d.Head, s.State)
-	if d.r.History {
-		made.Phase = s.Phase
-	}
-	made.Time = s.Time
-	made.Reason = s.Reason
-	made.Tags = s.Tags
-	made.Keys = s.Keys
-	made.Saved = s.Saved
-	made.Pinned = savepoint.KeepsEvents(k.Strategy) && !d.r.Prunable
-	d.Backdate(s.Time)
-	d.AddSnapshot(made)
-	d.SkipPolicySnapshot()
-	return nil
-}
-
-// importSnapshot stores an imported snapshot of the state after the machine's latest record. If s
-// has no State, that state is computed from the machine.
-func (d importer) importSnapshot(ctx context.Context, s *record.Snapshot) error {
-	m, k := d.Machine, d.Machine.Kind
-	d.Backdate(s.Time)
-	if s.State == nil && d.r.AfterGap {
-		return errors.New("a snapshot after missing records must include its state")
-	}
-	if s.State == nil && !d.verbatim(d.Head.Version) {
-		return d.Snapshot(s.Reason, s.Tags)
-	}
-	if s.State == nil { // Only the record's own version can compute it.
-		if err := m.AwaitQueued(ctx); err != nil {
-			return err
-		}
-		t, err := d.DB.StoredState(ctx, k, m.ID, m.Seq)
-		if err != nil {
-			return err
-		}
-		s.Version, s.State = d.Head.Version, core.EncodedStateTail(t)
-	}
-	s.Version = cmp.Or(s.Version, k.PackedVersion)
-	ofRecord := d.verbatim(s.Version) && s.Version == d.Head.Version
-	readable := k.ReplaysApply() && s.Version <= k.PackedVersion
-	if d.detached() || ofRecord || readable {
-		if err := d.continueFrom(ctx, s); err != nil {
-			return err
-		}
-	}
-	d.StateSnapshot(s.Version, s.State, s.Reason, s.Tags)
-	return nil
 }

@@ -38,7 +38,8 @@ func (d importer) reject(seq uint64, err error) error {
 const keepRuleAdvice = "if a rule has changed, keep the old one in a branch on Meta.Version"
 
 // continueFrom makes the state in s the machine's state, because a load would start from it. If the
-// replay has reached another one, the snapshots that were computed on the way are false, and removed.
+// replay has reached another one, the snapshots that were computed on the way are false, and
+// removed.
 func (d importer) continueFrom(ctx context.Context, s *record.Snapshot) error {
 	k, r := d.Machine.Kind, d.r
 	replayed, rejected := r.Unknown == nil, isRejectedMove(r.Unknown)
@@ -49,7 +50,8 @@ func (d importer) continueFrom(ctx context.Context, s *record.Snapshot) error {
 	readable := r.Unknown == nil
 	differs := replayed && readable && k.ReplaysApply() && !k.HasValues(d.Machine.Live, enc)
 	if differs || rejected {
-		r.Differs, r.OtherRules = differs, !k.SameRules(d.Head.Version) || k.Upcasts(d.Head.Version)
+		r.Differs = differs
+		r.OtherRules = !k.SameRules(d.Head.Version) || k.Upcasts(d.Head.Version)
 		if err := d.DropSnapshotsBetween(ctx, r.Confirmed, d.Seq); err != nil {
 			return err
 		}
@@ -81,21 +83,23 @@ func (d importer) checkStoredPhase() error {
 	return err
 }
 
-// dropComputedSnapshots removes the snapshots that the import has computed before an exported record
-// with a full state. That state may be a copy of an earlier one, as in an undo or a rollback. Reads of
-// the past compare the two, but only if no snapshot lies between, and they trust every snapshot.
+// dropComputedSnapshots removes the snapshots that the import has computed before an exported
+// record with a full state. That state may be a copy of an earlier one, as in an undo or a
+// rollback. Reads of the past compare the two, but only if no snapshot lies between, and they trust
+// every snapshot.
 func (d importer) dropComputedSnapshots(ctx context.Context, version uint64) error {
 	r := d.r
-	upgrades := r.Reason == record.Migrated && version > d.Head.Version // A rollback needs the snapshot before it.
+	// A rollback needs the snapshot before it.
+	upgrades := r.Reason == record.Migrated && version > d.Head.Version
 	if r.Name != record.Replaced || !d.rulesMayDiffer() || d.Head.Snapshot <= r.Confirmed || upgrades {
 		return nil
 	}
 	return d.DropSnapshotsBetween(ctx, r.Confirmed, d.Seq+1)
 }
 
-// copiesFewerFields reports whether env is a copy of an earlier state that was made by a release with
-// fewer fields. enc is its state with all fields. Such a record keeps its payload, because an export
-// has no shapes, and so nothing else shows that the copy may differ in those fields.
+// copiesFewerFields reports whether env is a copy of an earlier state that was made by a release
+// with fewer fields. enc is its state with all fields. Such a record keeps its payload, because an
+// export has no shapes, and so nothing else shows that the copy may differ in those fields.
 func (d importer) copiesFewerFields(env *record.Envelope, enc []byte) bool {
 	if _, _, copied := history.CopiedFrom(d.Seq+1, env); !copied || !d.rulesMayDiffer() {
 		return false

@@ -16,11 +16,26 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
+// RebuildOptions configures [Rebuild]. It mirrors RebuildOptions of the root package, which
+// documents the fields.
+type RebuildOptions struct {
+	DryRun        bool
+	Reason, Actor string
+}
+
+// Rebuild implements Store.Rebuild: it replays a machine's log with the current code, and stores
+// the result unless o.DryRun is set. The report is never nil.
 func Rebuild(ctx context.Context, db *core.DB, k *core.Kind, id string, o RebuildOptions) (*report.Rebuild, error) {
 	var r *rebuilder
 	var err error
 	for n := 1; n == 1 || core.ReadAgain(ctx, n-1, err); n++ {
-		r = &rebuilder{db: db, Correction: history.Correction{Kind: k, ID: id}, opt: o, start: time.Now(), rep: &report.Rebuild{Kind: k.Name, ID: id, DryRun: o.DryRun}}
+		r = &rebuilder{
+			db:         db,
+			Correction: history.Correction{Kind: k, ID: id},
+			opt:        o,
+			start:      time.Now(),
+			rep:        &report.Rebuild{Kind: k.Name, ID: id, DryRun: o.DryRun},
+		}
 		err = r.run(ctx)
 	}
 	if err != nil {
@@ -105,9 +120,10 @@ func (r *rebuilder) rebuildHeld(ctx context.Context, m *core.Machine) (*core.Ack
 func (r *rebuilder) store(ctx context.Context, m *core.Machine, latest *core.RebuiltState, enc []byte) (*core.Ack, error) {
 	m.Forget()
 	m.SetRebuilt(r.db, latest)
-	d := core.NewDraft(r.db, m, savepoint.NewWriteOptions([]savepoint.WriteOption{savepoint.By(r.opt.Actor), savepoint.OriginRecovery, savepoint.Because(r.opt.Reason)}), time.Time{})
+	d := newDraft(r.db, m, r.opt.Actor, r.opt.Reason)
 	changed := len(r.rep.Differences) > 0 || r.Stale
-	if h := &latest.Head; !changed && latest.FirstApplied > 0 && h.StateSeq == latest.Seq { // The players may have seen another state.
+	if h := &latest.Head; !changed && latest.FirstApplied > 0 && h.StateSeq == latest.Seq {
+		// The players may have seen another state.
 		changed = r.db.LogOf(r.Kind, r.ID).MatchSum(ctx, latest.Seq, r.Replay.State, h.Version, h.State) == core.SumDiffers
 	}
 	if !changed && m.Kind.DropsFieldsOf(&d.Head) { // A new snapshot would lose the fields.
@@ -159,7 +175,8 @@ func (r *rebuilder) addRebuilt(d *core.Draft, faulty *core.RebuiltState, enc []b
 	if resumed.Encoded, err = r.Kind.Adopt(enc); err != nil {
 		return err
 	}
-	if corrected := (&core.RebuiltState{Seq: faulty.Seq, Head: faulty.Head, State: r.Replay.State}); r.Kind.Timer != nil {
+	if r.Kind.Timer != nil {
+		corrected := &core.RebuiltState{Seq: faulty.Seq, Head: faulty.Head, State: r.Replay.State}
 		if corrected.Head.Phase, err = r.db.PhaseOfRebuilt(r.Kind, r.ID, &corrected.State); err != nil {
 			return err
 		}
@@ -172,7 +189,8 @@ func (r *rebuilder) addRebuilt(d *core.Draft, faulty *core.RebuiltState, enc []b
 	return timers.AddResumed(d, &env, resumed)
 }
 
-// reportUncorrected names the repairs that may have kept the replay from correcting the latest state.
+// reportUncorrected names the repairs that may have kept the replay from correcting the latest
+// state.
 func (r *rebuilder) reportUncorrected() {
 	var seqs []uint64
 	for _, u := range r.Uncorrected {
@@ -183,10 +201,4 @@ func (r *rebuilder) reportUncorrected() {
 		r.db.Log.Warn("Rebuild could not correct a machine, because a repair by the command set cannot be repeated in the corrected state, or may undo another repair: mistakes from before it may remain, so check the machine and correct it with set",
 			"kind", r.Kind.Name, "id", r.ID, "records", slices.Compact(seqs))
 	}
-}
-
-// RebuildOptions is converted from the type of the root package, which documents it.
-type RebuildOptions struct {
-	DryRun        bool
-	Reason, Actor string
 }

@@ -21,7 +21,7 @@ import (
 // follows a machine follows it too, and earlier releases can read it. It also lists the assigned
 // paths, in a field that those releases skip.
 
-// PreviewSet returns what setFields would do now. It also works in a read-only database.
+// PreviewSet returns what [SetFields] would do now. It also works in a read-only database.
 func PreviewSet(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Request) (r repair.Result, err error) {
 	var st any
 	var before []byte
@@ -46,14 +46,20 @@ func PreviewSet(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Reques
 
 // SetFields makes the assignments in the latest state, under the machine's lock.
 func SetFields(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Request) (r repair.Result, err error) {
-	o := savepoint.NewWriteOptions([]savepoint.WriteOption{savepoint.By(q.Actor), savepoint.Because(q.Reason), savepoint.OriginAdmin, savepoint.MustExist()})
+	o := savepoint.NewWriteOptions([]savepoint.WriteOption{
+		savepoint.By(q.Actor), savepoint.Because(q.Reason), savepoint.OriginAdmin, savepoint.MustExist(),
+	})
 	_, err = core.WaitForWrite(ctx, func() *core.Ack {
 		r = repair.Result{}
-		return db.Write(ctx, k.At(q.ID), core.OpUpdate, o, func(d *core.Draft) error { return setFields(ctx, d, q, &r) })
+		return db.Write(ctx, k.At(q.ID), core.OpUpdate, o, func(d *core.Draft) error {
+			return setFields(ctx, d, q, &r)
+		})
 	})
 	return r, err
 }
 
+// setFields adds the record of the assignments to the draft, unless they change nothing, and
+// describes them in r.
 func setFields(ctx context.Context, d *core.Draft, q *repair.Request, r *repair.Result) error {
 	k := d.Machine.Kind
 	r.Game = repair.Game{Created: d.Head.Created, Life: d.Head.Life}
@@ -88,7 +94,9 @@ func setFields(ctx context.Context, d *core.Draft, q *repair.Request, r *repair.
 			err = d.Append(ev)
 		}
 		if err == nil {
-			k.Patched.Corrections.Add(d.Machine.ID, core.StampOf(d.Machine.Seq, &d.Machine.Head), core.StampOf(d.Seq, &d.Head), own.Assigned)
+			from := core.StampOf(d.Machine.Seq, &d.Machine.Head)
+			to := core.StampOf(d.Seq, &d.Head)
+			k.Patched.Corrections.Add(d.Machine.ID, from, to, own.Assigned)
 		}
 	}
 	r.Seq = d.Seq
@@ -102,7 +110,8 @@ func assign(ctx context.Context, k *core.Kind, before []byte, q *repair.Request,
 	t := edit.Type{Normalize: k.Reencode, Go: reflect.TypeOf(k.Value(k.NewState())), Canceled: ctx.Err}
 	switch {
 	case k.Untyped():
-		return nil, fmt.Errorf("%w: the game's Go types are needed to compute its phase, labels and deadline: run this command while the server is running, or from your own binary, with cli.KeepKind", savepoint.ErrUnsupported)
+		return nil, fmt.Errorf("%w: the game's Go types are needed to compute its phase, labels and deadline: run this command while the server is running, or from your own binary, with cli.KeepKind",
+			savepoint.ErrUnsupported)
 	case k.Patched != nil:
 		t.Graph = true
 		t.Normalize = k.Patched.Normalize
@@ -144,7 +153,8 @@ func assign(ctx context.Context, k *core.Kind, before []byte, q *repair.Request,
 		return nil, err
 	}
 	if !k.Allowed(r.From, r.To) {
-		return nil, fmt.Errorf("%w: Legal does not allow the phase to change from %q to %q: use recover to return to an earlier phase", savepoint.ErrIllegal, r.From, r.To)
+		return nil, fmt.Errorf("%w: Legal does not allow the phase to change from %q to %q: use recover to return to an earlier phase",
+			savepoint.ErrIllegal, r.From, r.To)
 	}
 	r.OneWay = !k.Allowed(r.To, r.From)
 	return after, ctx.Err() // Nothing is stored for an operator who has interrupted the command.

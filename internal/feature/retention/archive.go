@@ -50,7 +50,8 @@ func (r retained) segmentsOf(ctx context.Context, id string, proof *erasure.Owne
 // checkNotShared returns an error if another database may need one of the segments.
 func (r retained) checkNotShared(segments []listedSegment) error {
 	if slices.ContainsFunc(segments, func(s listedSegment) bool { return s.shared }) {
-		return retainer.Lasting(fmt.Errorf("its archived records may belong to another database: %w", r.db.Claim.MayBelongToOthers()))
+		return retainer.Lasting(fmt.Errorf("its archived records may belong to another database: %w",
+			r.db.Claim.MayBelongToOthers()))
 	}
 	return nil
 }

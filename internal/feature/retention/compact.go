@@ -23,7 +23,9 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Compact implements Store.Compact.
+// Compact implements Store.Compact: it removes a machine's records up to p, after storing them in
+// the archive if there is one. The report is never nil, and also counts what was removed before an
+// error.
 func Compact(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (*report.Compact, error) {
 	rep, err := compact(ctx, db, k, id, p)
 	if err != nil {
@@ -39,7 +41,8 @@ func compact(ctx context.Context, db *core.DB, k *core.Kind, id string, p histor
 		return rep, err
 	}
 	if !savepoint.KeepsEvents(k.Strategy) {
-		return rep, fmt.Errorf("%w: the SnapshotOnly strategy keeps no records; use SnapshotPolicy to limit the number of snapshots", savepoint.ErrUnsupported)
+		return rep, fmt.Errorf("%w: the SnapshotOnly strategy keeps no records; use SnapshotPolicy to limit the number of snapshots",
+			savepoint.ErrUnsupported)
 	}
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
 		return rep, err
@@ -93,7 +96,7 @@ const reasonCompacted = record.SnapshotCompacted
 
 // A compaction removes one segment of records from the start of a machine's log, and stores the
 // state after that segment as the new base. It is planned without the machine's lock. If the log
-// has been rewritten in the meantime (see LogVersion), push fails with ErrRewritten.
+// has been rewritten in the meantime (see core.LogVersion), push fails with ErrRewritten.
 type compaction struct {
 	db   *core.DB
 	kind *core.Kind
@@ -127,13 +130,22 @@ type compaction struct {
 //
 // number is the engine.Head.Number that the machine had when the caller chose which records to
 // remove. If the number has changed, the machine has been purged since, and the error is ErrPurged.
-func planCompaction(ctx context.Context, db *core.DB, k *core.Kind, id string, number, to uint64, rep *report.Compact) (*compaction, error) {
+func planCompaction(
+	ctx context.Context, db *core.DB, k *core.Kind, id string, number, to uint64,
+	rep *report.Compact,
+) (*compaction, error) {
 	m, err := db.AwaitDurable(ctx, k, id)
 	if err != nil {
 		return nil, err
 	}
 	c := &compaction{db: db, kind: k, id: id, rep: rep, to: to, m: m}
-	v := &verification.Verifier{DB: db, Kind: k, Machine: m, Compacts: true, Report: &report.Verify{Kind: k.Name, ID: id}}
+	v := &verification.Verifier{
+		DB:       db,
+		Kind:     k,
+		Machine:  m,
+		Compacts: true,
+		Report:   &report.Verify{Kind: k.Name, ID: id},
+	}
 	if err := v.EncodeLive(ctx); err != nil {
 		return nil, err
 	}
@@ -159,7 +171,7 @@ func planCompaction(ctx context.Context, db *core.DB, k *core.Kind, id string, n
 	if err = c.archive(ctx); err != nil {
 		// A concurrent Redact or Purge may have caused the failure, because those calls also delete
 		// unfinished segments. They hold the machine's lock until their write is durable, so after
-		// this wait, explain can detect them.
+		// this wait, Explain can detect them.
 		_, _ = db.AwaitDurable(ctx, k, id)
 	}
 	return c, log.Explain(ctx, c.version, err)
@@ -278,7 +290,8 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 		return err
 	}
 	if len(tried) > 0 {
-		return fmt.Errorf("nothing was removed: the state after record %d cannot be rebuilt from the closest snapshot at or before that record: %s", c.to, tried[0])
+		return fmt.Errorf("nothing was removed: the state after record %d cannot be rebuilt from the closest snapshot at or before that record: %s",
+			c.to, tried[0])
 	}
 	otherVersion := k.Upcasts(r.Head.Version) || r.Head.Version > k.PackedVersion
 	lacksFields := k.DropsFieldsOf(&r.Latest) || (k.Fields.Lossy && r.Latest.StateSeq < c.to)
@@ -345,7 +358,15 @@ func (c *compaction) proveBase(ctx context.Context, snaps []record.Snapshot, v *
 			after = append(after, *s)
 		}
 	}
-	proof := &verification.Verifier{DB: v.DB, Kind: c.kind, Machine: v.Machine, Compacts: true, Head: v.Head, Live: v.Live, Report: &report.Verify{Head: v.Report.Head}}
+	proof := &verification.Verifier{
+		DB:       v.DB,
+		Kind:     c.kind,
+		Machine:  v.Machine,
+		Compacts: true,
+		Head:     v.Head,
+		Live:     v.Live,
+		Report:   &report.Verify{Head: v.Report.Head},
+	}
 	if err := proof.CompareAll(ctx, after); err != nil {
 		return fmt.Errorf("nothing was removed: replay from record %d: %w", c.to, err)
 	}
@@ -379,8 +400,16 @@ func (c *compaction) archive(ctx context.Context) error {
 		return nil
 	}
 	c.base.Removed = record.Archived
-	s := &archive.Segment{Kind: c.kind.StoredName, ID: c.id, After: c.from, To: c.to,
-		Digest: fmt.Sprintf("%x", c.base.Digest), Owner: c.db.Claim.HexTag(), Base: c.before, Records: c.records}
+	s := &archive.Segment{
+		Kind:    c.kind.StoredName,
+		ID:      c.id,
+		After:   c.from,
+		To:      c.to,
+		Digest:  fmt.Sprintf("%x", c.base.Digest),
+		Owner:   c.db.Claim.HexTag(),
+		Base:    c.before,
+		Records: c.records,
+	}
 	sealed, err := c.db.SealSegment(ctx, s)
 	if err == nil {
 		err = history.PutSegment(ctx, c.db.Options.Archive, sealed)
@@ -388,7 +417,14 @@ func (c *compaction) archive(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("nothing was removed: the archive failed to store records %d to %d: %w", c.from+1, c.to, err)
 	}
-	c.archived = &archive.Segment{Kind: s.Kind, ID: s.ID, After: s.After, To: s.To, Digest: s.Digest, Owner: s.Owner}
+	c.archived = &archive.Segment{
+		Kind:   s.Kind,
+		ID:     s.ID,
+		After:  s.After,
+		To:     s.To,
+		Digest: s.Digest,
+		Owner:  s.Owner,
+	}
 	c.rep.Segments++
 	return nil
 }
@@ -397,8 +433,9 @@ func (c *compaction) archive(ctx context.Context) error {
 func (c *compaction) push(ctx context.Context) error {
 	c.db.Projections.BeforeRemoval(ctx)
 	ack := core.NewAck(core.OpCompact, time.Now())
-	err := c.db.Rewrite(ctx, c.kind.At(c.id), core.Rewriting{NoWait: true, Queue: func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
-		if c.byPolicy && c.db.Retainer.IsSpared(m.Key) { // Unarchive was called after the machine was examined.
+	queue := func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
+		if c.byPolicy && c.db.Retainer.IsSpared(m.Key) {
+			// Unarchive was called after the machine was examined.
 			return nil, core.ErrRewritten
 		}
 		w, h, err := c.engineWrite(ctx)
@@ -408,7 +445,8 @@ func (c *compaction) push(ctx context.Context) error {
 		c.m = m
 		c.ack = c.db.PushHead(m, h, w, ack)
 		return ack, nil
-	}})
+	}
+	err := c.db.Rewrite(ctx, c.kind.At(c.id), core.Rewriting{NoWait: true, Queue: queue})
 	return c.abandon(ctx, err)
 }
 
@@ -444,7 +482,8 @@ func (c *compaction) engineWrite(ctx context.Context) (w engine.Write, _ *record
 		default:
 			c.base.Tags = e.Snapshot.Tags
 			c.base.Outcome.Events = e.Snapshot.Outcome.Events
-			c.base.Reason = c.base.OwnReason() + e.Snapshot.RollbackLabel() // See draft.takeSetAside.
+			// See takeSetAside in package migration.
+			c.base.Reason = c.base.OwnReason() + e.Snapshot.RollbackLabel()
 		}
 		return nil
 	})
@@ -455,7 +494,7 @@ func (c *compaction) engineWrite(ctx context.Context) (w engine.Write, _ *record
 	successors := append(older, snapshots.EntryOf(&c.base))[1:]
 	for i, next := range successors {
 		o := &older[i]
-		// The snapshot after a nondeterministic event (see IsOutcome) is needed as long as the
+		// The snapshot after a nondeterministic event (see core.IsOutcome) is needed as long as the
 		// event's record can be restored from the archive.
 		obsolete := len(o.Tags) == 1 && core.IsOutcome(o.Tags) && c.archived == nil && o.Seq >= c.from
 		forRollback := o.ForRollback(&next) && !slices.Contains(tails, o.Seq)
@@ -499,7 +538,8 @@ func (c *compaction) wait(ctx context.Context) error {
 func (c *compaction) countRemoved(ctx context.Context) error {
 	left := map[uint64]bool{}
 	kept := 0
-	head, err := c.db.LogAt(c.m.Key).Walk(ctx, machinelog.Snapshots(c.to-1).AndRecords(c.to).Raw().DespiteHead(), func(e *machinelog.Entry) error {
+	removed := machinelog.Snapshots(c.to - 1).AndRecords(c.to).Raw().DespiteHead()
+	head, err := c.db.LogAt(c.m.Key).Walk(ctx, removed, func(e *machinelog.Entry) error {
 		if !e.IsSnapshot {
 			left[e.Seq] = true
 		} else if slices.Contains(c.snapshots, e.Seq) {
@@ -529,7 +569,8 @@ func (c *compaction) countRemoved(ctx context.Context) error {
 	c.rep.Records += records
 	c.rep.Snapshots += len(c.snapshots) - kept
 	if n := len(c.records) - records; n > 0 {
-		return fmt.Errorf("the compaction is incomplete: %s up to record %d %s not removed", plural.Count(n, "record"), c.to, plural.Pick(n, "was", "were"))
+		return fmt.Errorf("the compaction is incomplete: %s up to record %d %s not removed",
+			plural.Count(n, "record"), c.to, plural.Pick(n, "was", "were"))
 	}
 	return nil
 }

@@ -17,56 +17,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/keystore"
-	"github.com/liap-tui/savepoint/report"
 )
 
-// PreviewExpiry implements DB.PreviewExpiry.
-func PreviewExpiry(ctx context.Context, db *core.DB, purgeAfter time.Duration) (*report.Expiry, error) {
-	rep := &report.Expiry{}
-	if err := previewExpiry(ctx, db, purgeAfter, rep); err != nil {
-		return rep, savepoint.Outwardf("preview the expiry: %w", err)
-	}
-	return rep, nil
-}
-
-func previewExpiry(ctx context.Context, db *core.DB, purgeAfter time.Duration, rep *report.Expiry) error {
-	if err := db.Callbacks.Check(); err != nil { // The workers could not detect a nested call.
-		return err
-	}
-	kinds, err := db.KindInfos(ctx)
-	if err != nil {
-		return err
-	}
-	limited := purgeAfter > 0 || db.Options.Retention.PurgeAfter > 0
-	for i := range kinds {
-		k := db.Kinds.FindOrStub(kinds[i].Name)
-		final, err := k.Catalog.StoredFinal(ctx)
-		if err != nil {
-			return err
-		}
-		limit := cmp.Or(purgeAfter, k.Retention.PurgeAfter)
-		lacksTypes := db.Kinds.StoreOf(k.Name) == nil || k.Untyped()
-		lacksFinalPhases := db.Options.ReadOnly && len(k.Final) == 0 && len(final) > 0
-		switch {
-		case lacksTypes, lacksFinalPhases:
-			rep.Skipped = append(rep.Skipped, k.Name)
-		case limit > 0 && k.Retention.PurgeAfter >= 0:
-			limited = true
-			if err := db.Retainer.Preview(ctx, k.Catalog, limit, retained{db, k}, rep); err != nil {
-				return err
-			}
-		}
-	}
-	if !limited && len(rep.Skipped) < len(kinds) {
-		return errors.New("Retention.PurgeAfter (PURGE_AFTER_DAYS) is not set: specify the age to try")
-	}
-	return nil
-}
-
+// MayExpire reports false if the application's types are unknown, and during a rollback.
 func (r retained) MayExpire() bool { return !r.kind.Untyped() && r.kind.Rollback() == nil }
 
-// BeginPurge empties the archive before the file, unlike Purge, whose caller can retry. After a
-// crash or an outage, the machine thus still exists, and leads the next pass to what is left.
+// BeginPurge empties the archive before the file, unlike erasure.Purge, whose caller can retry.
+// After a crash or an outage, the machine thus still exists, and leads the next pass to what is
+// left.
 func (r retained) BeginPurge(ctx context.Context, c *retainer.Candidate, dryRun bool) (*retainer.Purge, error) {
 	db := r.db
 	k := r.kind
@@ -80,14 +38,15 @@ func (r retained) BeginPurge(ctx context.Context, c *retainer.Candidate, dryRun 
 	if err != nil {
 		return nil, err
 	}
-	err = db.Rewrite(ctx, k.At(c.ID), core.Rewriting{DryRun: true, Queue: func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
+	confirmAndEmpty := func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
 		if _, err := p.confirm(ctx, m); err != nil || dryRun {
 			return nil, err
 		}
 		var err error
 		p.emptied, err = r.deleteUnlisted(ctx, c.ID)
 		return nil, err
-	}})
+	}
+	err = db.Rewrite(ctx, k.At(c.ID), core.Rewriting{DryRun: true, Queue: confirmAndEmpty})
 	if errors.Is(err, errInPlay) {
 		return nil, nil
 	}
@@ -95,7 +54,9 @@ func (r retained) BeginPurge(ctx context.Context, c *retainer.Candidate, dryRun 
 		err = r.checkArchivedDeletable(ctx, c, segments)
 	}
 	if err == nil && !dryRun {
-		err = errors.Join(erasure.ForgetMirroredBefore(ctx, db, k.KeyOf(c.ID), proof), erasure.ForgetDamagesOf(ctx, db, k, c.ID))
+		mirrorErr := erasure.ForgetMirroredBefore(ctx, db, k.KeyOf(c.ID), proof)
+		damageErr := erasure.ForgetDamagesOf(ctx, db, k, c.ID)
+		err = errors.Join(mirrorErr, damageErr)
 	}
 	if err == nil && !dryRun && len(segments) > 0 {
 		p.emptied = true
@@ -190,7 +151,7 @@ func (p *expiredPurge) currentPhase(st *any) (_ string, err error) {
 	return k.Patched.Phase(game), nil
 }
 
-// finish implements retainer.Purge.Finish. It does not call kind.TellKeepRemoving: a new struct of
+// finish implements retainer.Purge.Finish. It does not call Kind.TellKeepRemoving: a new struct of
 // package keep that is about to take over the ID must still be saved.
 func (p *expiredPurge) finish(ctx context.Context) error {
 	db := p.db
@@ -201,7 +162,7 @@ func (p *expiredPurge) finish(ctx context.Context) error {
 	}
 	ctx = db.CommitContext // A purge that is queued has to be completed in memory too.
 	var putBack func() error
-	err := db.Rewrite(ctx, k.At(id), core.Rewriting{Durable: func(m *core.Machine) { erasure.ForgetPurged(db, m) }, Queue: func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
+	queue := func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
 		head, err := p.confirm(ctx, m)
 		if err != nil {
 			return nil, err
@@ -210,7 +171,9 @@ func (p *expiredPurge) finish(ctx context.Context) error {
 			putBack, err = db.Shredding.WithdrawKey(ctx, m.Key, &head)
 			return err
 		})
-	}})
+	}
+	forget := func(m *core.Machine) { erasure.ForgetPurged(db, m) }
+	err := db.Rewrite(ctx, k.At(id), core.Rewriting{Queue: queue, Durable: forget})
 	if err == nil {
 		return k.Catalog.ForgetPurged(ctx, id)
 	}
@@ -252,8 +215,11 @@ func (r retained) DropSnapshots(ctx context.Context, c *retainer.Candidate, seqs
 }
 
 // rewriteSnapshots locks a machine, and stores or drops the snapshots that change adds to w.
-func (r retained) rewriteSnapshots(ctx context.Context, id string, number uint64, change func(log core.StoredLog, h *record.Head, w *engine.Write) error) error {
-	err := r.db.Rewrite(ctx, r.kind.At(id), core.Rewriting{Queue: func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
+func (r retained) rewriteSnapshots(
+	ctx context.Context, id string, number uint64,
+	change func(log core.StoredLog, h *record.Head, w *engine.Write) error,
+) error {
+	queue := func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
 		log := r.db.LogOf(r.kind, id)
 		head, h, err := log.ReadHead(ctx)
 		if err != nil {
@@ -267,7 +233,8 @@ func (r retained) rewriteSnapshots(ctx context.Context, id string, number uint64
 			return nil, err
 		}
 		return r.db.PushHead(m, &h, w, core.NewAck(core.OpCompact, time.Now())), nil
-	}})
+	}
+	err := r.db.Rewrite(ctx, r.kind.At(id), core.Rewriting{Queue: queue})
 	if errors.Is(err, savepoint.ErrConflict) {
 		return core.ErrRewritten
 	}

@@ -21,6 +21,21 @@ func Register(db *core.DB, k *core.Kind) {
 	}
 }
 
+// Retain implements DB.Retain: it applies the retention policies once, and reports what it removed.
+func Retain(ctx context.Context, db *core.DB) (*report.Retain, error) {
+	if db.Closed.Load() {
+		return nil, savepoint.ErrClosed
+	}
+	if err := db.Callbacks.Check(); err != nil { // The workers could not detect a nested call.
+		return nil, savepoint.Outwardf("apply the retention policies: %w", err)
+	}
+	rep, err := db.Retainer.Retain(ctx)
+	if err != nil {
+		return rep, savepoint.Outwardf("apply the retention policies: %w", err)
+	}
+	return rep, nil
+}
+
 // retained implements [retainer.Machines], which documents the methods.
 type retained struct {
 	db   *core.DB
@@ -39,10 +54,11 @@ func (r retained) Plan(ctx context.Context, req retainer.Request, rep *report.Co
 	}
 	c.byPolicy = true
 	c.expired = req.Expired
-	return &retainer.Compaction{To: c.to, Bytes: c.bytes, Wait: c.wait, Push: func(ctx context.Context) (bool, error) {
+	push := func(ctx context.Context) (bool, error) {
 		err := c.push(ctx)
 		return c.ack != nil, err
-	}}, nil
+	}
+	return &retainer.Compaction{To: c.to, Bytes: c.bytes, Wait: c.wait, Push: push}, nil
 }
 
 // MayMigrate reports false if the application's types are unknown, or lack some of the stored
@@ -66,10 +82,12 @@ func warnOfExpiry(db *core.DB, k *core.Kind) {
 		return
 	}
 	if _, lists := db.Options.Archive.(archive.Lister); db.Options.Archive != nil && !lists {
-		db.Log.Warn("Retention.PurgeAfter cannot expire archived records, and deletes those of purged machines only from an archive.Deleter: implement archive.Lister in Options.Archive", "kind", k.Name)
+		db.Log.Warn("Retention.PurgeAfter cannot expire archived records, and deletes those of purged machines only from an archive.Deleter: implement archive.Lister in Options.Archive",
+			"kind", k.Name)
 	}
 	if len(k.Final) == 0 && k.HasPhase {
-		db.Log.Warn("Retention.PurgeAfter purges only the deleted machines of a kind without final phases: list the phases that end a game in Kind.Final, or give the kind a negative PurgeAfter", "kind", k.Name)
+		db.Log.Warn("Retention.PurgeAfter purges only the deleted machines of a kind without final phases: list the phases that end a game in Kind.Final, or give the kind a negative PurgeAfter",
+			"kind", k.Name)
 	}
 }
 
@@ -82,23 +100,10 @@ func warnOfArchive(db *core.DB, k *core.Kind) {
 	switch {
 	case !savepoint.KeepsEvents(k.Strategy):
 	case o.Engine != nil && !o.Archives() && o.Retention.ArchiveAfter > 0:
-		db.Log.Warn("Retention.ArchiveAfter is set, but a database without a file has no default archive, so retention and Compact delete the records that they remove: set Options.Archive, or remove ArchiveAfter", "kind", k.Name)
+		db.Log.Warn("Retention.ArchiveAfter is set, but a database without a file has no default archive, so retention and Compact delete the records that they remove: set Options.Archive, or remove ArchiveAfter",
+			"kind", k.Name)
 	case db.Backup.HoldsArchive() && onlyMaxAge:
-		db.Log.Warn("Retention.MaxAge does not delete old records, but moves them to the archive at Backup.URL: set Retention.PurgeAfter (PURGE_AFTER_DAYS) to delete them and finished games, or Retention.ArchiveAfter to keep them", "kind", k.Name)
+		db.Log.Warn("Retention.MaxAge does not delete old records, but moves them to the archive at Backup.URL: set Retention.PurgeAfter (PURGE_AFTER_DAYS) to delete them and finished games, or Retention.ArchiveAfter to keep them",
+			"kind", k.Name)
 	}
-}
-
-// Retain implements DB.Retain of the root package.
-func Retain(ctx context.Context, db *core.DB) (*report.Retain, error) {
-	if db.Closed.Load() {
-		return nil, savepoint.ErrClosed
-	}
-	if err := db.Callbacks.Check(); err != nil { // The workers could not detect a nested call.
-		return nil, savepoint.Outwardf("apply the retention policies: %w", err)
-	}
-	rep, err := db.Retainer.Retain(ctx)
-	if err != nil {
-		return rep, savepoint.Outwardf("apply the retention policies: %w", err)
-	}
-	return rep, nil
 }

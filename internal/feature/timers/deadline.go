@@ -14,6 +14,32 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
+// NextTimer returns the timer of the draft's new state.
+func NextTimer(d *core.Draft) (scheduler.Timer, core.TimerOutcome) {
+	if d.Machine.Live == nil {
+		return scheduler.Timer{}, core.TimerUnknown
+	}
+	due, _, err := timerOf(d)
+	if err != nil { // Fire calls Timer again, and reports the error.
+		return scheduler.Timer{}, core.TimerUnknown
+	}
+	if k := d.Machine.Kind; k.Patched != nil {
+		if active, ok := core.Attached[expiring](k).byID.Load(d.Machine.ID); ok {
+			if f := active.(*firing); !f.deadline.IsZero() && !f.deadline.Equal(due) {
+				f.replaced.Store(true)
+			}
+		}
+	}
+	if due.IsZero() {
+		return scheduler.Timer{State: timerStateOf(&d.Head)}, core.TimerNone
+	}
+	t := timerAt(due, &d.Head)
+	if d.Options == timerOptions { // A machine that is catching up is overdue, although it is being written.
+		t.Since = t.At
+	}
+	return t, core.TimerSet
+}
+
 // TimerOf calls Kind.Timer on a state. It returns when the timer is due, or the zero time if there
 // is no timer, and the event to append at that time. h and timing are the machine's head and timing
 // at that state.
@@ -75,39 +101,18 @@ func timerOf(d *core.Draft) (due time.Time, ev any, err error) {
 // timerAt returns the timer queue's entry for a timer that is due at the given time, in the state
 // whose head is h.
 func timerAt(due time.Time, h *record.Head) scheduler.Timer {
-	return scheduler.Timer{At: scheduler.Micros(due), Since: h.Active(), Written: h.Active(), State: timerStateOf(h)}
+	return scheduler.Timer{
+		At:      scheduler.Micros(due),
+		Since:   h.Active(),
+		Written: h.Active(),
+		State:   timerStateOf(h),
+	}
 }
 
 // timerStateOf returns the Timer.State for the head h. It uses the digest of the records, not the
 // seq, because after a purge or a redaction the same seq can have a different state.
 func timerStateOf(h *record.Head) uint64 {
 	return max(1, binary.BigEndian.Uint64(h.Digest[:])) // The digest is zero after an import without records.
-}
-
-// NextTimer returns the timer of the draft's new state.
-func NextTimer(d *core.Draft) (scheduler.Timer, core.TimerOutcome) {
-	if d.Machine.Live == nil {
-		return scheduler.Timer{}, core.TimerUnknown
-	}
-	due, _, err := timerOf(d)
-	if err != nil { // Fire calls Timer again, and reports the error.
-		return scheduler.Timer{}, core.TimerUnknown
-	}
-	if k := d.Machine.Kind; k.Patched != nil {
-		if active, ok := core.Attached[expiring](k).byID.Load(d.Machine.ID); ok {
-			if f := active.(*firing); !f.deadline.IsZero() && !f.deadline.Equal(due) {
-				f.replaced.Store(true)
-			}
-		}
-	}
-	if due.IsZero() {
-		return scheduler.Timer{State: timerStateOf(&d.Head)}, core.TimerNone
-	}
-	t := timerAt(due, &d.Head)
-	if d.Options == timerOptions { // A machine that is catching up is overdue, although it is being written.
-		t.Since = t.At
-	}
-	return t, core.TimerSet
 }
 
 // PastDeadline returns the deadline of the timer whose event is record seq, which was written at

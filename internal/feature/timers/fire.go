@@ -54,7 +54,7 @@ type firing struct {
 	replaced atomic.Bool
 }
 
-// expiring is attached to a kind of package keep.
+// expiring holds the firings in progress for a kind of package keep; see [core.Attached].
 type expiring struct {
 	byID sync.Map // the *firing that may call the function of keep.Store.RunTimers
 }
@@ -68,8 +68,9 @@ func (t timed) Fire(ctx context.Context, r *scheduler.Run, c *scheduler.Check) (
 	}
 	f := firing{timed: t, run: r, queue: &t.kind.Timers, Check: c}
 	if t.expire != nil {
-		core.Attached[expiring](t.kind).byID.Store(c.ID, &f)
-		defer core.Attached[expiring](t.kind).byID.Delete(c.ID)
+		active := core.Attached[expiring](t.kind)
+		active.byID.Store(c.ID, &f)
+		defer active.byID.Delete(c.ID)
 	}
 	err = f.write(ctx)
 	if err == nil && !f.overdue.IsZero() {
@@ -96,7 +97,9 @@ func (t timed) evictedIn(ctx context.Context, id string, state uint64) bool {
 }
 
 func (timed) Contended(err error) bool {
-	return errors.Is(err, savepoint.ErrAborted) || errors.Is(err, savepoint.ErrBusy) || errors.Is(err, savepoint.ErrConflict)
+	return errors.Is(err, savepoint.ErrAborted) ||
+		errors.Is(err, savepoint.ErrBusy) ||
+		errors.Is(err, savepoint.ErrConflict)
 }
 
 // write locks the machine, calls f.addDueEvents to add the timer's events, and waits until they are
@@ -268,7 +271,13 @@ func lookAhead(ctx context.Context, d *core.Draft, horizon int64) (events int, e
 	if err != nil {
 		return 0, err
 	}
-	meta := savepoint.Meta{Kind: k.Name, ID: h.ID, Time: core.TimeOf(d.Now), Version: k.Version, Origin: savepoint.OriginTimeout}
+	meta := savepoint.Meta{
+		Kind:    k.Name,
+		ID:      h.ID,
+		Time:    core.TimeOf(d.Now),
+		Version: k.Version,
+		Origin:  savepoint.OriginTimeout,
+	}
 	for ; events <= maxImmediate; events++ {
 		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)

@@ -16,7 +16,7 @@ import (
 // A Resumption is an earlier state that is about to become the current one, with the adjustments
 // that keep its deadlines from having expired in the meantime.
 type Resumption struct {
-	Encoded   []byte
+	Encoded   []byte        // the state, after Kind.Resume
 	Paused    time.Duration // the argument of Kind.Resume
 	Postponed int64         // see record.Timing
 }
@@ -63,7 +63,7 @@ func Resume(ctx context.Context, d *core.Draft, id string, s *core.RebuiltState)
 	return r, nil
 }
 
-// lostExtension returns how much to add to r.paused, so that the timer of s has as much time left
+// lostExtension returns how much to add to r.Paused, so that the timer of s has as much time left
 // now as it had at the time since, when it was set to fire at due.
 //
 // This is needed if Kind.Timer takes a timestamp from the state, such as the start of a turn, and
@@ -116,7 +116,8 @@ func supersededAt(ctx context.Context, d *core.Draft, id string, s *core.Rebuilt
 	if !savepoint.KeepsEvents(d.Machine.Kind.Strategy) || s.Seq < s.Latest.Base {
 		return ended, nil
 	}
-	_, err := d.DB.LogOf(d.Machine.Kind, id).Walk(ctx, machinelog.Records(s.Seq, s.Stored.Seq).DespiteHead(), func(e *machinelog.Entry) error {
+	later := machinelog.Records(s.Seq, s.Stored.Seq).DespiteHead()
+	_, err := d.DB.LogOf(d.Machine.Kind, id).Walk(ctx, later, func(e *machinelog.Entry) error {
 		switch {
 		case e.Err != nil || e.Seq != next:
 			return engine.Stop
@@ -135,7 +136,8 @@ func supersededAt(ctx context.Context, d *core.Draft, id string, s *core.Rebuilt
 // never is the due time of a state that has no timer.
 const never = math.MaxInt64
 
-// DueOf returns when the timer of a state is due.
+// DueOf returns when the timer of a state is due, in microseconds. It returns math.MaxInt64 if
+// there is no timer, or if Kind.Timer fails.
 func DueOf(d *core.Draft, s *core.RebuiltState) int64 {
 	if d.Machine.Kind.Timer == nil {
 		return never

@@ -27,13 +27,25 @@ func Run(ctx context.Context, db *core.DB, k *core.Kind, expire func(context.Con
 		return savepoint.Outwardf("%w: kind %q has no Timer", savepoint.ErrUnsupported, k.Name)
 	}
 	if k.Patched != nil && expire == nil {
-		return savepoint.Outwardf("%w: kind %q belongs to package keep: call RunTimers of its keep.Store", savepoint.ErrUnsupported, k.Name)
+		return savepoint.Outwardf("%w: kind %q belongs to package keep: call RunTimers of its keep.Store",
+			savepoint.ErrUnsupported, k.Name)
 	}
 	env := scheduler.Env{
-		Kind: k.Name, KeyPrefix: k.KeyOf(""), Machines: timed{db, k, expire}, Queue: &k.Timers, Callback: expire != nil,
-		Uptime: db.Uptime, Stopped: func() error { return savepoint.Outward(checkCanFire(db)) }, Committing: db.CommitRunning,
-		Now: db.Options.Now, WallClock: db.Options.WallClock, Log: db.Log,
-		Yielder: db.Catalog.NewYielder, Remote: db.Owner != nil || db.Options.Shared, Shared: db.Options.Shared, Notifier: &db.Notifier,
+		Kind:       k.Name,
+		KeyPrefix:  k.KeyOf(""),
+		Machines:   timed{db, k, expire},
+		Queue:      &k.Timers,
+		Callback:   expire != nil,
+		Uptime:     db.Uptime,
+		Stopped:    func() error { return savepoint.Outward(checkCanFire(db)) },
+		Committing: db.CommitRunning,
+		Now:        db.Options.Now,
+		WallClock:  db.Options.WallClock,
+		Log:        db.Log,
+		Yielder:    db.Catalog.NewYielder,
+		Remote:     db.Owner != nil || db.Options.Shared,
+		Shared:     db.Options.Shared,
+		Notifier:   &db.Notifier,
 	}
 	if savepoint.KeepsEvents(k.Strategy) {
 		env.Feed, _ = contract.As[engine.Feeder](db.Engine)
@@ -59,7 +71,7 @@ func checkCanFire(db *core.DB) error {
 type timed struct {
 	db     *core.DB
 	kind   *core.Kind
-	expire func(ctx context.Context, id string) error // see RunTimers
+	expire func(ctx context.Context, id string) error // see Run
 }
 
 func (t timed) InMemory() (ids []string) {
@@ -103,7 +115,8 @@ func (t timed) Look(ctx context.Context, id string) (none scheduler.Timer, err e
 		return none, errInMemory
 	}
 	s, _, _, err := db.Rebuild(ctx, k, id, engine.All, 0)
-	if errors.Is(err, savepoint.ErrNotFound) || outdated.Is(err) { // A rollback writes, which causes another Look.
+	if errors.Is(err, savepoint.ErrNotFound) || outdated.Is(err) {
+		// A rollback writes, which causes another Look.
 		return none, nil
 	}
 	if err != nil {

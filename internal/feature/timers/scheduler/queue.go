@@ -1,4 +1,5 @@
-// Package scheduler decides when the timers of a kind fire, and tracks the outages that extend them.
+// Package scheduler decides when the timers of a kind fire, and tracks the outages that extend
+// them.
 //
 // Writes put each machine's timer into the kind's [Queue]. [Serve] finds the timers of the other
 // machines, and takes the due ones from the queue. It never sees a state: to compute or fire a

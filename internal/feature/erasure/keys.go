@@ -1,0 +1,88 @@
+package erasure
+
+import (
+	"slices"
+
+	"github.com/liap-tui/savepoint/internal/codec/carry"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// clearKeys removes the idempotency key from all records of each write whose actor was cleared,
+// because keys usually contain the player's name.
+func (r *redactor) clearKeys() {
+	for rest := r.records; len(rest) > 0; {
+		key := rest[0].was.Key
+		n := 1
+		for n < len(rest) && rest[n].was.Key == key && !isKeyedDelete(&rest[n-1].was) {
+			n++
+		}
+		write := rest[:n]
+		rest = rest[n:]
+		lostOwnerOfKey := func(e redactedRecord) bool {
+			return e.now.Actor != e.was.Actor && r.ofClearedActor(key, e.was.ActorOfKey())
+		}
+		if key == "" || !slices.ContainsFunc(write, lostOwnerOfKey) {
+			continue
+		}
+		for i := range write {
+			if e := &write[i]; e.now.Key == key {
+				e.now.Key = ""
+				r.first = min(r.first, e.Seq)
+			}
+		}
+	}
+}
+
+// isKeyedDelete reports whether env ends a Store.Delete with a key, which the next write may reuse.
+func isKeyedDelete(env *record.Envelope) bool {
+	return env.Name == record.Deleted && env.KeySum == core.DeletionSum
+}
+
+// ofClearedActor reports whether a key with the given record.ActorSum belongs to an actor that was
+// cleared. If the key was stored without an actor, its text decides.
+func (r *redactor) ofClearedActor(key string, sum uint64) bool {
+	return slices.ContainsFunc(r.actors, func(actor string) bool {
+		return sum == record.ActorSum(key, actor) || (sum == 0 && carry.Mentions(key, actor))
+	})
+}
+
+// redactKeys updates the keys that a snapshot remembers, and reports whether any has changed.
+func (r *redactor) redactKeys(s *record.Snapshot) bool {
+	var keys []record.Key
+	for _, k := range s.Keys {
+		e := r.at(k.Seq)
+		if e != nil && core.EndsWrite(&e.was) {
+			e = r.at(k.Seq - 1)
+		}
+		switch {
+		case e != nil && e.was.Key == k.Name:
+			if e.now.Key != k.Name || e.now.Actor != e.was.Actor {
+				k.Actor = e.now.ActorOfKey()
+				k.Player = e.now.PlayerOfKey()
+			}
+			k.Name = e.now.Key
+			k.Sum = e.now.KeySum
+		case r.ofClearedActor(k.Name, k.Actor):
+			continue
+		}
+		if k.Name != "" {
+			keys = append(keys, k)
+		}
+	}
+	changed := !slices.Equal(keys, s.Keys)
+	s.Keys = keys
+	return changed
+}
+
+// mayDropKeys reports whether the redaction clears an actor, or may repeat one that has.
+func (r *redactor) mayDropKeys() bool {
+	return len(r.actors) > 0 || slices.ContainsFunc(r.Seqs, func(seq uint64) bool {
+		was := &r.at(seq).was
+		if was.Actor != "" {
+			return false
+		}
+		// Redact does not change the reason of the library's own records.
+		return was.Reason == reasonRedacted || was.Name[0] == '_'
+	})
+}

@@ -1,0 +1,215 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// storedStates calls give with each state of a machine that is stored in the file, starting with
+// the latest one at or before p. These are the only states available for an unregistered kind. If
+// the machine turns out to be deleted, the returned head describes the deletion.
+func storedStates(
+	ctx context.Context, db *core.DB, k *core.Kind, id string, p Point,
+	give func(*savepoint.Head, []byte) error,
+) (savepoint.Head, error) {
+	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
+		return savepoint.Head{}, err
+	}
+	point := &pointReader{db: db, StoredLog: db.LogOf(k, id), point: p}
+	to, err := point.resolve(ctx)
+	if err != nil {
+		return savepoint.Head{}, err
+	}
+	r := storedReader{db: db, kind: k, id: id, to: to, give: give}
+	r.head, r.enc, r.lost = storedUpTo(ctx, db, k, id, to)
+	switch {
+	case errors.Is(r.lost, savepoint.ErrNoPoint) && to < point.head.Base:
+		return savepoint.Head{}, Compacted(ctx, point.StoredLog, point.head.Base)
+	case r.lost != nil && !errors.Is(r.lost, savepoint.ErrCorrupt) && !errors.Is(r.lost, savepoint.ErrNoPoint):
+		return savepoint.Head{}, r.lost
+	}
+	if _, err := point.Walk(ctx, machinelog.Snapshots(engine.All).Raw(), func(e *machinelog.Entry) error {
+		if e.Seq > to {
+			r.later = append(r.later, e.Seq)
+		}
+		return nil
+	}); err != nil {
+		return savepoint.Head{}, core.WrapEngineError(k, id, err)
+	}
+	pages := db.PagesOf(k, id, core.EventRange{After: r.head.Seq})
+	err = pages.Each(ctx, func(e *core.LogEntry) error { return r.next(ctx, e) })
+	if err == nil && !r.given {
+		err = r.first()
+	}
+	if err == nil {
+		err = r.snapshots(ctx, engine.All)
+	}
+	return r.head, err
+}
+
+// storedReader finds the stored states of a machine in its log and among its snapshots.
+type storedReader struct {
+	db   *core.DB
+	kind *core.Kind
+	id   string
+	to   uint64 // the point
+	give func(*savepoint.Head, []byte) error
+
+	head  savepoint.Head // of the latest stored state so far
+	enc   []byte
+	lost  error // why there is none
+	given bool  // the state at the point has been passed to give
+	later []uint64
+}
+
+// first makes the first call of r.give, with the latest stored state at or before the point.
+func (r *storedReader) first() error {
+	r.given = true
+	head := r.head
+	head.Behind = r.to - head.Seq
+	switch {
+	case r.lost != nil:
+		return r.lost
+	case head.Deleted && head.Behind == 0:
+		return ErrDeletedAtPoint
+	}
+	return r.give(&head, r.enc)
+}
+
+// next processes e, the next record of the log. Up to record r.to, it only remembers the latest
+// stored state. After that, it calls r.give with each stored state at or before e that it has not
+// given yet.
+func (r *storedReader) next(ctx context.Context, e *core.LogEntry) error {
+	if !r.given && e.Seq > r.to {
+		if err := r.first(); err != nil {
+			return err
+		}
+	}
+	if r.given {
+		if err := r.snapshots(ctx, e.Seq-1); err != nil {
+			return err
+		}
+	}
+	switch {
+	case e.Gap == nil && e.Envelope.Name == record.Replaced && !record.IsStateTail(e.Envelope.Payload):
+		// A StateTail is excluded, because it cannot be read without Apply.
+		r.enc = e.Envelope.Payload
+		r.lost = nil
+		r.head.Deleted = false
+	case e.Gap == nil && e.Envelope.Name == record.Deleted:
+		r.enc = encodedNil
+		r.lost = nil
+		r.head.Deleted = true
+	case e.Gap == nil && e.Envelope.Name == record.Marked && r.head.Seq == e.Seq-1 && r.lost == nil:
+		// it changes nothing
+	case r.given:
+		return r.snapshots(ctx, e.Seq)
+	default:
+		return nil
+	}
+	advanceHead(&r.head, r.kind, e)
+	switch {
+	case !r.given:
+		return nil
+	case r.head.Deleted:
+		return fmt.Errorf("%w: record %d deleted the machine", savepoint.ErrDeleted, e.Seq)
+	}
+	return r.give(&r.head, r.enc)
+}
+
+// encodedNil is the encoding of nil, which stands for the state of a deleted machine.
+var encodedNil = []byte{0xc0}
+
+// snapshots calls r.give with the state in each snapshot that it has not yet processed, up to
+// record to.
+func (r *storedReader) snapshots(ctx context.Context, to uint64) error {
+	for len(r.later) > 0 && r.later[0] <= to {
+		seq := r.later[0]
+		r.later = r.later[1:]
+		if seq <= r.head.Seq {
+			continue
+		}
+		head, enc, err := storedUpTo(ctx, r.db, r.kind, r.id, seq)
+		if err != nil || head.Seq != seq || head.Deleted {
+			continue
+		}
+		r.head, r.enc = head, enc
+		if err := r.give(&head, enc); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// storedUpTo returns the state in the latest readable snapshot at or before record to. If none can
+// be read, it returns the error for the latest snapshot.
+func storedUpTo(ctx context.Context, db *core.DB, k *core.Kind, id string, to uint64) (head savepoint.Head, enc []byte, err error) {
+	head = savepoint.Head{Kind: k.Name, ID: id}
+	log := db.LogOf(k, id)
+	for next := to; ; {
+		var s *record.Snapshot
+		var why error
+		found := false
+		latest, failed := log.Walk(ctx, machinelog.NewestSnapshot(next), func(e *machinelog.Entry) error {
+			found, next = true, e.Seq-1
+			if e.Err != nil {
+				why = log.Lost(e)
+			} else {
+				s = e.KeepSnapshot()
+			}
+			return nil
+		})
+		switch {
+		case failed != nil:
+			return head, nil, core.WrapEngineError(k, id, failed)
+		case found && why == nil:
+			head, enc, err = stateOfSnapshot(ctx, db, k, id, s)
+			if head.Seq == latest.Seq {
+				head.Pos = latest.Pos
+			}
+			return head, enc, err
+		case err == nil && why != nil:
+			err = why
+		case err == nil:
+			err = fmt.Errorf("%w: no state is stored up to record %d", savepoint.ErrNoPoint, to)
+		}
+		if !found || next == engine.All {
+			return head, nil, err
+		}
+	}
+}
+
+// stateOfSnapshot returns the state that a snapshot holds, and its head.
+func stateOfSnapshot(ctx context.Context, db *core.DB, k *core.Kind, id string, s *record.Snapshot) (savepoint.Head, []byte, error) {
+	h := core.HeadOf(s)
+	seq := s.Seq
+	enc := s.State
+	var tail record.StateTail // a state of an older version, and the records that follow it
+	for record.IsStateTail(enc) {
+		if err := tail.Parse(enc); err != nil {
+			return savepoint.Head{}, nil, core.Corrupt(k, id, "snapshot", seq, err)
+		}
+		seq = tail.Seq
+		enc = tail.State
+		h.Version = tail.Version
+	}
+	env, pos, err := db.LogOf(k, id).Record(ctx, seq)
+	if err != nil {
+		return savepoint.Head{}, nil, core.WrapEngineError(k, id, err)
+	}
+	if seq != s.Seq && pos > 0 {
+		h.Phase = env.To
+		h.Updated = env.Time
+		h.Timing = record.Timing{}
+	}
+	head := core.PublicHead(k, id, seq, &h)
+	head.Pos = pos
+	return head, enc, nil
+}

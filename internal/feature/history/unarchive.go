@@ -1,0 +1,222 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// Unarchive implements Store.Unarchive: it puts a machine's archived records back into its log. The
+// report is never nil, and also counts what was restored before an error.
+func Unarchive(ctx context.Context, db *core.DB, k *core.Kind, id string) (*report.Compact, error) {
+	start := time.Now()
+	rep := &report.Compact{Kind: k.Name, ID: id}
+	u := Unarchiver{DB: db, Kind: k, ID: id, Report: rep}
+	err := u.Run(ctx)
+	rep.Took = time.Since(start)
+	if err != nil {
+		return rep, savepoint.Outwardf("unarchive %s %.60q: %w", k.Name, id, err)
+	}
+	return rep, nil
+}
+
+// An Unarchiver restores the archived segments of one machine.
+type Unarchiver struct {
+	DB     *core.DB
+	Kind   *core.Kind
+	ID     string
+	Report *report.Compact // counts what has been restored
+}
+
+// Run restores segments until the archive has no older one.
+func (u *Unarchiver) Run(ctx context.Context) error {
+	db := u.DB
+	if db.Closed.Load() {
+		return savepoint.ErrClosed
+	}
+	if err := db.Writable(); err != nil {
+		return err
+	}
+	if db.Options.Archive == nil {
+		return fmt.Errorf("%w: set Options.Archive", savepoint.ErrUnsupported)
+	}
+	db.Retainer.Spare(u.Kind.KeyOf(u.ID))
+	for more := true; more; {
+		if err := core.RetryRewritten(ctx, func() (err error) {
+			more, err = u.next(ctx)
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// next restores the segment that ends at the base of the log, and reports whether there was one.
+func (u *Unarchiver) next(ctx context.Context) (bool, error) {
+	log := u.DB.LogOf(u.Kind, u.ID)
+	seen, base, err := u.Base(ctx)
+	if err != nil || base == nil {
+		return false, log.Explain(ctx, seen, err)
+	}
+	s, err := u.Get(ctx, base)
+	if err = log.Explain(ctx, seen, err); errors.Is(err, savepoint.ErrNotFound) && u.Report.Segments > 0 {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	if feed, ok := contract.As[engine.Feeder](u.DB.Engine); ok {
+		if err := u.DB.Projections.ReportPassed(ctx, feed, u.Kind.Name, u.ID, s.Records); err != nil {
+			return false, err
+		}
+	}
+	if u.Report.Segments == 0 { // The segments stay in the archive.
+		if err := RememberArchived(ctx, u.DB, u.Kind, u.ID); err != nil {
+			return false, err
+		}
+	}
+	return true, u.putBack(ctx, seen, base, s)
+}
+
+// Base returns the current LogVersion of the machine and the snapshot with which its log starts.
+// The snapshot is nil if the log is complete, that is, if it starts with record 1.
+func (u *Unarchiver) Base(ctx context.Context) (seen core.LogVersion, base *record.Snapshot, err error) {
+	db := u.DB
+	if _, err := db.AwaitDurable(ctx, u.Kind, u.ID); err != nil {
+		return seen, nil, err
+	}
+	log := db.LogOf(u.Kind, u.ID)
+	head, h, err := log.ReadHead(ctx)
+	if err != nil {
+		return seen, nil, err
+	}
+	seen = core.VersionOf(&head, &h)
+	u.Report.Base = h.Base
+	if h.Base == 0 {
+		return seen, nil, nil
+	}
+	base, err = log.Base(ctx, h.Base)
+	return seen, base, err
+}
+
+// Get fetches the segment that ends at base from the archive. If there is none, the error matches
+// ErrNotFound. A panic in the archive is converted to an error.
+func (u *Unarchiver) Get(ctx context.Context, base *record.Snapshot) (s *archive.Segment, err error) {
+	defer savepoint.Guard("Archive.Get", &err)
+	defer func() {
+		if err == nil {
+			err = u.DB.OpenSegment(ctx, s)
+		}
+	}()
+	s, err = u.DB.Options.Archive.Get(ctx, u.Kind.StoredName, u.ID, base.Seq, fmt.Sprintf("%x", base.Digest))
+	switch {
+	case errors.Is(err, archive.ErrNotFound):
+		err = fmt.Errorf("%w: %w", savepoint.ErrNotFound, err)
+	case err == nil && s == nil:
+		err = errors.New("Archive.Get returned neither a segment nor an error")
+	}
+	return s, err
+}
+
+// putBack stores the records of segment s in the log again, in front of the current base. The log
+// then starts where the segment starts.
+func (u *Unarchiver) putBack(ctx context.Context, seen core.LogVersion, base *record.Snapshot, s *archive.Segment) error {
+	log := u.DB.LogOf(u.Kind, u.ID)
+	ack := core.NewAck(core.OpUnarchive, time.Now())
+	size := int64(0)
+	queue := func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
+		head, h, err := log.ReadHead(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if err := seen.Check(&head, &h); err != nil {
+			return nil, err
+		}
+		w := core.WriteRewritten(&head, h.Digest, h.Digest)
+		// The segment is in memory, so any error below means that it is corrupt.
+		ctx = context.WithoutCancel(ctx)
+		if w.Restore, size, err = log.Restorable(ctx, s.Records); err == nil {
+			err = CheckSegment(ctx, log, s, base, h.Gaps)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%w: archive segment %d to %d: %w", savepoint.ErrCorrupt, s.After, s.To, err)
+		}
+		loose := *base
+		if now, err := log.Snapshot(ctx, base.Seq); err != nil {
+			return nil, err
+		} else if now != nil { // It may have been tagged since.
+			loose = *now
+		}
+		loose.Pinned = false
+		w.Snapshots = []engine.Snapshot{{Seq: s.After, Bytes: s.Base}, {Seq: loose.Seq, Bytes: loose.Append(nil, m.Key)}}
+		h.Base = s.After
+		h.Bytes += uint64(size)
+		if err := FitsRestore(u.DB, &w); err != nil {
+			return nil, err
+		}
+		return u.DB.PushHead(m, &h, w, ack), nil
+	}
+	count := func(*core.Machine) {
+		u.Report.Base = s.After
+		u.Report.Segments++
+		u.Report.Records += len(s.Records)
+		u.Report.Bytes += size
+	}
+	return u.DB.Rewrite(ctx, u.Kind.At(u.ID), core.Rewriting{Queue: queue, Durable: count})
+}
+
+// CheckSegment verifies that s is the segment that ends at the base of the log. The only records
+// that may be missing are those that a recovery discarded.
+func CheckSegment(ctx context.Context, log core.StoredLog, s *archive.Segment, base *record.Snapshot, gaps record.Gaps) error {
+	var before record.Snapshot
+	if err := before.Parse(s.Base, log.Key); err != nil {
+		return err
+	}
+	requested := s.Kind == log.Kind.StoredName && s.ID == log.ID && s.To == base.Seq
+	consistent := before.Seq == s.After && s.After < s.To
+	if !requested || !consistent {
+		return fmt.Errorf("the archive returned the wrong segment, or an inconsistent one: segment %d to %d of %s %q, whose starting snapshot is at record %d",
+			s.After, s.To, s.Kind, s.ID, before.Seq)
+	}
+	var r core.Replay
+	// The segment may also hold records from before s.After, left by a change of strategy.
+	r.ChainFrom(s.After, before.Digest)
+	if err := r.Run(ctx, log.In(&machinelog.Copy{Records: s.Records}), r.UpTo(engine.All).Gaps(gaps).Raw(), r.Pass); err != nil {
+		return err
+	}
+	end := s.After
+	if n := len(s.Records); n > 0 {
+		end = s.Records[n-1].Seq
+	}
+	statesOtherDigest := s.Digest != fmt.Sprintf("%x", base.Digest)
+	recordsDiffer := r.Contradicts(base.Digest)
+	if statesOtherDigest || end != s.To || recordsDiffer {
+		return fmt.Errorf("the segment's records end at %d with digest %x, but should end at %d with digest %x",
+			end, r.Digest(), s.To, base.Digest)
+	}
+	return nil
+}
+
+// RestoreItems is how many of the engine's Limits.MaxItems must be left for items other than
+// records, such as snapshots and the head, in the step that restores an archived segment.
+const RestoreItems = 4
+
+// FitsRestore is like [core.DB.Fits], for a write that restores records. An engine that stores them
+// in blocks accepts more than Limits.MaxItems, and has a method that checks such a write.
+func FitsRestore(db *core.DB, w *engine.Write) error {
+	if e, ok := contract.As[interface{ CheckLimits(*engine.Step) error }](db.Engine); ok {
+		return e.CheckLimits(&engine.Step{Writes: []engine.Write{*w}})
+	}
+	return db.Fits(w, core.BytesOf(w))
+}
