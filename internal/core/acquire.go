@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -15,50 +16,72 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Warm loads machines into the cache, concurrently. It continues after an error until ctx is done,
-// and returns all errors joined.
-func (db *DB) Warm(ctx context.Context, k *Kind, ids []string) error {
-	if db.Closed.Load() {
-		return savepoint.ErrClosed
-	}
-	if err := db.Callbacks.Check(); err != nil { // The worker goroutines cannot detect a callback.
-		return savepoint.Outwardf("warm %s: %w", k.Name, err)
-	}
-	load := func(i int) (struct{}, error) { return struct{}{}, db.warmOne(ctx, k, ids[i]) }
-	var errs []error
-	collect := func(i int, _ struct{}, err error) error { // Do calls it for one ID at a time.
-		if err != nil {
-			errs = append(errs, savepoint.Outwardf("warm %s %.60q: %w", k.Name, ids[i], err))
-		}
-		return context.Cause(ctx)
-	}
-	err := parallel.Do(ctx, runtime.GOMAXPROCS(0), len(ids), load, collect)
-	return errors.Join(append(errs, err)...)
-}
-
-// warmOne loads a machine into the cache. A machine that does not exist is no error.
-func (db *DB) warmOne(ctx context.Context, k *Kind, id string) error {
-	if err := CheckID(id); err != nil {
-		return err
-	}
-	m, err := db.Acquire(ctx, k.At(id), callback.Library) // Options.Waiting does not limit this wait.
-	if err != nil {
-		return err
-	}
-	db.Release(m)
-	return nil
-}
-
-// Address identifies a machine.
+// An Address identifies a machine. [Kind.At] and [Kind.Ref] create one.
 type Address struct {
 	Kind *Kind
 	ID   string
 	last *atomic.Pointer[Machine] // the machine that a Ref last found; nil if no Ref is used
 }
 
-// acquireLive is the fast path of acquire. If the machine's decoded state is cached and nobody
+// At returns the address of a machine of the kind.
+func (k *Kind) At(id string) Address { return Address{Kind: k, ID: id} }
+
+// Ref is like At, for an address that outlives the call and remembers its machine.
+func (k *Kind) Ref(id string) Address {
+	at := k.At(strings.Clone(id))
+	at.last = new(atomic.Pointer[Machine])
+	return at
+}
+
+// Acquire returns the machine with its lock held and its live state loaded. The caller must call
+// [DB.Release]. A machine that does not exist is no error; see [Machine.Exists].
+func (db *DB) Acquire(ctx context.Context, a Address, who *callback.Waiter) (*Machine, error) {
+	k := a.Kind
+	start := db.Timeout.Now()
+	m, err := db.lockAsOwner(ctx, a, who, start)
+	if err != nil {
+		return nil, err
+	}
+	if err = db.Timeout.since(start); err == nil {
+		err = db.Timeout.awaitWithdrawn(ctx, m)
+	}
+	if err != nil {
+		db.Release(m)
+		return nil, err
+	}
+	if db.Cache.opt.Off && m.idle() && !m.failed.Load() {
+		m.Forget()
+	}
+	// compareHead skips a machine with queued writes, so it may lack another process's writes.
+	mayBeStale := db.Options.Shared && !m.idle() && m.Known && !m.failed.Load()
+	m.compared = !mayBeStale
+	if err := db.compareHead(ctx, m); err != nil {
+		db.Release(m)
+		return nil, err
+	}
+	if epoch := k.mutations.epoch.Load(); m.epoch != epoch {
+		// One of the kind's functions was caught modifying a state.
+		m.epoch = epoch
+		if m.Known {
+			m.Live = nil
+		}
+	}
+	if m.Live != nil && !m.failed.Load() {
+		db.Metrics.hits.Add(1)
+		return m, nil
+	}
+	if err := db.runOrRelease(m, func() error { return db.load(ctx, m) }); err != nil {
+		if errors.Is(err, savepoint.ErrUnavailable) {
+			db.Uptime.Block()
+		}
+		return nil, err
+	}
+	return m, nil
+}
+
+// acquireLive is the fast path of Acquire. If the machine's decoded state is cached and nobody
 // holds the machine's lock, it returns the machine with the lock held. Otherwise it returns nil,
-// and the caller must use acquire. now is a recent clock reading.
+// and the caller must use Acquire. now is a recent clock reading.
 func (db *DB) acquireLive(a Address, now time.Time) *Machine {
 	if db.Owner != nil || db.Options.Shared || db.Cache.opt.Off {
 		return nil
@@ -123,51 +146,6 @@ func (db *DB) acquireExisting(ctx context.Context, a Address, now time.Time) (*M
 	return m, nil
 }
 
-// Acquire returns the machine with its lock held and its live state loaded. The caller must call
-// release.
-func (db *DB) Acquire(ctx context.Context, a Address, who *callback.Waiter) (*Machine, error) {
-	k := a.Kind
-	start := db.Timeout.Now()
-	m, err := db.lockAsOwner(ctx, a, who, start)
-	if err != nil {
-		return nil, err
-	}
-	if err = db.Timeout.since(start); err == nil {
-		err = db.Timeout.awaitWithdrawn(ctx, m)
-	}
-	if err != nil {
-		db.Release(m)
-		return nil, err
-	}
-	if db.Cache.opt.Off && m.idle() && !m.failed.Load() {
-		m.Forget()
-	}
-	// compareHead skips a machine with queued writes, so it may lack another process's writes.
-	mayBeStale := db.Options.Shared && !m.idle() && m.Known && !m.failed.Load()
-	m.compared = !mayBeStale
-	if err := db.compareHead(ctx, m); err != nil {
-		db.Release(m)
-		return nil, err
-	}
-	if epoch := k.mutations.epoch.Load(); m.epoch != epoch { // One of the kind's functions was caught modifying a state.
-		m.epoch = epoch
-		if m.Known {
-			m.Live = nil
-		}
-	}
-	if m.Live != nil && !m.failed.Load() {
-		db.Metrics.hits.Add(1)
-		return m, nil
-	}
-	if err := db.runOrRelease(m, func() error { return db.load(ctx, m) }); err != nil {
-		if errors.Is(err, savepoint.ErrUnavailable) {
-			db.Uptime.Block()
-		}
-		return nil, err
-	}
-	return m, nil
-}
-
 // lockAsOwner is like lockMachine, but also makes sure that the cached state can be trusted. If the
 // engine allows only one writing process (see engine.Owner), this process must still own the
 // database. While the engine cannot tell whether that is so, lockAsOwner waits. The call began at
@@ -200,7 +178,8 @@ func (db *DB) AwaitOwnership(ctx context.Context, start time.Time) error {
 			return nil
 		}
 		db.Uptime.Block()
-		if errors.Is(err, engine.ErrLost) || db.Timeout.over(start) || db.Closed.Load() { // Close does not wait for the engine.
+		// Close does not wait for the engine.
+		if errors.Is(err, engine.ErrLost) || db.Timeout.over(start) || db.Closed.Load() {
 			return stoppedIfLost(err)
 		}
 		select {
@@ -269,7 +248,7 @@ func (db *DB) runOrRelease(m *Machine, fn func() error) (err error) {
 	return err
 }
 
-// refreshShared brings a locked machine up to date with the writes of other processes. acquire
+// refreshShared brings a locked machine up to date with the writes of other processes. Acquire
 // skips that step for a machine with queued writes, so refreshShared first waits for those writes.
 // It releases the machine on error.
 func (db *DB) refreshShared(ctx context.Context, m *Machine) error {
@@ -310,13 +289,15 @@ func (db *DB) load(ctx context.Context, m *Machine) error {
 		// The cached records have been applied successfully before, but replaying them has now
 		// failed. The state must therefore be read from the engine.
 		if m.pending.Load() > 0 {
-			return fmt.Errorf("%w: %s %q cannot be rebuilt while writes are queued: retry once those writes are stored", savepoint.ErrBusy, m.Kind.Name, m.ID)
+			return fmt.Errorf("%w: %s %q cannot be rebuilt while writes are queued: retry once those writes are stored",
+				savepoint.ErrBusy, m.Kind.Name, m.ID)
 		}
 		if err := db.forgetFailed(ctx, m); err != nil {
 			return err
 		}
 	}
-	if err := m.AwaitQueued(ctx); err != nil { // A Purge may still be queued after its caller stopped waiting.
+	// A Purge may still be queued after its caller stopped waiting.
+	if err := m.AwaitQueued(ctx); err != nil {
 		return err
 	}
 	if err := db.quarantine.Refuse(m.Kind.Name, m.ID); err != nil {
@@ -343,7 +324,8 @@ func (db *DB) load(ctx context.Context, m *Machine) error {
 	}
 	db.Unquarantine(m.Kind, m.ID)
 	for _, a := range tried {
-		db.Log.Warn("machine rebuilt from a fallback, such as an older snapshot, because some of its stored data could not be used: the machine works, but check it with Store.Verify", "kind", m.Kind.Name, "id", m.ID, "attempt", a.String())
+		db.Log.Warn("machine rebuilt from a fallback, such as an older snapshot, because some of its stored data could not be used: the machine works, but check it with Store.Verify",
+			"kind", m.Kind.Name, "id", m.ID, "attempt", a.String())
 	}
 	db.Metrics.rebuilt(time.Since(start), len(tried))
 	m.counts.rebuilds.Add(1)
@@ -364,8 +346,10 @@ func (db *DB) load(ctx context.Context, m *Machine) error {
 // forgetFailed discards the cached state of a locked machine after one of its writes failed. It
 // first waits for all queued writes to resolve. The next load reads from the engine.
 func (db *DB) forgetFailed(ctx context.Context, m *Machine) error {
-	if m.doubt.Load() && db.committer.stopped.Load() != nil { // The engine may not reflect what the next Open finds.
-		return fmt.Errorf("%w: a write to %s %q may or may not have been stored: reopen the database", savepoint.ErrInDoubt, m.Kind.Name, m.ID)
+	if m.doubt.Load() && db.committer.stopped.Load() != nil {
+		// The engine may not reflect what the next Open finds.
+		return fmt.Errorf("%w: a write to %s %q may or may not have been stored: reopen the database",
+			savepoint.ErrInDoubt, m.Kind.Name, m.ID)
 	}
 	if err := m.AwaitQueued(ctx); err != nil {
 		return err
@@ -378,32 +362,6 @@ func (db *DB) forgetFailed(ctx context.Context, m *Machine) error {
 	m.raced.Store(false)
 	m.failed.Store(false)
 	return nil
-}
-
-// AwaitQueued waits until no step of a locked machine is queued.
-func (m *Machine) AwaitQueued(ctx context.Context) error {
-	latest := m.latest.Load()
-	if m.pending.Load() == 0 || latest == nil {
-		return nil
-	}
-	start := m.Kind.timeout.Now()
-	err := m.Kind.timeout.limit(ctx, latest.await)
-	if err == nil && latest.err != nil {
-		err = m.Kind.timeout.since(start)
-	}
-	if err != nil {
-		return fmt.Errorf("wait for queued writes of %s %q: %w", m.Kind.Name, m.ID, err)
-	}
-	return nil
-}
-
-// AwaitStored is like AwaitQueued, but also returns an error if one of the steps was not stored.
-func (m *Machine) AwaitStored(ctx context.Context) error {
-	err := m.AwaitQueued(ctx)
-	if err == nil && m.failed.Load() {
-		return errEarlierFailed
-	}
-	return err
 }
 
 // Release unlocks m and reports its size to the cache. A machine that does not exist or is not
@@ -442,103 +400,6 @@ func (db *DB) DropUnused(ctx context.Context, m *Machine) error {
 	return nil
 }
 
-// releaseWhenDurable unlocks a machine, then waits until all writes that its in-memory state
-// included are durable.
-func (db *DB) releaseWhenDurable(ctx context.Context, m *Machine) error {
-	unsaved := m.unsaved != nil
-	durable := !unsaved && m.durable.Load() == m.Seq && m.pending.Load() == 0
-	if durable {
-		db.Release(m)
-		return nil
-	}
-	ack := m.awaited()
-	db.Release(m)
-	if unsaved {
-		err := db.save(ctx, m.Kind, m.ID, ack)
-		if errors.Is(err, savepoint.ErrConflict) {
-			err = racedError{err}
-		}
-		return err
-	}
-	if db.Timeout != nil && db.Callbacks.CheckAlone() == nil { // Unlike its writer, a reader need not learn the outcome.
-		if err := db.Timeout.limit(ctx, ack.await); errors.Is(err, savepoint.ErrUnavailable) {
-			return err
-		}
-	}
-	if err := waitRaced(ctx, ack); err != nil {
-		if _, raced := errors.AsType[racedError](err); raced {
-			return err
-		}
-		return fmt.Errorf("the state that was read from %s %q is not durable, because it includes a queued write that was not confirmed as stored: %w", m.Kind.Name, m.ID, err)
-	}
-	return nil
-}
-
-// waitRaced waits for a write. It returns a racedError if another process wrote first.
-func waitRaced(ctx context.Context, ack *Ack) error {
-	_, err := ack.wait(ctx)
-	if err != nil && ack.Resolved() && ack.LostToOtherProcess() {
-		return racedError{err}
-	}
-	return err
-}
-
-// racedError means that the state a reader saw was not stored, because another process wrote to the
-// machine first. The read can be retried.
-type racedError struct{ error }
-
-func (e racedError) Unwrap() error { return e.error }
-
-// ReadAgain reports whether a read that failed with err on its nth attempt should be retried. If
-// so, it first waits briefly.
-func ReadAgain(ctx context.Context, n int, err error) bool {
-	if err == nil { // Avoid the cost of AsType on the common path.
-		return false
-	}
-	_, raced := errors.AsType[racedError](err)
-	if !raced || n >= MaxConflicts {
-		return false
-	}
-	return WaitAfterConflict(ctx, n)
-}
-
-// AwaitDurable waits until the machine's in-memory writes are durable, so that the caller can read
-// them from the engine. It returns the machine unlocked, and does not load it.
-func (db *DB) AwaitDurable(ctx context.Context, k *Kind, id string) (*Machine, error) {
-	if err := CheckID(id); err != nil {
-		return nil, err
-	}
-	for n := 1; ; n++ {
-		if db.Closed.Load() {
-			return nil, savepoint.ErrClosed
-		}
-		m := k.machines.find(id)
-		if m == nil {
-			return NewMachine(k, id), nil
-		}
-		start := db.Timeout.Now()
-		if err := m.Acquire(ctx, callback.Call); err != nil {
-			return nil, err
-		}
-		err := db.Timeout.since(start)
-		switch {
-		case err != nil:
-		case m.failed.Load():
-			err = db.forgetFailed(ctx, m)
-		default:
-			err = db.compareHead(ctx, m)
-		}
-		if err != nil {
-			m.Release()
-			return nil, err
-		}
-		err = db.releaseWhenDurable(ctx, m)
-		if !ReadAgain(ctx, n, err) {
-			return m, err
-		}
-	}
-}
-
 // ForgetLive drops a machine's live state, which forces a rebuild on its next use. DeleteSnapshot
 // calls it because the live state may derive from the deleted snapshot, so the next snapshot would
 // bring the deleted content back.
@@ -551,5 +412,36 @@ func (db *DB) ForgetLive(ctx context.Context, k *Kind, id string) error {
 	return err
 }
 
-// LostRace marks err as a racedError.
-func LostRace(err error) error { return racedError{err} }
+// Warm loads machines into the cache, concurrently. It continues after an error until ctx is done,
+// and returns all errors joined.
+func (db *DB) Warm(ctx context.Context, k *Kind, ids []string) error {
+	if db.Closed.Load() {
+		return savepoint.ErrClosed
+	}
+	if err := db.Callbacks.Check(); err != nil { // The worker goroutines cannot detect a callback.
+		return savepoint.Outwardf("warm %s: %w", k.Name, err)
+	}
+	load := func(i int) (struct{}, error) { return struct{}{}, db.warmOne(ctx, k, ids[i]) }
+	var errs []error
+	collect := func(i int, _ struct{}, err error) error { // Do calls it for one ID at a time.
+		if err != nil {
+			errs = append(errs, savepoint.Outwardf("warm %s %.60q: %w", k.Name, ids[i], err))
+		}
+		return context.Cause(ctx)
+	}
+	err := parallel.Do(ctx, runtime.GOMAXPROCS(0), len(ids), load, collect)
+	return errors.Join(append(errs, err)...)
+}
+
+// warmOne loads a machine into the cache. A machine that does not exist is no error.
+func (db *DB) warmOne(ctx context.Context, k *Kind, id string) error {
+	if err := CheckID(id); err != nil {
+		return err
+	}
+	m, err := db.Acquire(ctx, k.At(id), callback.Library) // Options.Waiting does not limit this wait.
+	if err != nil {
+		return err
+	}
+	db.Release(m)
+	return nil
+}

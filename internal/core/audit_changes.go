@@ -41,7 +41,8 @@ func changed(k *Kind, a, b []byte) bool {
 }
 
 // ModifiedSince reports whether value, a *S, has been modified since its encoding was before. A
-// value that can no longer be encoded has been. field is as for changedField.
+// value that can no longer be encoded has been. field names the field that differs, or is "" if
+// that is unknown.
 func (k *Kind) ModifiedSince(before []byte, value any) (field string, modified bool) {
 	after, err := k.Encode(value)
 	if err != nil {

@@ -33,7 +33,7 @@ import (
 //
 // Comparing only the replays that happen anyway would avoid all of this, but the first one may come
 // weeks later, when games are already wrong. Those replays are compared too, by Verify and when a
-// machine is loaded (see DB.diverged).
+// machine is loaded (see DB.checkReplay).
 const (
 	laterRunDelay     = 1100 * time.Millisecond // delay before one more run, which catches clocks that count seconds
 	secondRunWait     = 100 * time.Millisecond
@@ -59,8 +59,8 @@ func (k *Kind) MarkNondeterministic(t *EventType) bool {
 	return true
 }
 
-// NondeterministicEvents returns the events whose Apply this process has found to be
-// nondeterministic.
+// NondeterministicEvents returns the sorted names of the events whose Apply this process has found
+// to be nondeterministic.
 func (k *Kind) NondeterministicEvents() (names []string) {
 	for name, t := range k.Events {
 		if t.again.unsteady.Load() {
@@ -242,7 +242,8 @@ func (db *DB) reportNondeterministic(k *Kind, a *appliedEvent, again []byte, fai
 	l.again.Field = field
 	l.mu.Unlock()
 	if fails != nil {
-		db.Log.Error(fmt.Sprintf("Apply of %s/%s fails when run a second time, so the full state is stored with each such event: make Apply depend only on the state, the event and its Meta", k.Name, a.typ.Name),
+		db.Log.Error(fmt.Sprintf("Apply of %s/%s fails when run a second time, so the full state is stored with each such event: make Apply depend only on the state, the event and its Meta",
+			k.Name, a.typ.Name),
 			"kind", k.Name, "id", a.id, "record", a.seq, "error", fails)
 		return
 	}
@@ -281,7 +282,8 @@ func findNondeterministic(db *DB, m *Machine, d *Draft, next *record.Envelope) {
 		state = after[0]
 		seq++
 		if r.EventType != nil && changed(k, after[0], after[1]) {
-			db.reportNondeterministic(k, &appliedEvent{typ: r.EventType, id: m.ID, seq: seq, after: after[0]}, after[1], nil)
+			applied := &appliedEvent{typ: r.EventType, id: m.ID, seq: seq, after: after[0]}
+			db.reportNondeterministic(k, applied, after[1], nil)
 			return
 		}
 	}

@@ -28,7 +28,7 @@ import (
 // normalization of the state, the audit of the state is skipped too.
 
 // kindAudit holds the auditor of one kind, which tests whether its states survive being stored and
-// loaded. It is set by Register.
+// loaded. It is set by PrepareAudit.
 type kindAudit struct {
 	state *codec.Auditor // nil if every state survives a round trip
 	saves sampling.Counter
@@ -140,7 +140,8 @@ func (d *Draft) auditEvent(t *EventType, ev any) (after codec.Scope, err error) 
 	}
 	if a.sharing != nil {
 		if err := a.sharing.Check(ev); err != nil {
-			return 0, fmt.Errorf("%w: event %q cannot be stored as it is: %w", savepoint.ErrBadEvent, t.Name, err)
+			return 0, fmt.Errorf("%w: event %q cannot be stored as it is: %w",
+				savepoint.ErrBadEvent, t.Name, err)
 		}
 	}
 	if scope != 0 {
@@ -149,7 +150,7 @@ func (d *Draft) auditEvent(t *EventType, ev any) (after codec.Scope, err error) 
 	return after, nil
 }
 
-// normalizeAudited normalizes the live state, like kind.normalize, but audits the state first. The
+// normalizeAudited normalizes the live state, like Kind.normalize, but audits the state first. The
 // audit must come first because normalizing changes the types of the values that Apply put in
 // interfaces, and clears omitted fields.
 func (d *Draft) normalizeAudited(t *EventType, scope codec.Scope, marks *codec.Marks) (elements int64, err error) {
@@ -159,7 +160,8 @@ func (d *Draft) normalizeAudited(t *EventType, scope codec.Scope, marks *codec.M
 	}
 	defer savepoint.Guard("a method of the state", &err)
 	found := k.audit.state.Audit(d.Value(), scope)
-	if elements, err = k.normalize(d.Machine.ID, t, d.Value(), marks); err != nil { // Nothing is stored, so nothing is lost.
+	if elements, err = k.normalize(d.Machine.ID, t, d.Value(), marks); err != nil {
+		// Nothing is stored, so nothing is lost.
 		return 0, err
 	}
 	d.DB.reportLosses(k, d.Machine.ID, nil, found)
@@ -296,6 +298,12 @@ func (l *lossLog) add(reason string) {
 	}
 }
 
+func (l *lossLog) healthReasons() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.reasons)
+}
+
 type lossKey struct {
 	kind  *Kind
 	fault codec.Fault
@@ -377,10 +385,4 @@ func documentType(t reflect.Type) string {
 	default:
 		return name
 	}
-}
-
-func (l *lossLog) healthReasons() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.Clone(l.reasons)
 }

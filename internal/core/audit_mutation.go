@@ -63,7 +63,8 @@ func (db *DB) reportMutation(k *Kind, id string, by borrower, field string) {
 	}
 	first := db.Metrics.mutations.add(k, id, by, field)
 	if first {
-		db.Log.Error(fmt.Sprintf("%s changes %s of a %s, but only events may change the state: the change was undone; make the change in the Apply of an event instead", by, cmp.Or(field, "the state"), k.Name),
+		db.Log.Error(fmt.Sprintf("%s changes %s of a %s, but only events may change the state: the change was undone; make the change in the Apply of an event instead",
+			by, cmp.Or(field, "the state"), k.Name),
 			"kind", k.Name, "id", id)
 	}
 }
@@ -141,7 +142,8 @@ func (d *Draft) revertMutations() {
 	}
 	if changed(m.Kind, m.encoded.state, live) {
 		m.Live = nil
-		d.DB.reportMutation(m.Kind, m.ID, borrower{function: "a function that saw the state of a refused write"}, changedField(m.Kind, m.encoded.state, live))
+		by := borrower{function: "a function that saw the state of a refused write"}
+		d.DB.reportMutation(m.Kind, m.ID, by, changedField(m.Kind, m.encoded.state, live))
 	}
 }
 
@@ -179,7 +181,8 @@ func EncodeProven(db *DB, m *Machine, d *Draft, next *record.Envelope) ([]byte, 
 		return nil, err
 	}
 	if normalized { // Otherwise the cause is a wrong Kind.Normalized, which is reported separately.
-		db.reportMutation(m.Kind, m.ID, borrower{function: "a function that saw the state in an earlier call"}, changedField(k, replayed, enc))
+		by := borrower{function: "a function that saw the state in an earlier call"}
+		db.reportMutation(m.Kind, m.ID, by, changedField(k, replayed, enc))
 	}
 	return replayed, nil
 }
@@ -243,7 +246,8 @@ func replayAgain(m *Machine, d *Draft, next *record.Envelope) (enc []byte, value
 //	db.lend(k, id, &st, compare).to(borrower{function: "Phase"}, func() { ... })
 //
 // If compare is set, a change that the function makes to the state is undone and reported. The
-// functions after the wrapper decide which loans are compared, for each place where states are lent.
+// functions after the wrapper decide which loans are compared, for each place where states are
+// lent.
 
 // A loan gives a state to application functions that may only read it. A loan that is not compared
 // is nil, so that it costs next to nothing.
@@ -339,7 +343,7 @@ func (d *Draft) lend() *loan {
 	return d.DB.lend(d.Machine.Kind, d.Machine.ID, &d.Machine.Live, d.state.compared)
 }
 
-// NoteLent records that an application function sees the live state, so that draft.rollback checks
+// NoteLent records that an application function sees the live state, so that Draft.rollback checks
 // it for mutations.
 func (d *Draft) NoteLent() { d.state.lent = true }
 
@@ -413,7 +417,8 @@ func (db *DB) lendToDerive(k *Kind, id string, st *any, calls *derivedCalls) *lo
 	return l
 }
 
-// PhaseOfRebuilt calls Kind.Phase on a replayed state.
+// PhaseOfRebuilt returns the phase of *st, a replayed state, or "" if the kind has no Phase. If
+// Phase is caught modifying the state, *st is replaced by an unmodified copy.
 func (db *DB) PhaseOfRebuilt(k *Kind, id string, st *any) (phase string, err error) {
 	if k.HasPhase {
 		lent := db.lendToDerive(k, id, st, &k.mutations.phases)

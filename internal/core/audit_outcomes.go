@@ -21,10 +21,10 @@ import (
 // Which event types are nondeterministic is remembered only until the database is closed. Once the
 // Apply is fixed, no more outcomes are stored.
 //
-// At, undo, Fork, export and import use the outcomes too. Verify still reports the events. Redact
-// carries its change into them. Only Rebuild runs Apply again.
-// Under SnapshotOnly nothing is reported, because only events from Go that are still in memory are
-// ever replayed. They are protected in the same way.
+// Store.At, undo, Fork, export and import use the outcomes too. Verify still reports the events.
+// Redact carries its change into them. Only Store.Rebuild runs Apply again. Under SnapshotOnly
+// nothing is reported, because only events from Go that are still in memory are ever replayed. They
+// are protected in the same way.
 
 // maxOutcomeBytes limits how large a write grows by storing a snapshot after each nondeterministic
 // event. Above this size, each new snapshot replaces the previous one; see makeRoomForOutcome.
@@ -57,7 +57,8 @@ func (d *Draft) storeOutcome(before []byte) {
 		d.snaps.outcome.Before, _ = SumState(k, before) // The digest is optional.
 	}
 	if err := d.Snapshot(record.TagNondeterministic, tagsFor(record.TagNondeterministic)); err != nil {
-		d.DB.Log.Warn("cannot take a snapshot after a nondeterministic event: only the event is stored, so a replay may produce a different state", "kind", k.Name, "id", d.Machine.ID, "error", err)
+		d.DB.Log.Warn("cannot take a snapshot after a nondeterministic event: only the event is stored, so a replay may produce a different state",
+			"kind", k.Name, "id", d.Machine.ID, "error", err)
 	}
 }
 
@@ -85,7 +86,7 @@ func (d *Draft) outcome(tags []string) record.Outcome {
 	switch {
 	case d.snaps.outcome != nil:
 		return *d.snaps.outcome
-	case d.Machine.dependsOn == record.TagNondeterministic && IsOutcome(tags): // See machine.rescue.
+	case d.Machine.dependsOn == record.TagNondeterministic && IsOutcome(tags): // See Machine.rescue.
 		return record.Outcome{Events: d.Machine.Kind.NondeterministicEvents()}
 	}
 	return record.Outcome{}
@@ -169,8 +170,8 @@ type Outcomes struct {
 // Outcomes returns the outcomes that are stored in the log.
 func (l StoredLog) Outcomes() *Outcomes { return &Outcomes{log: l} }
 
-// Apply is like r.apply, but if record seq is a nondeterministic event with a stored snapshot, it
-// takes the state from that snapshot.
+// Apply is like [Replay.Apply], but if record seq is a nondeterministic event with a stored
+// snapshot, it takes the state from that snapshot.
 func (o *Outcomes) Apply(ctx context.Context, r *Replay, seq uint64, env *record.Envelope) error {
 	if seq > o.listed {
 		o.seqs = o.seqs[:0]

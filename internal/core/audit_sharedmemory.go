@@ -34,7 +34,8 @@ const (
 	maxOriginals = 64 << 10 // bytes that an event type keeps, in addition to its latest probe's
 )
 
-// cheapCopy is the number of references up to which a copy is made without evidence against a field.
+// cheapCopy is the number of references up to which a copy is made without evidence against a
+// field.
 var cheapCopy = threshold.New("savepoint.cheapCopy", 512, 1)
 
 // kindSharing holds what the probes of a kind have in common.
@@ -343,7 +344,8 @@ func (m *Machine) separateFromReplay(db *DB, replayed any, live []byte) bool {
 
 // sightings remembers the addresses that recent events of one type have put into the fields on a
 // state's surface. That finds shared memory in a rare branch whose assignment looks like the usual
-// one. An address alone proves nothing, because the runtime reuses memory, so it only causes a probe.
+// one. An address alone proves nothing, because the runtime reuses memory, so it only causes a
+// probe.
 type sightings struct {
 	mu     sync.Mutex
 	recent *[1 << sightingBits]sighting // by a hash of the address
@@ -422,7 +424,8 @@ func (s *eventSharing) probeOther(k *Kind, id string, end uintptr) bool {
 	return marks != 0
 }
 
-// refersToOriginal reports whether value, a *S, has memory that a probe has taken from another state.
+// refersToOriginal reports whether value, a *S, has memory that a probe has taken from another
+// state.
 func (s *eventSharing) refersToOriginal(value any) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

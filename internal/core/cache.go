@@ -1,9 +1,7 @@
 package core
 
 import (
-	"cmp"
 	"context"
-	"hash/maphash"
 	"math"
 	gometrics "runtime/metrics"
 	"slices"
@@ -16,7 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
-// Cache holds the machines in memory. Its lock guards the cache's bookkeeping. Using a cached
+// A Cache holds the machines in memory. Its lock guards the cache's bookkeeping. Using a cached
 // machine does not take that lock, and only sets slot.used. No goroutine waits for a machine's lock
 // while holding the cache's lock.
 type Cache struct {
@@ -45,9 +43,9 @@ type Cache struct {
 	leaving  atomic.Int64                      // how many calls of keepSums with machines are under way
 }
 
-// slot is the cache's data for one machine. All fields except used are guarded by cache.mu.
+// slot is the cache's data for one machine. All fields except used are guarded by Cache.mu.
 type slot struct {
-	used  atomic.Int64 // time of the last use, in nanoseconds since cache.start
+	used  atomic.Int64 // time of the last use, in nanoseconds since Cache.start
 	level *level       // nil when the machine is not in the cache
 	index int          // in level.all
 	size  machineSize
@@ -55,8 +53,13 @@ type slot struct {
 }
 
 func newCache(o config.CacheOptions, keepSums func([]*Machine, bool)) *Cache {
-	return &Cache{opt: o, limit: withoutGarbage(o.Bytes), start: time.Now(), keepSums: keepSums,
-		trimPauses: pace.Backoff{First: firstTrim, Max: lastTrim}}
+	return &Cache{
+		opt:        o,
+		limit:      withoutGarbage(o.Bytes),
+		start:      time.Now(),
+		keepSums:   keepSums,
+		trimPauses: pace.Backoff{First: firstTrim, Max: lastTrim},
+	}
 }
 
 // Room returns how many bytes the cached machines may use. The state digests that are kept for
@@ -71,7 +74,8 @@ func withoutGarbage(bytes int64) int64 {
 	s := []gometrics.Sample{{Name: "/gc/gogc:percent"}}
 	gometrics.Read(s)
 	percent := uint64(100)
-	if s[0].Value.Kind() == gometrics.KindUint64 && s[0].Value.Uint64() <= 400 { // With the collector off, only GOMEMLIMIT bounds the garbage.
+	// With the collector off, only GOMEMLIMIT bounds the garbage.
+	if s[0].Value.Kind() == gometrics.KindUint64 && s[0].Value.Uint64() <= 400 {
 		percent = s[0].Value.Uint64()
 	}
 	return int64(float64(bytes) * 100 / float64(100+percent))
@@ -93,7 +97,7 @@ func (c *Cache) unlock(swept bool) {
 }
 
 // AwaitLeaving waits until c.keepSums has finished with the evicted machines, or ctx is done. Until
-// then, such a machine is neither in the cache nor in lateSums, so Close would miss its digest.
+// then, such a machine is neither in the cache nor in lateSums, so Shutdown would miss its digest.
 func (c *Cache) AwaitLeaving(ctx context.Context) {
 	for c.leaving.Load() > 0 && ctx.Err() == nil {
 		_ = pace.Rest(ctx, time.Millisecond)
@@ -317,7 +321,8 @@ func (c *Cache) EvictAll() {
 	c.left = nil
 }
 
-// EvictUnwritten evicts the machines with the given IDs, unless they are in use or have been played.
+// EvictUnwritten evicts the machines with the given IDs, unless they are in use or have been
+// played.
 func (c *Cache) EvictUnwritten(k *Kind, ids []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -395,161 +400,4 @@ func (c *Cache) demote(m *Machine) bool {
 	c.setSize(m, m.reported)
 	c.demoted++
 	return true
-}
-
-// level holds the machines of one of the two levels of the cache; see CacheOptions.
-//
-// There is no LRU list, so using a machine does not have to update one. Instead, the least recently
-// used machines are searched for only when some must be removed. The field limit is a cutoff time,
-// and the field old is a sorted list of every machine that was last used at or before that time.
-// When old is empty, a scan of all machines refills it with roughly the oldest sixteenth.
-type level struct {
-	all   []*Machine
-	old   []candidate // the least recently used one last
-	limit int64
-}
-
-// candidate is a machine that may be evicted. The entry is outdated if the machine's slot.used is
-// now later than used.
-type candidate struct {
-	machine *Machine
-	used    int64
-}
-
-func (l *level) add(m *Machine) {
-	m.slot.level = l
-	m.slot.index = len(l.all)
-	l.all = append(l.all, m)
-	l.consider(m)
-}
-
-func (l *level) remove(m *Machine) {
-	last := len(l.all) - 1
-	l.all[m.slot.index] = l.all[last]
-	l.all[m.slot.index].slot.index = m.slot.index
-	l.all[last] = nil
-	l.all = l.all[:last]
-	m.slot.level = nil
-}
-
-// consider inserts m into l.old if m was last used at or before l.limit.
-func (l *level) consider(m *Machine) {
-	if c := (candidate{m, m.slot.used.Load()}); c.used <= l.limit {
-		i, _ := slices.BinarySearchFunc(l.old, c, newerFirst)
-		l.old = slices.Insert(l.old, i, c)
-	}
-}
-
-func newerFirst(a, b candidate) int { return cmp.Compare(b.used, a.used) }
-
-// earliestUse returns a lower bound on the last use of every machine in the level.
-func (l *level) earliestUse() int64 {
-	if n := len(l.old); n > 0 {
-		return l.old[n-1].used
-	}
-	return l.limit
-}
-
-// oldest returns the least recently used machine, or nil if there is none.
-func (l *level) oldest() *Machine {
-	for len(l.all) > 0 {
-		if len(l.old) == 0 {
-			l.refillOld()
-			continue
-		}
-		last := len(l.old) - 1
-		c := l.old[last]
-		if c.machine.slot.level == l && c.machine.slot.used.Load() == c.used {
-			return c.machine
-		}
-		l.old[last] = candidate{}
-		l.old = l.old[:last]
-		if c.machine.slot.level == l {
-			l.consider(c.machine)
-		}
-	}
-	return nil
-}
-
-// refillOld refills l.old, which must be empty, with the least recently used machines. It picks the
-// cutoff time l.limit from a sample of the machines.
-func (l *level) refillOld() {
-	const samples = 64
-	step := max(1, len(l.all)/samples)
-	var times []int64
-	for i := 0; i < len(l.all); i += step {
-		times = append(times, l.all[i].slot.used.Load())
-	}
-	slices.Sort(times)
-	l.limit = times[len(times)-1]
-	if step > 1 {
-		l.limit = times[len(times)/16]
-	}
-	for _, m := range l.all {
-		if used := m.slot.used.Load(); used <= l.limit {
-			l.old = append(l.old, candidate{m, used})
-		}
-	}
-	slices.SortFunc(l.old, newerFirst)
-}
-
-// machineTable indexes the in-memory machines of a kind by ID. Each part has its own lock, so calls
-// on different machines rarely contend. The maps are keyed by hash rather than by string, so a
-// lookup needs few memory reads.
-type machineTable struct{ parts [64]tablePart }
-
-type tablePart struct {
-	mu     sync.Mutex
-	byHash map[uint64]*Machine // the first machine with each hash; slot.same links the others
-	_      [48]byte            // pads the part to a cache line
-}
-
-var tableSeed = maphash.MakeSeed()
-
-// part returns the part for an ID, and the ID's hash.
-func (t *machineTable) part(id string) (*tablePart, uint64) {
-	hash := maphash.String(tableSeed, id)
-	return &t.parts[hash%uint64(len(t.parts))], hash
-}
-
-// find returns the machine, or nil if it is not in memory.
-func (t *machineTable) find(id string) *Machine {
-	p, hash := t.part(id)
-	p.mu.Lock()
-	m := p.byHash[hash]
-	for m != nil && m.ID != id {
-		m = m.slot.same
-	}
-	p.mu.Unlock()
-	return m
-}
-
-// add adds a machine, which must not be in the table already.
-func (t *machineTable) add(m *Machine) {
-	p, hash := t.part(m.ID)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.byHash == nil {
-		p.byHash = map[uint64]*Machine{}
-	}
-	m.slot.same = p.byHash[hash]
-	p.byHash[hash] = m
-}
-
-// remove removes a machine, which must be in the table.
-func (t *machineTable) remove(m *Machine) {
-	p, hash := t.part(m.ID)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if first := p.byHash[hash]; first != m {
-		for first.slot.same != m {
-			first = first.slot.same
-		}
-		first.slot.same = m.slot.same
-	} else if m.slot.same == nil {
-		delete(p.byHash, hash)
-	} else {
-		p.byHash[hash] = m.slot.same
-	}
-	m.slot.same = nil
 }

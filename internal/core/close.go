@@ -38,7 +38,8 @@ func (m *Machine) snapshotAtClose() bool {
 	k := m.Kind
 	wanted := savepoint.ByPolicy(k.Strategy) && k.policy.OnClose == savepoint.On
 	hasNewRecords := m.written && m.Seq > m.Head.Snapshot
-	return wanted && hasNewRecords && k.CanSnapshot(&m.Head) // An import writes records of other versions too.
+	// An import writes records of other versions too.
+	return wanted && hasNewRecords && k.CanSnapshot(&m.Head)
 }
 
 // SumAtClose reports whether Close has to store a digest of the machine's state. That includes a
@@ -51,6 +52,7 @@ func (m *Machine) SumAtClose() bool {
 
 // EachDueAtClose calls fn for each cached machine that has unsaved writes, or lacks its closing
 // snapshot or digest. It omits those that are in use. size is that of the encoded state, in bytes.
+// fn runs with the machine's lock held.
 func (db *DB) EachDueAtClose(fn func(m *Machine, unsaved bool, size int)) {
 	for _, m := range db.Cache.Machines() {
 		if !m.tryAcquire() {
@@ -76,18 +78,22 @@ func (db *DB) StoreAtClose(ctx context.Context, machines []*Machine) error {
 		if !due {
 			return nil, nil
 		}
-		return db.Write(ctx, m.Kind.At(m.ID), OpFlush, savepoint.DefaultWriteOptions, func(d *Draft) error {
-			switch {
-			case !d.Machine.Exists():
-				return nil
-			case d.Machine.snapshotAtClose():
-				return d.ClosingSnapshot(ctx)
-			case d.Machine.SumAtClose():
-				return d.EncodeState()
-			}
-			return nil
-		}), nil
+		fill := func(d *Draft) error { return d.addDueAtClose(ctx) }
+		return db.Write(ctx, m.Kind.At(m.ID), OpFlush, savepoint.DefaultWriteOptions, fill), nil
 	})
+}
+
+// addDueAtClose adds the closing snapshot or digest to the draft, if the machine still lacks it.
+func (d *Draft) addDueAtClose(ctx context.Context) error {
+	switch {
+	case !d.Machine.Exists():
+		return nil
+	case d.Machine.snapshotAtClose():
+		return d.ClosingSnapshot(ctx)
+	case d.Machine.SumAtClose():
+		return d.EncodeState()
+	}
+	return nil
 }
 
 // AbandonAll fails all writes that are still only in memory, because no snapshot has stored them

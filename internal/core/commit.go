@@ -297,7 +297,8 @@ func (c *committer) fail(s *step, err error, doubt bool) {
 		err = stoppedIfLost(err)
 	}
 	if doubt && len(s.writes) > 0 {
-		err = savepoint.InDoubt(token(s.writes[0].Machine, s.writes[0].Seq, s.ack.digest), err, c.stopped.Load() == nil, nil)
+		write := token(s.writes[0].Machine, s.writes[0].Seq, s.ack.digest)
+		err = savepoint.InDoubt(write, err, c.stopped.Load() == nil, nil)
 	}
 	var conflict *engine.Conflict
 	var raced bool // The step lost to another process, or follows one that did.
@@ -326,7 +327,13 @@ func (c *committer) fail(s *step, err error, doubt bool) {
 	}
 	if conflict != nil {
 		kind, id, _ := c.env.machineOf(conflict.Machine)
-		err = &savepoint.ConflictError{Kind: kind, ID: id, Want: conflict.Want, Have: conflict.Have, Other: conflict.Other}
+		err = &savepoint.ConflictError{
+			Kind:  kind,
+			ID:    id,
+			Want:  conflict.Want,
+			Have:  conflict.Have,
+			Other: conflict.Other,
+		}
 	}
 	c.resolve(s, err)
 }
@@ -336,7 +343,8 @@ func (c *committer) fail(s *step, err error, doubt bool) {
 var errEarlierFailed = fmt.Errorf("%w: a write queued before it failed", savepoint.ErrAborted)
 
 // errNotSent is the error for a step that timed out in the queue.
-var errNotSent = fmt.Errorf("%w: %w: the database did not respond to an earlier write: try again later", engine.ErrNothingStored, savepoint.ErrUnavailable)
+var errNotSent = fmt.Errorf("%w: %w: the database did not respond to an earlier write: try again later",
+	engine.ErrNothingStored, savepoint.ErrUnavailable)
 
 // stoppedIfLost makes err match ErrStopped if another process has taken over the database.
 func stoppedIfLost(err error) error {

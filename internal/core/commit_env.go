@@ -11,27 +11,12 @@ import (
 
 // commitEnv returns the functions through which the committer uses the database.
 func (db *DB) commitEnv() commitEnv {
-	commit := func(steps []engine.Step, results []engine.Result) error {
-		db.CommitLock.Lock()
-		defer db.CommitLock.Unlock()
-		ctx := db.CommitContext
-		if err := db.Kinds.Unnoted.Store(ctx, db.Engine, steps); err != nil {
-			return err
-		}
-		err := db.Engine.Commit(ctx, steps, results)
-		db.Catalog.Committed(steps, results, err)
-		if errors.Is(err, savepoint.ErrDiskFull) && errors.Is(err, engine.ErrNothingStored) {
-			if stopped := db.fileStopped(); stopped != nil { // The disk was full at Open, but is no longer.
-				return fmt.Errorf("%w: %w", engine.ErrNothingStored, stopped)
-			}
-		}
-		return err
-	}
+	commit := db.commitSteps
 	site := db.Backup.Site()
 	if site != nil && db.Options.Backup.Strict {
-		local := commit
 		commit = func(steps []engine.Step, results []engine.Result) error {
-			return site.CommitStrictly(db.CommitContext, func() error { return local(steps, results) })
+			local := func() error { return db.commitSteps(steps, results) }
+			return site.CommitStrictly(db.CommitContext, local)
 		}
 	}
 	return commitEnv{
@@ -62,38 +47,20 @@ func (db *DB) commitEnv() commitEnv {
 	}
 }
 
-// fileStopped returns the reason why the database's file must be opened again, or nil.
-func (db *DB) fileStopped() error {
-	if file := db.FileEngine(); file != nil {
-		return file.Stopped()
+// commitSteps stores the pending notes of the kinds, and then commits steps to the engine.
+func (db *DB) commitSteps(steps []engine.Step, results []engine.Result) error {
+	db.CommitLock.Lock()
+	defer db.CommitLock.Unlock()
+	ctx := db.CommitContext
+	if err := db.Kinds.Unnoted.Store(ctx, db.Engine, steps); err != nil {
+		return err
 	}
-	return nil
-}
-
-// Stopped returns the reason why the database has stopped writing, or nil.
-func (db *DB) Stopped() error {
-	if cause := db.committer.stopped.Load(); cause != nil {
-		return *cause
+	err := db.Engine.Commit(ctx, steps, results)
+	db.Catalog.Committed(steps, results, err)
+	if errors.Is(err, savepoint.ErrDiskFull) && errors.Is(err, engine.ErrNothingStored) {
+		if stopped := db.fileStopped(); stopped != nil { // The disk was full at Open, but is no longer.
+			return fmt.Errorf("%w: %w", engine.ErrNothingStored, stopped)
+		}
 	}
-	return nil
-}
-
-// CommitRunning reports whether the engine is storing a group.
-func (db *DB) CommitRunning() bool { return db.committer.since.Load() != 0 }
-
-// StopAndWakeReaders ends all writing from outside the committer's goroutine. It also wakes the
-// readers that are waiting for records, which the committer does only after a group.
-func (db *DB) StopAndWakeReaders(cause error) {
-	db.committer.stop(cause)
-	db.Notifier.Committed(nil, true)
-}
-
-// stopWithFile ends all writing if the file must be opened again. Waiting for a commit to fail is not
-// enough: after a failed read, moves already fail while their machine is loaded.
-func (db *DB) stopWithFile() {
-	err := db.fileStopped()
-	committing := db.committer.since.Load() > 0 // If that commit has failed, its error is more exact.
-	if err != nil && !committing && db.committer.stopped.Load() == nil {
-		db.StopAndWakeReaders(err)
-	}
+	return err
 }

@@ -34,14 +34,14 @@ import (
 	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
-// A DB is an open database. Its exported fields are set while it is being opened. Features read them,
-// and keep data of their own with [Attached].
+// A DB is an open database, which the root package's DB wraps. Its exported fields are set while it
+// is being opened. Features read them, and keep data of their own with [Attached].
 type DB struct {
 	Path    string
 	Options config.Options
 	Log     *slog.Logger
-	Doc     savepoint.PublicDoc
-	Closed  atomic.Bool // Shutdown has begun to reject calls
+	Doc     savepoint.PublicDoc // converts to and from the root package's Doc
+	Closed  atomic.Bool         // Shutdown has begun to reject calls
 
 	// The engine, and what Open has found out about it.
 	Engine     engine.Engine

@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/run/sampling"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -30,7 +28,7 @@ type Draft struct {
 	badNow error // set if Options.Now returned a time that is out of range
 
 	back       Rollback // the kind's rollback when the draft began, or nil
-	wentBack   bool     // migrateBack has added its record
+	wentBack   bool     // BeginOlder has been called
 	olderPhase string   // for a rollback's records, the phase in the older version; "" if unknown
 
 	Seq   uint64           // seq of the latest record, including the draft's
@@ -69,7 +67,7 @@ func (r *draftRecords) has(fn func(*engine.Terms) bool) bool {
 
 // draftState tracks a draft's changes to the machine's live state.
 type draftState struct {
-	touched     bool   // Apply or a full state has changed m.live, so rollback must drop it
+	touched     bool   // Apply or a full state has changed Machine.Live, so rollback must drop it
 	encodedUpTo int    // 1 + index of the latest record after which the state was encoded; 0 if none
 	encoded     []byte // the encoded state after that record
 	later       int    // size of the records after that one, or of all records if there is none
@@ -81,8 +79,8 @@ type draftState struct {
 	appended bool // the application has appended an event since the last full state; see auditResult
 	unsaved  bool // the write may stay in memory, where a replay can happen even under SnapshotOnly
 
-	// lent is set once an application function has seen m.live. compared is set if the state is
-	// compared before and after each such call, to detect mutations.
+	// lent is set once an application function has seen Machine.Live. compared is set if the state
+	// is compared before and after each such call, to detect mutations.
 	lent, compared bool
 	// asked and watched are like lent and compared, for the callback of an Update.
 	asked, watched bool
@@ -139,7 +137,11 @@ func (d *Draft) free() {
 		records = nil
 		payload = nil
 	}
-	*d = Draft{draws: d.draws, copies: d.copies, made: draftRecords{records: records[:0], payload: payload[:0]}}
+	*d = Draft{
+		draws:  d.draws,
+		copies: d.copies,
+		made:   draftRecords{records: records[:0], payload: payload[:0]},
+	}
 	draftPool.Put(d)
 }
 
@@ -229,7 +231,8 @@ func (d *Draft) Replace(reason string, enc []byte) error {
 	env.Payload = enc
 	env.Joint = env.Joint && reason != record.Migrated // A migration is stored in a step of its own.
 	if saved && k.Strategy == savepoint.Versioned {
-		if env.RevisionName, err = revisionName(k, d.Head.RevisionName, d.Now, d.Value(), enc); err != nil {
+		env.RevisionName, err = revisionName(k, d.Head.RevisionName, d.Now, d.Value(), enc)
+		if err != nil {
 			return err
 		}
 		d.Head.Revision++
@@ -256,15 +259,18 @@ func (d *Draft) checkLegal(event, from, to string) error {
 	if d.Machine.Kind.Allowed(from, to) {
 		return nil
 	}
-	return d.refusal(event, errors.New(savepoint.NotPossible), fmt.Errorf("%w: %q changes the phase from %q to %q, which Legal does not list", savepoint.ErrIllegal, event, from, to))
+	illegal := fmt.Errorf("%w: %q changes the phase from %q to %q, which Legal does not list",
+		savepoint.ErrIllegal, event, from, to)
+	return d.refusal(event, errors.New(savepoint.NotPossible), illegal)
 }
 
 // AddState adds a record that replaces the state. st is the decoded state and enc is its encoding,
-// both for the kind's current version.
+// both for the kind's current version. legal is as in [Draft.AddRecord].
 func (d *Draft) AddState(env *record.Envelope, st any, enc []byte, legal bool) error {
 	d.state.loan = nil
 	d.state.appended = false
-	d.state.compared = d.Machine.Kind.mutations.due(sampling.FullStates, &d.Machine.Kind.mutations.updates)
+	mutations := &d.Machine.Kind.mutations
+	d.state.compared = mutations.due(sampling.FullStates, &mutations.updates)
 	d.SetLive(st)
 	d.noteFullState(len(enc))
 	d.Head.FollowLife(env)
@@ -292,47 +298,11 @@ func (s *draftState) setEncoded(n int, enc []byte) {
 	s.later = 0
 }
 
-// growthFactor is the most that a state is expected to grow, in bytes, per byte of a record.
-const growthFactor = 8
-
-// checkGrowth rejects the event just added if the state has become larger than Options.MaxState,
-// or has more elements than can be decoded. The check needs the encoded state, which is expensive.
-// So unless the state was already encoded for a digest, it is checked in only two cases:
-//   - sizeCheckDue or elementCheckDue returns true.
-//   - Judging by growthFactor, the records since the last encoding may have both pushed the state
-//     past the limit and enlarged it by more than 1/64.
-func (d *Draft) checkGrowth() error {
-	m := d.Machine
-	s := &d.state
-	s.grows = true
-	size := len(s.encoded)
-	later := s.later
-	if s.encodedUpTo == 0 {
-		size = len(m.encoded.state)
-		later += len(m.encoded.tail.bytes)
-	}
-	if s.encodedUpTo != len(d.made.records) {
-		room := d.DB.Options.MaxState - size
-		mayHaveOutgrown := growthFactor*later > max(room, size/64)
-		if !mayHaveOutgrown && !d.sizeCheckDue() && !d.elementCheckDue(size+later) {
-			return nil
-		}
-		enc, err := EncodeProven(d.DB, m, d, nil)
-		if err != nil {
-			return err
-		}
-		if !m.resumable() {
-			return d.CheckStateSize(enc)
-		}
-		d.SetEncoded(enc)
-	}
-	d.planSizeCheck(s.encoded)
-	return d.CheckStateSize(s.encoded)
-}
-
+// CheckStateSize returns ErrTooLarge if the encoded state enc is larger than Options.MaxState.
 func (d *Draft) CheckStateSize(enc []byte) error {
 	if len(enc) > d.DB.Options.MaxState {
-		return fmt.Errorf("%w: the state has %d bytes, more than Options.MaxState %d", savepoint.ErrTooLarge, len(enc), d.DB.Options.MaxState)
+		return fmt.Errorf("%w: the state has %d bytes, more than Options.MaxState %d",
+			savepoint.ErrTooLarge, len(enc), d.DB.Options.MaxState)
 	}
 	return nil
 }
@@ -384,7 +354,7 @@ func (d *Draft) Mark(seq uint64, problem string) error {
 	return d.AddRecord(&env, false)
 }
 
-// SetErrorMark makes record seq the one that [BeforeError] refers to.
+// SetErrorMark makes record seq the one that the point BeforeError refers to.
 func (d *Draft) SetErrorMark(seq uint64) { d.Head.Mark = seq }
 
 // BeginRestore is called before a restored record is added. It returns the seq of the first such
@@ -394,68 +364,6 @@ func (d *Draft) BeginRestore() (first uint64) {
 		d.restored = d.Seq + 1
 	}
 	return d.restored
-}
-
-// Migrate upgrades the machine to the kind's version before this version adds its first record. The
-// record with the full migrated state is stored in its own step, before the rest of the write. The
-// write's conditions have already been checked by then. During a rollback the record stays in the
-// write's step, so that the machine is never stored in this version. The same record stores the loss
-// of fields that this release lacks.
-func (d *Draft) Migrate() error {
-	if d.Head.Deleted {
-		return nil
-	}
-	k := d.Machine.Kind
-	needsUpcast := d.Head.Version != k.PackedVersion && k.Upcasts(d.Head.Version)
-	if !needsUpcast && !k.restates(&d.Head) {
-		return d.checkUntypedWrite()
-	}
-	if err := d.MigrateHere(); err != nil {
-		return err
-	}
-	if d.back != nil {
-		return nil
-	}
-	var first engine.Write
-	d.Head.Labels = nil // They were computed by the older version.
-	d.engineWrite(&first)
-	if err := d.DB.Fits(&first, d.made.size); err != nil {
-		return err
-	}
-	d.first = &first
-	d.made.events = nil
-	d.snaps.made = nil
-	d.snaps.drop = nil
-	d.snaps.encoded = nil
-	d.snaps.current = false
-	return nil
-}
-
-// MigrateHere adds a record with the full state in the kind's version to the current step. opts
-// specify who requested the migration and why.
-func (d *Draft) MigrateHere(opts ...savepoint.WriteOption) error {
-	k := d.Machine.Kind
-	if d.back == nil || d.Head.Version < d.back.Target() { // Otherwise the write ends with a later state of that version.
-		d.KeepOlder()
-	}
-	enc, err := EncodeProven(d.DB, d.Machine, d, nil)
-	if err != nil {
-		return err
-	}
-	cause := fmt.Sprintf(record.CauseMigrated, savepoint.UnpackVersion(d.Head.Version), k.Version)
-	opts = append(opts, savepoint.OriginSystem, savepoint.Cause(cause))
-	previous := d.SetOptions(savepoint.NewWriteOptions(opts))
-	defer d.SetOptions(previous)
-	if err := d.Replace(record.Migrated, enc); err != nil {
-		return err
-	}
-	if k.Strategy == savepoint.EventSourced { // Only Snapshot stores snapshots here, and the record holds the state.
-		return nil
-	}
-	if d.back != nil { // Snapshots of alternating versions would never be pruned.
-		return nil
-	}
-	return d.Snapshot(record.Migrated, nil)
 }
 
 // Envelope returns the envelope of a new record, without a payload.
@@ -507,7 +415,8 @@ func (d *Draft) AddRecord(env *record.Envelope, legal bool) error {
 	state.to(borrower{function: "Validate"}, func() { err = k.Validate(d.Value()) })
 	if err != nil && env.Name != record.Deleted && env.Name != record.Marked {
 		invalid := fmt.Errorf("the state after %q is not valid: %w", env.Name, err)
-		if env.Reason != "" && env.Reason != record.Saved { // The library created this state, so it is not a refusal.
+		if env.Reason != "" && env.Reason != record.Saved {
+			// The library created this state, so it is not a refusal.
 			return invalid
 		}
 		return d.refusal(env.Name, err, invalid)
@@ -537,7 +446,8 @@ func (d *Draft) EncodeRecord(env *record.Envelope) error {
 	b := d.appendScratch(env.Append)
 	metaSize := len(b) - len(env.Payload) - len(env.Report) - env.Newer.Size()
 	if metaSize > maxMeta && metaSize-env.AssignedSize() > maxMeta { // Assigned paths do not count.
-		return fmt.Errorf("%w: actor, reason, key, cause, correlation, tags and error text total %d bytes, more than the limit of %d", savepoint.ErrTooLarge, metaSize, maxMeta)
+		return fmt.Errorf("%w: actor, reason, key, cause, correlation, tags and error text total %d bytes, more than the limit of %d",
+			savepoint.ErrTooLarge, metaSize, maxMeta)
 	}
 	d.Seq++
 	d.Newer = env.Newer
@@ -568,193 +478,6 @@ func (d *Draft) appendScratch(fn func(dst []byte) []byte) []byte {
 	from := len(s.bytes)
 	s.bytes = fn(s.bytes)
 	return s.bytes[from:len(s.bytes):len(s.bytes)]
-}
-
-// Append checks, encodes and applies one event.
-func (d *Draft) Append(ev any) error {
-	k := d.Machine.Kind
-	t, err := k.TypeOf(ev)
-	if err != nil {
-		return err
-	}
-	d.reclaimFromCallback()
-	if err := d.prepareForEvent(); err != nil {
-		return err
-	}
-	env := d.Envelope(t.Name)
-	d.setMeta(&env)
-	if err := d.checkEvent(t, ev); err != nil {
-		return d.refusal(t.Name, err, err)
-	}
-	if env.Payload, err = d.EncodeEvent(t, ev); err != nil {
-		return err
-	}
-	var before []byte
-	if t.audited || t.again.pending() {
-		before, err = d.addExamined(t, ev, &env)
-	} else {
-		err = d.addEvent(t, ev, &env, 0)
-	}
-	if err != nil {
-		return err
-	}
-	if t.again.unsteady.Load() { // The digest in this very record may have revealed it.
-		d.storeOutcome(before)
-	}
-	return d.checkGrowth()
-}
-
-// setMeta sets the Meta that Check and Apply get for env, the draft's next record.
-func (d *Draft) setMeta(env *record.Envelope) {
-	k := d.Machine.Kind
-	setMeta(&d.meta, k.Name, d.Machine.ID, d.Seq+1, env)
-	d.meta.Upcast = k.Upcasts(env.Version)
-	d.meta.Tags = slices.Clone(env.Tags) // The event may keep them in the state.
-	savepoint.SetDraws(&d.meta, nil)     // Check gets different random numbers.
-}
-
-// addEvent applies a new event, and adds its record env to the write. scope is as in apply.
-func (d *Draft) addEvent(t *EventType, ev any, env *record.Envelope, scope codec.Scope) error {
-	env.Unwalked = d.skipsWalk()
-	if err := d.applyEvent(t, ev, env, scope); err != nil {
-		return err
-	}
-	if err := d.AddRecord(env, true); err != nil {
-		return err
-	}
-	d.state.appended = d.state.appended || !env.Unwalked
-	return nil
-}
-
-// applyEvent calls apply with the random numbers and the normalization that the event's record env
-// specifies. If Apply draws random numbers and env has no seed, it gets one.
-func (d *Draft) applyEvent(t *EventType, ev any, env *record.Envelope, scope codec.Scope) error {
-	reusable := d.draws != nil && d.draws.Seed == nil // No Apply has drawn from it.
-	if !reusable || env.Seed != nil {
-		d.draws = &savepoint.Draws{Seed: env.Seed}
-	}
-	savepoint.SetDraws(&d.meta, d.draws)
-	d.state.skipsWalk = env.Unwalked
-	d.draws.State.Store(savepoint.DrawsOpen)
-	err := d.apply(t, ev, env.Payload, scope)
-	d.state.skipsWalk = false
-	d.draws.State.Store(savepoint.DrawsEnded)
-	if err != nil {
-		return d.refusal(t.Name, err, err)
-	}
-	env.Seed = d.draws.Seed
-	return nil
-}
-
-// addExamined calls addEvent within the checks that most events do not need: the audit for data
-// that encoding would lose, and the second run of Apply. It returns the result of stateBefore.
-func (d *Draft) addExamined(t *EventType, ev any, env *record.Envelope) (before []byte, err error) {
-	scope, err := d.auditEvent(t, ev)
-	if err != nil {
-		return nil, err
-	}
-	before = d.stateBefore(t)
-	if err := d.addEvent(t, ev, env, scope); err != nil {
-		return nil, err
-	}
-	d.runAgain(t, before)
-	return before, nil
-}
-
-// apply applies an event to the live state. ev is the value that the application passed, and
-// payload is its encoding. Apply gets a copy decoded from payload, as in a replay, unless ev itself
-// or a plain copy is known to be equivalent. scope selects what to audit in the resulting state;
-// see core_audit_encoding.go.
-func (d *Draft) apply(t *EventType, ev any, payload []byte, scope codec.Scope) error {
-	k := d.Machine.Kind
-	if t.direct {
-		return d.applyLive(t, ev, len(payload), scope)
-	}
-	if t.copier != nil {
-		err := d.applyLive(t, d.copyFlat(t, ev), len(payload), scope)
-		d.returnCopies()
-		return err
-	}
-	decoder, _ := k.decoders.Get().(*eventDecoder)
-	if decoder == nil {
-		decoder = new(eventDecoder)
-	}
-	decoded, err := decoder.decode(t, payload)
-	if err != nil {
-		return fmt.Errorf("%w: %w", savepoint.ErrBadEvent, err)
-	}
-	if err := d.applyLive(t, decoded, len(payload), scope); err != nil {
-		return err
-	}
-	k.decoders.Put(decoder)
-	return nil
-}
-
-// flatCopies is the memory in which draft.copyFlat copies events.
-type flatCopies struct {
-	recent codec.RecentStrings
-	events [32]struct { // by EventType.place
-		copier *codec.FlatCopier
-		target any
-	}
-}
-
-var flatCopiesPool = sync.Pool{New: func() any { return new(flatCopies) }}
-
-// returnCopies gives d.copies back if the draft belongs to an Update, and so will not be reused.
-func (d *Draft) returnCopies() {
-	if d.state.callback != nil {
-		flatCopiesPool.Put(d.copies)
-		d.copies = nil
-	}
-}
-
-// copyFlat returns a pointer to a copy of an event that has a copier. The next call may overwrite
-// it.
-func (d *Draft) copyFlat(t *EventType, ev any) any {
-	if d.copies == nil {
-		d.copies = flatCopiesPool.Get().(*flatCopies)
-	}
-	e := &d.copies.events[uint(t.place)%uint(len(d.copies.events))]
-	if e.copier != t.copier {
-		e.copier = t.copier
-		e.target = reflect.New(t.GoType).Interface()
-	}
-	t.copier.Copy(e.target, ev, &d.copies.recent)
-	return e.target
-}
-
-// EncodeEvent encodes an event. The next call overwrites the bytes.
-func (d *Draft) EncodeEvent(t *EventType, ev any) (b []byte, err error) {
-	defer savepoint.Guard(t.encoding, &err)
-	if t.copier != nil {
-		d.made.payload, err = t.copier.Append(d.made.payload[:0], ev)
-	} else {
-		d.made.payload, err = codec.Append(d.made.payload[:0], ev)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%w: encode event %q: %w", savepoint.ErrBadEvent, t.Name, err)
-	}
-	if n := len(d.made.payload); n > d.DB.Options.MaxEvent {
-		return nil, fmt.Errorf("%w: event %q has %d bytes, more than Options.MaxEvent %d", savepoint.ErrTooLarge, t.Name, n, d.DB.Options.MaxEvent)
-	}
-	return d.made.payload, nil
-}
-
-// prepareForEvent prepares the machine for a new event. A machine of an older version is migrated,
-// and a deleted one restarts from New.
-func (d *Draft) prepareForEvent() error {
-	if err := d.Migrate(); err != nil {
-		return err
-	}
-	if !d.Head.Deleted {
-		return nil
-	}
-	enc, err := d.Machine.Kind.EncodeInitial()
-	if err != nil {
-		return err
-	}
-	return d.Replace(record.Created, enc)
 }
 
 // timeOfRecords returns the timestamp for a write's records, in microseconds since 1970. It

@@ -28,7 +28,7 @@ func (d *Draft) StartLogAt(h record.Head) {
 }
 
 // SetBaseState sets the state from which the draft's records start, and the idempotency keys that
-// the machine remembers there. enc is the encoding of st. draft.rollback does not undo this, so the
+// the machine remembers there. enc is the encoding of st. Draft.rollback does not undo this, so the
 // caller must make the machine reload if the write fails.
 func (d *Draft) SetBaseState(st any, enc []byte, keys []record.Key) {
 	m := d.Machine
@@ -41,7 +41,8 @@ func (d *Draft) SetBaseState(st any, enc []byte, keys []record.Key) {
 }
 
 // SetSnapshotState replaces the state at the draft's seq with the state of a snapshot, from which a
-// load would start. enc is the encoding of st. It removes the replaced state's digest from the head.
+// load would start. enc is the encoding of st. It removes the replaced state's digest from the
+// head.
 func (d *Draft) SetSnapshotState(st any, enc []byte) {
 	d.SetLive(st)
 	d.snaps.encoded = enc
@@ -51,8 +52,8 @@ func (d *Draft) SetSnapshotState(st any, enc []byte) {
 	}
 }
 
-// DropSnapshotsBetween removes the untagged snapshots in (after, before), and makes the head refer to
-// the latest one that remains.
+// DropSnapshotsBetween removes the untagged snapshots in (after, before), and makes the head refer
+// to the latest one that remains.
 func (d *Draft) DropSnapshotsBetween(ctx context.Context, after, before uint64) error {
 	if err := d.loadSnapshotIndex(ctx); err != nil {
 		return err
@@ -119,8 +120,8 @@ func (d *Draft) NarrowGaps(from, to uint64) {
 	d.Head.Gaps = gaps
 }
 
-// AppendPast is like append, for an event that has already happened, and whose record env is
-// complete except for its result. Kind.Legal does not apply to it. If the kind has accepted the
+// AppendPast is like [Draft.Append], for an event that has already happened, and whose record env
+// is complete except for its result. Kind.Legal does not apply to it. If the kind has accepted the
 // event before, Check and the audit of the result are skipped too.
 func (d *Draft) AppendPast(t *EventType, ev any, env *record.Envelope, accepted bool) error {
 	d.setMeta(env)

@@ -16,11 +16,12 @@ type draftTimer struct {
 // A TimerOutcome is the result of calling Kind.Timer on a draft's new state; see askTimer.
 type TimerOutcome uint8
 
+// The outcomes of a call of Kind.Timer.
 const (
-	timerUnchanged TimerOutcome = iota
-	TimerUnknown
-	TimerNone
-	TimerSet
+	timerUnchanged TimerOutcome = iota // it was not called
+	TimerUnknown                       // it failed or could not be called, so the scheduler must check again
+	TimerNone                          // the state has no timer
+	TimerSet                           // the state has a timer
 )
 
 // askTimer calls Kind.Timer on the draft's new state, and saves the result in d.timer for
@@ -46,10 +47,12 @@ func (d *Draft) noteTimer() {
 	}
 }
 
-// CallTimer returns the results of Kind.Timer for a state with the head h.
+// CallTimer returns the results of Kind.Timer for a state with the head h. If Timer is caught
+// modifying the state, *st is replaced by an unmodified copy.
 func (db *DB) CallTimer(k *Kind, st *any, h savepoint.Head) (due time.Time, ev any, err error) {
 	k.SetHead(*st, &h)
-	db.lendToDerive(k, h.ID, st, &k.mutations.timers).to(borrower{function: "Timer"}, func() { due, ev, err = k.Timer(*st) })
+	lent := db.lendToDerive(k, h.ID, st, &k.mutations.timers)
+	lent.to(borrower{function: "Timer"}, func() { due, ev, err = k.Timer(*st) })
 	k.SetHead(*st, &h) // A View shows the head next, and Timer may have changed it.
 	return due, ev, err
 }

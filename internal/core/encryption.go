@@ -20,7 +20,8 @@ func NewSalt() []byte {
 	return b
 }
 
-// SealSnapshot encrypts a snapshot, as configured, for storage outside the file.
+// SealSnapshot encrypts a snapshot, as configured, for storage outside the file. machine is the
+// machine's engine key.
 func (db *DB) SealSnapshot(ctx context.Context, machine string, b []byte) ([]byte, error) {
 	secret, err := db.SecretOf(ctx, machine)
 	if err != nil {
@@ -77,7 +78,7 @@ func sealRecords(s *archive.Segment, secret *record.Secret) *archive.Segment {
 	return &sealed
 }
 
-// OpenSegment decrypts a segment from the archive.
+// OpenSegment decrypts a segment from the archive, in place.
 func (db *DB) OpenSegment(ctx context.Context, s *archive.Segment) (err error) {
 	if err := db.OutsideKeys.OpenSegment(s); err != nil {
 		return err
@@ -100,10 +101,10 @@ func (db *DB) OpenSegment(ctx context.Context, s *archive.Segment) (err error) {
 	return nil
 }
 
-// KeyMissing reports whether the key store has no key for a machine.
+// KeyMissing reports whether err means that the key store has no key for a machine.
 func KeyMissing(err error) bool {
 	return errors.Is(err, keystore.ErrNoKey) && errors.Is(err, fs.ErrNotExist)
 }
 
-// KeyStoreFailed reports whether a key that may exist could not be read.
+// KeyStoreFailed reports whether err means that a key that may exist could not be read.
 func KeyStoreFailed(err error) bool { return errors.Is(err, keystore.ErrNoKey) && !KeyMissing(err) }

@@ -12,6 +12,7 @@ import (
 // ProgramFault marks an error that an application function returned for stored data.
 type ProgramFault struct{ error }
 
+// Unwrap returns the application's error.
 func (f ProgramFault) Unwrap() error { return f.error }
 
 // isProgramFault reports whether err, which occurred while using a stored value, is the
@@ -26,10 +27,11 @@ func isProgramFault(err error) bool {
 // IsProgramError reports whether err means that the stored data is intact, but this application
 // cannot read it.
 func IsProgramError(err error) bool {
-	return errors.Is(err, savepoint.ErrNewer) || errors.Is(err, savepoint.ErrNoMigration) || errors.Is(err, savepoint.ErrProgram)
+	return UnknownVersion(err) || errors.Is(err, savepoint.ErrProgram)
 }
 
-// WrapEngineError converts an engine error about a machine to the library's error type.
+// WrapEngineError converts an engine error about a machine to the library's error type. It returns
+// other errors, and nil, unchanged.
 func WrapEngineError(k *Kind, id string, err error) error {
 	var d *engine.Damage
 	switch {

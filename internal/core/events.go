@@ -12,7 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
 
-// EventType describes one of the event types that a kind lists in Kind.Events.
+// An EventType describes one of the event types that a kind lists in Kind.Events.
 type EventType struct {
 	Name   string
 	GoType reflect.Type // the prototype's type: a struct or a pointer to one
@@ -57,15 +57,22 @@ func (k *Kind) addEvent(name string, proto any, problem func(string, ...any)) {
 		return
 	}
 	if first, twice := k.byType[t]; twice {
-		problem("type %s has two names, %q and %q: list it once, and use a Migration with Rename for a former name", t, min(first.Name, name), max(first.Name, name))
+		problem("type %s has two names, %q and %q: list it once, and use a Migration with Rename for a former name",
+			t, min(first.Name, name), max(first.Name, name))
 		return
 	}
 	if p := ignoredCheck(t, k.StateType); p != "" {
 		problem("event %q: %s", name, p)
 	}
 	_, checks := t.MethodByName("Check")
-	k.Events[name] = &EventType{Name: name, GoType: t, checks: checks, place: len(k.Events),
-		encoding: "the encoding of event " + name, settled: codec.KeepSettled[t]}
+	k.Events[name] = &EventType{
+		Name:     name,
+		GoType:   t,
+		checks:   checks,
+		place:    len(k.Events),
+		encoding: "the encoding of event " + name,
+		settled:  codec.KeepSettled[t],
+	}
 	k.byType[t] = k.Events[name]
 }
 
@@ -134,11 +141,13 @@ func ignoredCheck(event, state reflect.Type) string {
 	}
 	args := slices.Collect(m.Type.Ins())
 	found := reflect.FuncOf(args[1:], slices.Collect(m.Type.Outs()), m.Type.IsVariadic())
-	checker := reflect.FuncOf([]reflect.Type{reflect.PointerTo(state), metaType}, []reflect.Type{errorType}, false)
+	params := []reflect.Type{reflect.PointerTo(state), metaType}
+	checker := reflect.FuncOf(params, []reflect.Type{errorType}, false)
 	if receiver := args[0]; receiver == event && found == checker {
 		return ""
 	}
-	return fmt.Sprintf("its func (%s) Check%s would never be called: %s", args[0], strings.TrimPrefix(found.String(), "func"), want)
+	return fmt.Sprintf("its func (%s) Check%s would never be called: %s",
+		args[0], strings.TrimPrefix(found.String(), "func"), want)
 }
 
 var (
@@ -173,8 +182,10 @@ func flat(t reflect.Type) bool {
 		return false
 	}
 	switch t.Kind() {
-	case reflect.Bool, reflect.String, reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
-		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64, reflect.Float64: // Decoding a float32 changes a signaling NaN.
+	case reflect.Bool, reflect.String,
+		reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
+		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64,
+		reflect.Float64: // Decoding a float32 changes a signaling NaN.
 		if predeclared := t.PkgPath() == ""; predeclared {
 			return true
 		}

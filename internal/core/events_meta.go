@@ -25,9 +25,9 @@ func metaStored(kind, id string, seq, pos uint64, e *record.Envelope) (m savepoi
 	return m
 }
 
-// setMeta fills m from an envelope, except for Pos and Upcast. It skips strings that are already equal,
-// because a replay reuses one Meta for all records and each pointer write is expensive while the
-// garbage collector runs.
+// setMeta fills m from an envelope, except for Pos and Upcast. It skips strings that are already
+// equal, because a replay reuses one Meta for all records and each pointer write is expensive while
+// the garbage collector runs.
 func setMeta(m *savepoint.Meta, kind, id string, seq uint64, e *record.Envelope) {
 	e.Renew()
 	put := func(s *string, v string) {

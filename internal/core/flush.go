@@ -12,7 +12,20 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// FlushUnchecked waits until the earlier writes to all machines are durable.
+// Flush waits until the earlier writes to all machines are durable. It implements DB.Flush of the
+// root package.
+func (db *DB) Flush(ctx context.Context) error {
+	if db.Closed.Load() {
+		return savepoint.ErrClosed
+	}
+	if err := db.Callbacks.Check(); err != nil { // The worker goroutines cannot detect a callback.
+		return savepoint.Outwardf("flush: %w", err)
+	}
+	return savepoint.Outward(db.FlushUnchecked(ctx))
+}
+
+// FlushUnchecked is like [DB.Flush], but does not check whether the database is closed or the
+// caller is a callback.
 func (db *DB) FlushUnchecked(ctx context.Context) error {
 	return db.FlushMachines(ctx, db.Cache.Machines())
 }
@@ -20,24 +33,30 @@ func (db *DB) FlushUnchecked(ctx context.Context) error {
 // FlushMachines waits until the earlier writes to some machines are durable.
 func (db *DB) FlushMachines(ctx context.Context, machines []*Machine) error {
 	return db.WriteAll(ctx, machines, false, func(m *Machine) (*Ack, error) {
-		if err := m.Acquire(ctx, callback.Library); err != nil {
-			return nil, err
-		}
-		ack := m.awaited()
-		unsaved := m.unsaved != nil
-		var flushed bool // There is nothing to wait for or to report.
-		if ack.Resolved() {
-			flushed = ack.err == nil || db.failureReported(m, ack)
-		}
-		m.Release()
-		switch {
-		case unsaved:
-			return db.goSave(ctx, m.Kind, m.ID), nil
-		case flushed:
-			return nil, nil
-		}
-		return ack, nil
+		return db.goFlush(ctx, m)
 	})
+}
+
+// goFlush queues the unsaved writes of m, if it has any. It returns the Ack that a flush must wait
+// for, or nil if there is none.
+func (db *DB) goFlush(ctx context.Context, m *Machine) (*Ack, error) {
+	if err := m.Acquire(ctx, callback.Library); err != nil {
+		return nil, err
+	}
+	ack := m.awaited()
+	unsaved := m.unsaved != nil
+	var flushed bool // There is nothing to wait for or to report.
+	if ack.Resolved() {
+		flushed = ack.err == nil || db.failureReported(m, ack)
+	}
+	m.Release()
+	switch {
+	case unsaved:
+		return db.goSave(ctx, m.Kind, m.ID), nil
+	case flushed:
+		return nil, nil
+	}
+	return ack, nil
 }
 
 // failureReported reports whether a flush can ignore the failure of latest, the last write to a
@@ -72,9 +91,8 @@ func (db *DB) WriteAll(ctx context.Context, machines []*Machine, optional bool, 
 	}
 	var writes []queued
 	var first error
-	ended := parallel.Do(ctx, runtime.GOMAXPROCS(0), len(machines), func(i int) (*Ack, error) {
-		return write(machines[i])
-	}, func(i int, ack *Ack, err error) error {
+	start := func(i int) (*Ack, error) { return write(machines[i]) }
+	collect := func(i int, ack *Ack, err error) error {
 		if err != nil && first == nil {
 			first = err
 		}
@@ -82,7 +100,8 @@ func (db *DB) WriteAll(ctx context.Context, machines []*Machine, optional bool, 
 			writes = append(writes, queued{machines[i], ack})
 		}
 		return context.Cause(ctx)
-	})
+	}
+	ended := parallel.Do(ctx, runtime.GOMAXPROCS(0), len(machines), start, collect)
 	if ended != nil {
 		return ended
 	}
@@ -111,22 +130,26 @@ func (db *DB) saveLater(m *Machine) {
 	if m.unsaved.saver != nil || every <= 0 {
 		return
 	}
-	m.unsaved.saver = time.AfterFunc(every, func() {
-		ctx := db.Background
-		err := parallel.Contain(func() error { return db.save(ctx, m.Kind, m.ID, nil) })
-		if err == nil || db.Closed.Load() { // Close stores the writes itself, and reports a failure.
-			return
-		}
-		db.Log.Warn("an interval snapshot failed: the machine's latest writes are only in memory, and are lost if the process ends before a retry succeeds", "kind", m.Kind.Name, "id", m.ID, "error", err)
-		if err := m.Acquire(ctx, callback.Library); err != nil {
-			return
-		}
-		if m.unsaved != nil {
-			m.unsaved.saver = nil
-			db.saveLater(m)
-		}
-		m.Release()
-	})
+	m.unsaved.saver = time.AfterFunc(every, func() { db.saveAtInterval(m) })
+}
+
+// saveAtInterval runs when the timer of saveLater fires.
+func (db *DB) saveAtInterval(m *Machine) {
+	ctx := db.Background
+	err := parallel.Contain(func() error { return db.save(ctx, m.Kind, m.ID, nil) })
+	if err == nil || db.Closed.Load() { // Close stores the writes itself, and reports a failure.
+		return
+	}
+	db.Log.Warn("an interval snapshot failed: the machine's latest writes are only in memory, and are lost if the process ends before a retry succeeds",
+		"kind", m.Kind.Name, "id", m.ID, "error", err)
+	if err := m.Acquire(ctx, callback.Library); err != nil {
+		return
+	}
+	if m.unsaved != nil {
+		m.unsaved.saver = nil
+		db.saveLater(m)
+	}
+	m.Release()
 }
 
 // save stores the unsaved writes of a machine and waits until they are durable. If last is not nil,
@@ -180,15 +203,4 @@ func (db *DB) failUnsaved(m *Machine, why error) bool {
 		a.resolve(why)
 	}
 	return len(acks) > 0
-}
-
-// Flush implements DB.Flush of the root package.
-func (db *DB) Flush(ctx context.Context) error {
-	if db.Closed.Load() {
-		return savepoint.ErrClosed
-	}
-	if err := db.Callbacks.Check(); err != nil { // The worker goroutines cannot detect a callback.
-		return savepoint.Outwardf("flush: %w", err)
-	}
-	return savepoint.Outward(db.FlushUnchecked(ctx))
 }

@@ -13,12 +13,12 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// KnownKey is an idempotency key that the machine remembers.
+// A KnownKey is an idempotency key that the machine remembers.
 type KnownKey struct {
 	record.Key
 
-	// ack is the Ack of the write with the key, or nil if the key was loaded. Once shared is set, it
-	// may belong to an earlier write; see shareAcks.
+	// ack is the Ack of the write with the key, or nil if the key was loaded. Once shared is set,
+	// it may belong to an earlier write; see shareAcks.
 	ack    *Ack
 	pos    uint64 // of the write's last record, if shared is set
 	acks   uint32 // in the last key: about how many Acks all keys hold
@@ -36,7 +36,7 @@ type draftKey struct {
 	actorSum uint64 // see record.Key.Actor
 	player   uint64 // see record.Key.Player
 
-	final *record.Key // the key to remember, if a record follows that is not the caller's; see GoBack
+	final *record.Key // the key to remember, if a record follows that is not the caller's; see Rollback.GoBack
 	ends  bool        // the draft imports such a record, whose write is already stored
 }
 
@@ -61,7 +61,8 @@ func (m *Machine) findKey(name, actor string, sum uint64) (ack *Ack, found bool,
 		}
 		return nil, false, nil
 	case k.ofOtherActor(actor):
-		return nil, true, fmt.Errorf("%w: %.60q was already used by a different actor, for record %d of %s %q: all players of a game share its keys, so include the player in the key", savepoint.ErrKeyReused, k.Name, k.Seq, m.Kind.Name, m.ID)
+		return nil, true, fmt.Errorf("%w: %.60q was already used by a different actor, for record %d of %s %q: all players of a game share its keys, so include the player in the key",
+			savepoint.ErrKeyReused, k.Name, k.Seq, m.Kind.Name, m.ID)
 	case k.Sum != sum:
 		return nil, true, m.keyReusedError(k)
 	case k.shared && k.ack.op != opAcross:
@@ -71,8 +72,12 @@ func (m *Machine) findKey(name, actor string, sum uint64) (ack *Ack, found bool,
 	case k.ack != nil && k.ack.op != opAcross: // A DB.Update has one Ack for all of its machines.
 		return k.ack.repeat(), true, nil
 	}
-	h := PublicHead(m.Kind, m.ID, k.Seq, &record.Head{Version: k.Version, Phase: k.Phase,
-		Created: m.Head.Created, Updated: k.Time})
+	h := PublicHead(m.Kind, m.ID, k.Seq, &record.Head{
+		Version: k.Version,
+		Phase:   k.Phase,
+		Created: m.Head.Created,
+		Updated: k.Time,
+	})
 	if k.Seq == m.Seq {
 		h = m.publicHead()
 	}
@@ -159,7 +164,8 @@ func (m *Machine) rememberedKey(name string, sum uint64) *KnownKey {
 
 // keyReusedError returns the error for a write that has the key k, but different content.
 func (m *Machine) keyReusedError(k *KnownKey) error {
-	return fmt.Errorf("%w: %.60q was already used for a different write, record %d of %s %q", savepoint.ErrKeyReused, k.Name, k.Seq, m.Kind.Name, m.ID)
+	return fmt.Errorf("%w: %.60q was already used for a different write, record %d of %s %q",
+		savepoint.ErrKeyReused, k.Name, k.Seq, m.Kind.Name, m.ID)
 }
 
 // ofOtherActor reports whether k's write and a new write by actor both name an actor, and the
@@ -172,7 +178,7 @@ func (k *KnownKey) ofOtherActor(actor string) bool {
 // in the same way as by a later load.
 func (k *draftKey) stamp(env *record.Envelope) {
 	env.KeySum = k.sum
-	if env.Actor != k.actor && k.actor != "" { // Machine.With or Store.In has changed it.
+	if env.Actor != k.actor && k.actor != "" { // The public Machine.With or Store.In has changed it.
 		env.KeyActor = record.ActorSum(env.Key, k.actor)
 	}
 	if k.actorSum == 0 && env.Actor != "" {
@@ -195,7 +201,8 @@ func (k *KnownKey) appliesTo(sum, life uint64) bool {
 func KeySum(name string, payload []byte) (uint64, error) {
 	doc, err := codec.Document(payload)
 	if err != nil {
-		return 0, fmt.Errorf("%w: decode event %q to hash it for the idempotency key: %w", savepoint.ErrBadEvent, name, err)
+		return 0, fmt.Errorf("%w: decode event %q to hash it for the idempotency key: %w",
+			savepoint.ErrBadEvent, name, err)
 	}
 	h := sha256.New()
 	codec.SumDocument(h, name)

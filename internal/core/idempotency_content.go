@@ -188,7 +188,8 @@ func (c *keyedContent) narrowsTo(sum uint64, k *KnownKey, stored []byte) bool {
 // to append to an error. It returns "" if the hashes prove that the contents differ.
 func (c *keyedContent) caveat(k *KnownKey) string {
 	if c.rolledBack(k) {
-		return fmt.Sprintf(" (or for the same write in version %s, which was rolled back and cannot be compared: check the machine's state)", savepoint.UnpackVersion(k.Version))
+		return fmt.Sprintf(" (or for the same write in version %s, which was rolled back and cannot be compared: check the machine's state)",
+			savepoint.UnpackVersion(k.Version))
 	}
 	if k.Version != c.Kind.PackedVersion || slices.ContainsFunc(c.forms(k.Version), c.isEarlier) {
 		return " (or for the same write in another release, whose record is no longer stored for comparison: check the machine's state)"

@@ -14,46 +14,53 @@ import (
 	"github.com/liap-tui/savepoint/internal/upcast"
 )
 
-// A KindSpec is a Kind of the root package without its type parameter.
+// A KindSpec is the declaration from which [NewKind] creates a kind: a Kind of the root package,
+// without its type parameter.
 type KindSpec struct {
-	Given   reflect.Value // the Kind itself
-	State   reflect.Type
+	Given   reflect.Value // the public Kind itself
+	State   reflect.Type  // S
 	Funcs   KindFuncs
-	Patched *bridge.Patched
+	Patched *bridge.Patched // nil unless the kind belongs to package keep
 
-	Name                                string
-	FormerNames, Without, Final         []string
-	Version                             savepoint.Version
-	Migrations                          []upcast.Migration
-	Legal                               map[string][]string
-	Strategy                            savepoint.Strategy
-	Snapshot                            config.SnapshotPolicy
-	Retention                           config.RetentionPolicy
-	Revisions                           savepoint.RevisionNaming
-	OnConflict                          savepoint.ConflictPolicy
-	Erasable, Normalized, FinalAsStored bool
+	// The fields of the public Kind with the same names.
+	Name          string
+	FormerNames   []string
+	Without       []string
+	Final         []string
+	Version       savepoint.Version
+	Migrations    []upcast.Migration
+	Legal         map[string][]string
+	Strategy      savepoint.Strategy
+	Snapshot      config.SnapshotPolicy
+	Retention     config.RetentionPolicy
+	Revisions     savepoint.RevisionNaming
+	OnConflict    savepoint.ConflictPolicy
+	Erasable      bool
+	Normalized    bool
+	FinalAsStored bool
 }
 
-// NewKind also returns any reasons why the kind cannot be registered.
-func NewKind(k *KindSpec) (u *Kind, problems []string) {
-	u = &Kind{
-		kindNames:     kindNames{Name: k.Name, StoredName: k.Name, FormerNames: k.FormerNames},
-		Version:       k.Version,
-		Strategy:      k.Strategy,
-		policy:        k.Snapshot,
-		Retention:     k.Retention,
-		revisions:     k.Revisions,
-		onConflict:    k.OnConflict,
-		Erasable:      k.Erasable,
-		Final:         setOf(k.Final),
-		FinalAsStored: k.FinalAsStored,
-		StateType:     k.State,
-		KindFuncs:     k.Funcs,
-		Patched:       k.Patched,
+// NewKind returns the kind that spec declares, and any reasons why it cannot be registered. The
+// kind belongs to no database until [Kind.Bind] is called.
+func NewKind(spec *KindSpec) (k *Kind, problems []string) {
+	k = &Kind{
+		kindNames:     kindNames{Name: spec.Name, StoredName: spec.Name, FormerNames: spec.FormerNames},
+		Version:       spec.Version,
+		Strategy:      spec.Strategy,
+		policy:        spec.Snapshot,
+		Retention:     spec.Retention,
+		revisions:     spec.Revisions,
+		onConflict:    spec.OnConflict,
+		Erasable:      spec.Erasable,
+		Final:         setOf(spec.Final),
+		FinalAsStored: spec.FinalAsStored,
+		StateType:     spec.State,
+		KindFuncs:     spec.Funcs,
+		Patched:       spec.Patched,
 	}
-	u.normal.declared = k.Normalized
-	u.Fields.Without = setOf(k.Without)
-	return u, u.deriveFields(k.Given, k.Legal, k.Migrations)
+	k.normal.declared = spec.Normalized
+	k.Fields.Without = setOf(spec.Without)
+	return k, k.deriveFields(spec.Given, spec.Legal, spec.Migrations)
 }
 
 func setOf(texts []string) map[string]bool {
@@ -81,7 +88,9 @@ func (k *Kind) deriveFields(given reflect.Value, legal map[string][]string, migr
 		}
 	}
 
-	problem := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
+	problem := func(format string, args ...any) {
+		problems = append(problems, fmt.Sprintf(format, args...))
+	}
 	k.validate(problem)
 	for events := given.FieldByName("Events").MapRange(); events.Next(); {
 		k.addEvent(events.Key().String(), events.Value().Interface(), problem)
@@ -92,8 +101,8 @@ func (k *Kind) deriveFields(given reflect.Value, legal map[string][]string, migr
 	return problems
 }
 
-// fieldsOf returns the fields of a Kind except Name, Version, Events and Migrations. A function is
-// represented by the address of its code.
+// fieldsOf returns the fields of a public Kind except Name, Version, Events and Migrations. A
+// function is represented by the address of its code.
 func fieldsOf(v reflect.Value) map[string]any {
 	fields := map[string]any{}
 	for i := range v.NumField() {
@@ -132,7 +141,8 @@ func (k *Kind) validate(problem func(string, ...any)) {
 		problem("%v", err)
 	}
 	if k.revisions > savepoint.HashedRevisions {
-		problem("unknown revision naming %d: set Kind.Revisions to one of the RevisionNaming constants", uint8(k.revisions))
+		problem("unknown revision naming %d: set Kind.Revisions to one of the RevisionNaming constants",
+			uint8(k.revisions))
 	}
 }
 
@@ -190,7 +200,8 @@ func (k *Kind) SetDefaults(o *config.Options) (problems []string) {
 // captures cannot be inspected.
 func (k *Kind) Mismatches(u *Kind) []string {
 	if k.StateType != u.StateType {
-		return []string{fmt.Sprintf("it is already registered with state type %s, not %s", k.StateType, u.StateType)}
+		return []string{fmt.Sprintf("it is already registered with state type %s, not %s",
+			k.StateType, u.StateType)}
 	}
 	if k.Patched != nil && u.Patched != nil && k.Patched.Shape != u.Patched.Shape {
 		return []string{"it is already registered with a different game type, or with different fields skipped"}

@@ -14,7 +14,8 @@ const maxLabels = 64 // per machine
 func CheckLabels(labels []string) ([]string, error) {
 	labels = slices.Compact(slices.Sorted(slices.Values(labels)))
 	if len(labels) > maxLabels {
-		return nil, fmt.Errorf("%w: Labels returned %d labels, more than %d", savepoint.ErrTooLarge, len(labels), maxLabels)
+		return nil, fmt.Errorf("%w: Labels returned %d labels, more than %d",
+			savepoint.ErrTooLarge, len(labels), maxLabels)
 	}
 	for _, l := range labels {
 		if err := checkName(l); err != nil {

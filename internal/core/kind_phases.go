@@ -7,7 +7,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
 
-// PhaseOf returns the phase of a value.
+// PhaseOf returns the phase of value, a *S. It returns a panic in Phase as an error.
 func (k *Kind) PhaseOf(value any) (p string, err error) {
 	defer savepoint.Guard("Phase", &err)
 	return k.Phase(value), nil
@@ -48,8 +48,8 @@ func (k *Kind) Allowed(from, to string) bool {
 	return from == to || k.Legal == nil || k.Legal[from][to] || k.leavesNewerPhase(from, to)
 }
 
-// leavesNewerPhase reports whether a transition leads from a phase of a release that was rolled back
-// to one that Legal lists.
+// leavesNewerPhase reports whether a transition leads from a phase of a release that was rolled
+// back to one that Legal lists.
 func (k *Kind) leavesNewerPhase(from, to string) bool {
 	return k.Fields.Waiver != nil && !k.KnowsPhase(from) && k.KnowsPhase(to)
 }
@@ -84,7 +84,8 @@ func (k *Kind) checkUpcastPhase(value any) error {
 	if k.Fields.AnyPhase {
 		_, logged := k.inPhases.LoadOrStore(phase, true)
 		if !logged {
-			k.Fields.Log.Warn("migrations leave machines in a phase that the application does not know, so those machines are stuck in that phase: list the phase in Kind.Legal, or rename it in the state migration", "kind", k.Name, "phase", phase)
+			k.Fields.Log.Warn("migrations leave machines in a phase that the application does not know, so those machines are stuck in that phase: list the phase in Kind.Legal, or rename it in the state migration",
+				"kind", k.Name, "phase", phase)
 		}
 		return nil
 	}

@@ -1,5 +1,5 @@
-// Package compare finds out whether two states are equal, and where they differ. [Same] and [Encoded]
-// take encoded states, [States] takes decoded ones, and [Documents] needs no kind.
+// Package compare finds out whether two states are equal, and where they differ. [Same] and
+// [Encoded] take encoded states, [States] takes decoded ones, and [Documents] needs no kind.
 //
 // An encoding method may write different bytes for equal values, as encoding/gob and protobuf do
 // for maps. Where such methods are involved, different bytes do not prove that two values differ,
@@ -77,7 +77,7 @@ func States(k Kind, a, b any) (same bool, how []string) {
 	return false, how
 }
 
-// sameDocuments compares two values as documents and returns up to ten differences.
+// sameDocuments compares two values as documents and returns up to MaxDifferences differences.
 func sameDocuments(a, b any) (bool, []string) {
 	da, err := codec.Normalize(a)
 	if err != nil {
@@ -90,7 +90,7 @@ func sameDocuments(a, b any) (bool, []string) {
 	if codec.Equal(da, db) {
 		return true, nil
 	}
-	return false, codec.Diff(da, db, 10)
+	return false, codec.Diff(da, db, MaxDifferences)
 }
 
 // MaxDifferences is the maximum number of differences listed for two documents.

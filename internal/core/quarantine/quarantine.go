@@ -16,7 +16,7 @@ import (
 const retryAfter = 10 * time.Second
 
 // A Set holds the machines that could not be rebuilt. It is kept only in memory, so every
-// machine is tried again after the file is reopened.
+// machine is tried again after the file is reopened. It is safe for concurrent use.
 type Set struct {
 	mu  sync.Mutex
 	all map[machine]*entry
@@ -110,7 +110,8 @@ func (q *Set) List() []*savepoint.QuarantineError {
 	return out
 }
 
-// Remove takes a machine out of quarantine, if it is in it, and then calls released.
+// Remove takes a machine out of quarantine and calls released, which must not use the set. It does
+// nothing if the machine is not in the set.
 func (q *Set) Remove(kind, id string, released func(id string)) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package hooks calls the functions in Options.Hooks. A [Caller] queues the calls, so that a slow or
-// panicking hook cannot affect a write. [Ask] calls the hooks that return a result.
+// Package hooks calls the functions in Options.Hooks. A [Caller] queues the calls, so that a slow
+// or panicking hook cannot affect a write. [Ask] calls the hooks that return a result.
 package hooks
 
 import (
@@ -31,7 +31,8 @@ func New(all []config.Hooks, log *slog.Logger) *Caller {
 	}
 	queue := async.NewQueue(maxHookCalls, func(dropped, failed int64) {
 		if dropped > 0 {
-			log.Warn("hook calls were dropped because the hooks are too slow: stored data is not affected; make the functions in Options.Hooks return sooner", "dropped", dropped)
+			log.Warn("hook calls were dropped because the hooks are too slow: stored data is not affected; make the functions in Options.Hooks return sooner",
+				"dropped", dropped)
 		}
 	})
 	return &Caller{all: slices.Clone(all), log: log, queue: queue}
@@ -98,11 +99,13 @@ func (c *Caller) Lost() (dropped, failed int64) {
 	return c.queue.Lost()
 }
 
-// Ask calls a synchronous hook and returns its result. A panic is logged.
+// Ask calls a synchronous hook and returns its result. If the hook panics, Ask logs that and
+// returns nil.
 func Ask[T any](log *slog.Logger, name string, hook func() []T) []T {
 	defer func() {
 		if v := recover(); v != nil {
-			log.Error("a hook panicked: stored data is not affected; fix the function in Options.Hooks", "hook", name, "panic", v)
+			log.Error("a hook panicked: stored data is not affected; fix the function in Options.Hooks",
+				"hook", name, "panic", v)
 		}
 	}()
 	return hook()
@@ -153,7 +156,8 @@ func (hook *queuedHook[T]) call(c *Caller, arg T) {
 			defer func() {
 				if !returned {
 					v := recover()
-					c.log.Error("a hook panicked or exited its goroutine: stored data is not affected; fix the function in Options.Hooks", "hook", hook.name, "panic", v)
+					c.log.Error("a hook panicked or exited its goroutine: stored data is not affected; fix the function in Options.Hooks",
+						"hook", hook.name, "panic", v)
 					panic(v) // the queue counts it
 				}
 			}()
