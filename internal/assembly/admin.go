@@ -14,7 +14,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
-	"github.com/liap-tui/savepoint/internal/feature/rehearsal"
 	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -27,29 +26,11 @@ import (
 // serveAdmin creates the admin socket if Options.Admin is set. If that fails, as on a full disk, it
 // keeps trying in the background.
 func serveAdmin(db *core.DB) {
-	if !db.Options.Admin || db.Options.ReadOnly || db.Options.Engine != nil || db.Path == savepoint.Memory {
+	ownFile := db.Options.Engine == nil && db.Path != savepoint.Memory
+	if !db.Options.Admin || db.Options.ReadOnly || !ownFile {
 		return
 	}
-	served := admin.Database{
-		Engine: db.Engine, States: func(ctx context.Context, kind string, id string, m admin.Moment, fn func(admin.State) error) error {
-			return statesForAdmin(ctx, db, kind, id, m, fn)
-		}, Stats: db.Stats, Health: db.CheckHealth, Backup: db.BackupFile, Extract: func(ctx context.Context, path string) error { return rehearsal.Extract(ctx, db, path) },
-		Migrate: func(ctx context.Context, m admin.Migration) (admin.Migrated, error) {
-			return migrateForAdmin(ctx, db, m)
-		},
-		Verify: func(ctx context.Context, kind, id string) (*report.Verify, error) {
-			k, err := servedKind(db, kind)
-			if err != nil {
-				return nil, err
-			}
-			return verification.Verify(ctx, db, k, id)
-		},
-		Changes: func() (<-chan struct{}, func()) {
-			sub := db.Notifier.Subscribe("")
-			return sub.Signal, func() { db.Notifier.Unsubscribe("", sub) }
-		},
-	}
-	unexported.Set[repair.Repairer](&served, Bridge{db})
+	served := adminDatabase(db)
 	path := atomicfile.Abs(db.Path) // The working directory may change before a retry.
 	listen := func() (*admin.Server, error) {
 		s, err := admin.Serve(path, served, db.Log)
@@ -62,7 +43,8 @@ func serveAdmin(db *core.DB) {
 	if lifecycleOf(db).admin, err = listen(); err == nil {
 		return
 	}
-	db.Log.Error("cannot create the admin socket: the command-line tool cannot inspect the database while it is open", "path", db.Path, "error", err)
+	db.Log.Error("cannot create the admin socket: the command-line tool cannot inspect the database while it is open",
+		"path", db.Path, "error", err)
 	if errors.Is(err, savepoint.ErrUnsupported) {
 		return
 	}
@@ -78,23 +60,80 @@ func serveAdmin(db *core.DB) {
 	})
 }
 
-// migrateForAdmin runs Migrate for a client of the admin socket.
-func migrateForAdmin(ctx context.Context, db *core.DB, m admin.Migration) (admin.Migrated, error) {
+// closeAdmin closes the admin socket s, which may be nil.
+func closeAdmin(db *core.DB, s *admin.Server) {
+	if s == nil {
+		return
+	}
+	if err := s.Close(); err != nil {
+		db.Log.Warn("the admin socket could not be removed: the next start replaces it",
+			"path", db.Path, "error", err)
+	}
+}
+
+// adminDatabase returns the operations that the admin socket serves.
+func adminDatabase(db *core.DB) admin.Database {
+	a := adminHandler{db}
+	served := admin.Database{
+		Engine:  db.Engine,
+		States:  a.states,
+		Stats:   db.Stats,
+		Health:  db.CheckHealth,
+		Backup:  db.BackupFile,
+		Extract: Bridge{db}.Extract,
+		Migrate: a.migrate,
+		Verify:  a.verify,
+		Changes: a.changes,
+	}
+	unexported.Set[repair.Repairer](&served, Bridge{db})
+	return served
+}
+
+// An adminHandler answers the requests of the admin socket. [admin.Database] documents its methods.
+type adminHandler struct{ db *core.DB }
+
+func (a adminHandler) verify(ctx context.Context, kind, id string) (*report.Verify, error) {
+	k, err := servedKind(a.db, kind)
+	if err != nil {
+		return nil, err
+	}
+	return verification.Verify(ctx, a.db, k, id)
+}
+
+func (a adminHandler) changes() (<-chan struct{}, func()) {
+	sub := a.db.Notifier.Subscribe("")
+	return sub.Signal, func() { a.db.Notifier.Unsubscribe("", sub) }
+}
+
+func (a adminHandler) migrate(ctx context.Context, m admin.Migration) (admin.Migrated, error) {
+	db := a.db
 	k, err := servedKind(db, db.Kinds.FindOrStub(m.Kind).StoredName)
 	if err != nil {
 		return admin.Migrated{}, err
 	}
-	rep, err := migration.Migrate(ctx, db, k, migration.Options{To: savepoint.V(m.To[0], m.To[1], m.To[2]), AcceptLoss: m.AcceptLoss, Reason: m.Reason, Actor: record.ActorAdmin})
-	sent := admin.Migrated{To: [3]uint16{rep.To.Major, rep.To.Minor, rep.To.Patch}, Machines: rep.Machines, Migrated: rep.Migrated, Behind: rep.Behind,
-		Reinstated: rep.Reinstated, Lost: rep.Lost, Played: rep.Played}
+	rep, err := migration.Migrate(ctx, db, k, migration.Options{
+		To:         savepoint.V(m.To[0], m.To[1], m.To[2]),
+		AcceptLoss: m.AcceptLoss,
+		Reason:     m.Reason,
+		Actor:      record.ActorAdmin,
+	})
+	sent := admin.Migrated{
+		To:         [3]uint16{rep.To.Major, rep.To.Minor, rep.To.Patch},
+		Machines:   rep.Machines,
+		Migrated:   rep.Migrated,
+		Behind:     rep.Behind,
+		Reinstated: rep.Reinstated,
+		Lost:       rep.Lost,
+		Played:     rep.Played,
+	}
 	for _, failure := range rep.Failed {
 		sent.Failed = append(sent.Failed, failure.Error())
 	}
 	return sent, err
 }
 
-// statesForAdmin serves the results of States to a client of the admin socket.
-func statesForAdmin(ctx context.Context, db *core.DB, kind, id string, m admin.Moment, fn func(admin.State) error) error {
+func (a adminHandler) states(ctx context.Context, kind, id string, m admin.Moment, fn func(admin.State) error) error {
+	db := a.db
 	p := history.Latest()
 	if !m.Time.IsZero() {
 		p = history.AtTime(m.Time)
@@ -105,7 +144,16 @@ func statesForAdmin(ctx context.Context, db *core.DB, kind, id string, m admin.M
 	var failed error
 	pass := func(st savepoint.State[savepoint.Doc], _ error) bool {
 		h := &st.Head
-		sent := admin.State{Seq: h.Seq, Pos: h.Pos, Behind: h.Behind, Phase: h.Phase, Version: h.Version.String(), Created: h.Created, Updated: h.Updated, Encoded: stored.State}
+		sent := admin.State{
+			Seq:     h.Seq,
+			Pos:     h.Pos,
+			Behind:  h.Behind,
+			Phase:   h.Phase,
+			Version: h.Version.String(),
+			Created: h.Created,
+			Updated: h.Updated,
+			Encoded: stored.State,
+		}
 		sent.Head, failed = json.Marshal(h)
 		if failed == nil {
 			failed = fn(sent)
@@ -118,15 +166,6 @@ func statesForAdmin(ctx context.Context, db *core.DB, kind, id string, m admin.M
 		return err
 	}
 	return cmp.Or(failed, err)
-}
-
-func closeAdmin(db *core.DB, s *admin.Server) {
-	if s == nil {
-		return
-	}
-	if err := s.Close(); err != nil {
-		db.Log.Warn("the admin socket could not be removed: the next start replaces it", "path", db.Path, "error", err)
-	}
 }
 
 // servedKind returns the registered kind with the given stored name, for a request from the admin

@@ -2,7 +2,6 @@ package assembly
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"log/slog"
 	"time"
@@ -25,7 +24,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
 	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/remote/offsite"
-	"github.com/liap-tui/savepoint/internal/remote/protection"
 	"github.com/liap-tui/savepoint/internal/remote/sealing"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
@@ -33,18 +31,21 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
-	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
-	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
 
-// Bridge implements [bridge.DB], which documents the methods.
+// Bridge implements [bridge.DB], which documents the methods. The root package adds the methods
+// that pass one of its own types as any.
 type Bridge struct{ DB *core.DB }
 
 func (b Bridge) Logger() *slog.Logger     { return b.DB.Log }
 func (b Bridge) Closing() <-chan struct{} { return b.DB.Background.Done() }
 
 func (Bridge) Variables() [][3]string {
-	all := [][3]string{{kindnote.AcceptVariable, "-", "AcceptLostFields"}, {kindnote.AcceptNamedVariable, "-", "AcceptLossOf"}, {offsite.DropVariable, "-", "-"}}
+	all := [][3]string{
+		{kindnote.AcceptVariable, "-", "AcceptLostFields"},
+		{kindnote.AcceptNamedVariable, "-", "AcceptLossOf"},
+		{offsite.DropVariable, "-", "-"},
+	}
 	for _, s := range config.Configurable {
 		all = append(all, [3]string{s.Variable, s.Key, s.Field})
 	}
@@ -98,7 +99,8 @@ func (b Bridge) DurableHead(ctx context.Context, kind, id string) (any, uint64, 
 }
 
 func (b Bridge) Records(ctx context.Context, kind, id string, from uint64, fn func(uint64, *record.Envelope) bool) error {
-	_, err := b.DB.LogOf(b.DB.Kinds.FindOrStub(kind), id).Walk(ctx, machinelog.Records(from-1, engine.All), func(e *machinelog.Entry) error {
+	log := b.DB.LogOf(b.DB.Kinds.FindOrStub(kind), id)
+	_, err := log.Walk(ctx, machinelog.Records(from-1, engine.All), func(e *machinelog.Entry) error {
 		return core.StopUnless(e.Err != nil || fn(e.Seq, new(*e.Record)))
 	})
 	return err
@@ -117,7 +119,8 @@ func (b Bridge) Engine() engine.Engine { return b.DB.Engine }
 
 // Config returns the options that the database uses. The caller must not modify them.
 func (b Bridge) Config() *config.Options { return &b.DB.Options }
-func (b Bridge) Store(kind string) any   { return b.DB.Kinds.StoreOf(kind) }
+
+func (b Bridge) Store(kind string) any { return b.DB.Kinds.StoreOf(kind) }
 
 func (b Bridge) MarkOutdated(kind, id string, err error) error {
 	return b.DB.MarkOutdated(b.DB.Background, b.DB.Kinds.FindOrStub(kind), id, false, err)
@@ -126,7 +129,8 @@ func (b Bridge) MarkOutdated(kind, id string, err error) error {
 func (b Bridge) UseArchive(o *config.Options) (err error) {
 	b.DB.Options.Archive = o.Archive
 	if b.DB.Shredding == nil && o.KeyStore != nil { // A server decrypts its file, but not the archive.
-		b.DB.Options.KeyStore, b.DB.Shredding = o.KeyStore, shredding.New(b.DB.Engine, o.KeyStore, false)
+		b.DB.Options.KeyStore = o.KeyStore
+		b.DB.Shredding = shredding.New(b.DB.Engine, o.KeyStore, false)
 	}
 	readClaim(b.DB)
 	b.DB.OutsideKeys, err = sealing.New(o.Encryption)
@@ -191,7 +195,10 @@ func (b Bridge) Misfits(kind string, state []byte) []graph.Misfit {
 }
 
 func (b Bridge) RedactGame(ctx context.Context, kind, id string, r *bridge.Redaction) error {
-	return erasure.Redact(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), id, erasure.Redaction{Game: r, Edited: map[erasure.ShownState][2][]byte{}})
+	return erasure.Redact(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), id, erasure.Redaction{
+		Game:   r,
+		Edited: map[erasure.ShownState][2][]byte{},
+	})
 }
 
 // The methods of bridge.Views.
@@ -270,58 +277,3 @@ func (b Bridge) SetLargeKind(machines int64) { b.DB.Catalog.SetLargeKind(machine
 func (b Bridge) FixSeed(seed *uint64)        { b.DB.FixSeed(seed) }
 
 func (b Bridge) SpendDigestBudget(kind string) { b.DB.Kinds.Find(kind).SpendDigestBudget() }
-
-// The code below describes a database and its options to package protection, which checks deploys.
-
-func SetupOf(path string, o config.Options) (*protection.Setup, error) {
-	if err := o.Validate(); err != nil {
-		return nil, err
-	}
-	atURL := o.Archive == nil && o.Backup.URL != ""
-	o.ReadOnly = true // This selects a local archive that Open is going to upload.
-	o.SetDefaultArchive(beside.Locate(path).Archive().Beside)
-	if o.KeyStore != nil {
-		o.KeyStoreURL = ""
-	}
-	return protectionSetup(&o, path, atURL), nil
-}
-
-func protectionSetup(o *config.Options, path string, archiveAtURL bool) *protection.Setup {
-	return &protection.Setup{
-		Path: atomicfile.Abs(path), Backup: o.Backup, Encryption: o.Encryption, Mirrors: o.Mirrors,
-		KeyStore: o.KeyStore, KeyStoreURL: o.KeyStoreURL,
-		Archive: o.Archive, ArchiveAtURL: archiveAtURL, OnlyExisting: o.OnlyExisting,
-	}
-}
-
-func (b Bridge) Protection(ctx context.Context, next *protection.Inventory) (*protection.Inventory, error) {
-	db := b.DB
-	if db.Closed.Load() {
-		return nil, savepoint.ErrClosed
-	}
-	ctx, cancel := db.Tasks.Bind(ctx)
-	defer cancel(nil)
-	return protection.Describe(ctx, &protection.Running{
-		Setup: protectionSetup(&db.Options, db.Path, db.Backup.HoldsArchive()), ID: db.OpenReport.Identity.ID,
-		Engine: rehearsal.SealedEngine(db), File: db.FileEngine(), Notes: db.Notes,
-		Backup: db.Backup, Mirrors: db.Mirrors, Sealing: db.OutsideKeys, LastSegment: func(ctx context.Context, machine string) (protection.Segment, bool) {
-			return lastSegment(ctx, db, machine)
-		},
-	}, next)
-}
-
-// lastSegment identifies the archived segment that ends where a machine's log begins.
-func lastSegment(ctx context.Context, db *core.DB, machine string) (s protection.Segment, ok bool) {
-	name, id, _ := db.Kinds.MachineOf(machine)
-	log := db.LogOf(db.Kinds.FindOrStub(name), id)
-	_, h, err := log.ReadHead(ctx)
-	if err != nil || h.Base == 0 {
-		return s, false
-	}
-	base, err := log.Base(ctx, h.Base)
-	if err != nil {
-		return s, false
-	}
-	stored, _, _ := record.SplitMachineKey(machine)
-	return protection.Segment{Kind: stored, ID: id, To: base.Seq, Digest: fmt.Sprintf("%x", base.Digest)}, true
-}

@@ -18,67 +18,22 @@ import (
 // closeWait is how long Close waits for queued writes.
 const closeWait = 30 * time.Second
 
-// closeEngine closes the engine and the continuous backup. In a handover (leaving is not nil) it
-// closes the engine first, so that the next server can open the file while the backup catches up.
-func closeEngine(ctx context.Context, db *core.DB, leaving *succession.Leaving) error {
-	if leaving == nil {
-		db.Catalog.FileClosed("")
-		behind := db.Backup.Finish(ctx)
-		db.Backup.Leave()
-		return errors.Join(db.Engine.Close(), behind)
-	}
-	if file := db.FileEngine(); file != nil {
-		file.KeepSpace()
-	}
-	err := db.Engine.Close()
-	db.Catalog.FileClosed(headsSum(db))
-	if leaving.Released != nil {
-		leaving.Released()
-	}
-	behind := db.Backup.Finish(ctx)
-	db.Backup.PassOn()
-	return errors.Join(err, behind)
-}
-
 // commitGrace is how long the engine may keep committing queued writes after Shutdown's ctx is
 // done.
 const commitGrace = time.Second
 
-// awaitTasks waits for the background tasks to end, and for a running Register call, which may
-// still be writing.
-func awaitTasks(db *core.DB) {
-	if db.Kinds.Registering.Acquire(context.Background(), db.Callbacks, callback.Library) == nil {
-		db.Kinds.Registering.Release()
-	}
-	db.Tasks.Wait(context.Background(), task.BeforeEngine)
-}
-
-// Shutdown does its slow work in rounds while writes still succeed. Each round stores what was
-// written during the previous one, so little is left when Shutdown starts to reject writes.
-
-// closeCatalog stores the catalog's bookkeeping for the next start. Shutdown calls it after the
-// last write to a machine's log.
-//
-// leaving means that another process is waiting to take over. To avoid delaying that process,
-// closeCatalog stores nothing if the process can catch up from the feed. Catching up is cheap,
-// because closing.Prepare has just stored the bookkeeping for all but the last few writes.
-func closeCatalog(ctx context.Context, db *core.DB, leaving bool) {
-	if leaving && db.Catalog.FeedSuffices() {
-		return
-	}
-	if err := db.Catalog.Store(ctx); err != nil {
-		db.Log.Warn("the list of unfinished machines was not stored at shutdown, so the next start may be slower; no data is lost", "error", err)
-	}
-}
-
-// Close implements DB.Close of the root package.
+// Close implements DB.Close of the root package. It calls Shutdown with a timeout of closeWait.
 func Close(db *core.DB) error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeWait)
 	defer cancel()
 	return Shutdown(ctx, db)
 }
 
-// Shutdown implements DB.Shutdown of the root package.
+// Shutdown implements DB.Shutdown of the root package. It makes all writes durable, stores the
+// final snapshots, stops the services and closes the engine.
+//
+// Shutdown does its slow work in rounds while writes still succeed. Each round stores what was
+// written during the previous one, so little is left when Shutdown starts to reject writes.
 func Shutdown(ctx context.Context, db *core.DB) error {
 	if err := db.Callbacks.Check(); err != nil {
 		return err
@@ -143,9 +98,57 @@ func Shutdown(ctx context.Context, db *core.DB) error {
 		}
 	case <-ctx.Done():
 		time.AfterFunc(commitGrace, db.EndCommits) // A responsive engine still gets the queued writes.
-		errs = append(errs, fmt.Errorf("close %s: writes are still running, and the database will close when they finish: %w", db.Path, context.Cause(ctx)))
+		errs = append(errs, fmt.Errorf("close %s: writes are still running, and the database will close when they finish: %w",
+			db.Path, context.Cause(ctx)))
 	}
 	return savepoint.Outward(errors.Join(errs...))
+}
+
+// closeCatalog stores the catalog's bookkeeping for the next start. Shutdown calls it after the
+// last write to a machine's log.
+//
+// leaving means that another process is waiting to take over. To avoid delaying that process,
+// closeCatalog stores nothing if the process can catch up from the feed. Catching up is cheap,
+// because closing.Prepare has just stored the bookkeeping for all but the last few writes.
+func closeCatalog(ctx context.Context, db *core.DB, leaving bool) {
+	if leaving && db.Catalog.FeedSuffices() {
+		return
+	}
+	if err := db.Catalog.Store(ctx); err != nil {
+		db.Log.Warn("the list of unfinished machines was not stored at shutdown, so the next start may be slower; no data is lost",
+			"error", err)
+	}
+}
+
+// awaitTasks waits for the background tasks to end, and for a running Register call, which may
+// still be writing.
+func awaitTasks(db *core.DB) {
+	if db.Kinds.Registering.Acquire(context.Background(), db.Callbacks, callback.Library) == nil {
+		db.Kinds.Registering.Release()
+	}
+	db.Tasks.Wait(context.Background(), task.BeforeEngine)
+}
+
+// closeEngine closes the engine and the continuous backup. In a handover (leaving is not nil) it
+// closes the engine first, so that the next server can open the file while the backup catches up.
+func closeEngine(ctx context.Context, db *core.DB, leaving *succession.Leaving) error {
+	if leaving == nil {
+		db.Catalog.FileClosed("")
+		behind := db.Backup.Finish(ctx)
+		db.Backup.Leave()
+		return errors.Join(db.Engine.Close(), behind)
+	}
+	if file := db.FileEngine(); file != nil {
+		file.KeepSpace()
+	}
+	err := db.Engine.Close()
+	db.Catalog.FileClosed(headsSum(db))
+	if leaving.Released != nil {
+		leaving.Released()
+	}
+	behind := db.Backup.Finish(ctx)
+	db.Backup.PassOn()
+	return errors.Join(err, behind)
 }
 
 // closeKeep tells package keep that the database has closed.

@@ -1,2 +1,7 @@
-// Package assembly opens and closes a database, registers kinds, and connects features to services.
+// Package assembly puts a database together: it connects the core, the features and the services,
+// and decides the order in which they start and stop.
+//
+// [Open], [Register] and [Shutdown] are the life of a database. [KeyUse], [Rekey], [AdoptCopy] and
+// [Stage] work on its file as a whole. [Bridge] leads the calls of the library's other packages to
+// the features, and the admin socket does the same for the command-line tool.
 package assembly

@@ -4,20 +4,23 @@ import (
 	"context"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 )
 
-// KeyUse implements DB.KeyUse of the root package.
+// KeyUse implements DB.KeyUse of the root package. It reports how much of the file is encrypted
+// with each key.
 func KeyUse(ctx context.Context, db *core.DB) ([]engine.KeyUse, error) {
-	return keyedEngine(ctx, db, "count the values under each key in", func(r engine.Rekeyer) ([]engine.KeyUse, error) { return r.KeyUse(ctx) })
+	count := func(r engine.Rekeyer) ([]engine.KeyUse, error) { return r.KeyUse(ctx) }
+	return keyedEngine(ctx, db, "count the values under each key in", count)
 }
 
-// Rekey implements DB.Rekey of the root package.
+// Rekey implements DB.Rekey of the root package. It encrypts all data in the file with the current
+// key, and returns the use of the keys afterwards.
 func Rekey(ctx context.Context, db *core.DB) ([]engine.KeyUse, error) {
-	// The result must be complete even if ctx has ended the wait for the backup.
-	return keyedEngine(context.WithoutCancel(ctx), db, "encrypt", func(r engine.Rekeyer) ([]engine.KeyUse, error) {
+	rekey := func(r engine.Rekeyer) ([]engine.KeyUse, error) {
 		file := encryptedFile(db)
 		if file != nil {
 			if err := db.Backup.RetireKeys(ctx, db.Notes, file); err != nil {
@@ -32,7 +35,9 @@ func Rekey(ctx context.Context, db *core.DB) ([]engine.KeyUse, error) {
 			err = db.Backup.AwaitRelease(ctx, db.Notes, file)
 		}
 		return use, err
-	})
+	}
+	// The result must be complete even if ctx has ended the wait for the backup.
+	return keyedEngine(context.WithoutCancel(ctx), db, "encrypt", rekey)
 }
 
 // keyedEngine calls call, and adds the keys that only the backup needs to its result.
@@ -42,7 +47,8 @@ func keyedEngine(ctx context.Context, db *core.DB, doing string, call func(engin
 	}
 	r, ok := contract.As[engine.Rekeyer](db.Engine)
 	if !ok {
-		return nil, savepoint.Outwardf("%s %s: %w: the engine does not support encryption", doing, db.Path, savepoint.ErrUnsupported)
+		return nil, savepoint.Outwardf("%s %s: %w: the engine does not support encryption",
+			doing, db.Path, savepoint.ErrUnsupported)
 	}
 	use, err := call(r)
 	if err == nil {
@@ -52,4 +58,24 @@ func keyedEngine(ctx context.Context, db *core.DB, doing string, call func(engin
 		return nil, savepoint.Outwardf("%s %s: %w", doing, db.Path, err)
 	}
 	return use, nil
+}
+
+// resumeRekey requests the full copy that the continuous backup still lacks if an earlier process
+// ended soon after Rekey.
+func resumeRekey(db *core.DB) {
+	if file := encryptedFile(db); file != nil {
+		if _, err := db.Backup.ReleaseKeys(db.Background, db.Notes, file); err != nil {
+			db.Log.Warn("cannot find out whether the continuous backup needs replaced encryption keys: keep them, and call Rekey again",
+				"error", err)
+		}
+	}
+}
+
+// encryptedFile returns the database's file if it is encrypted and was opened for writing, and nil
+// otherwise.
+func encryptedFile(db *core.DB) boltbridge.File {
+	if db.Options.Encryption == nil || db.Options.ReadOnly || db.OpenReport.ReadOnly != nil {
+		return nil
+	}
+	return db.FileEngine()
 }

@@ -56,7 +56,8 @@ func warnIgnoredOptions(ctx context.Context, db *core.DB, o *config.Options) {
 	if db.Options.Shared && len(o.Hooks) > 0 {
 		db.Log.Warn("with Options.Shared, hooks see only the writes of this process: use package project to see all writes")
 	}
-	if moved, _ := erasure.CameFromFile(ctx, db); moved && !o.OnlyUser { // Purge asks again, and reports an error.
+	// Purge asks again, and reports an error.
+	if moved, _ := erasure.CameFromFile(ctx, db); moved && !o.OnlyUser {
 		db.Log.Warn("Purge fails for machines with data in the archive, key store or mirrors of the file that this database was copied from: use the same ones, and set Options.OnlyUser once that file is out of use")
 	}
 }

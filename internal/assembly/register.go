@@ -4,6 +4,8 @@ import (
 	"sort"
 
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/closing"
+	"github.com/liap-tui/savepoint/internal/feature/closing/tails"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/feature/registration"
@@ -11,21 +13,18 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/catalog"
 )
 
-// Register implements Register. It returns the kind's *Store: the result of newStore, unless the
-// kind has been registered before.
+// Register implements Register of the root package. It checks a kind against the database and
+// starts the kind's background work. It returns the kind's *Store: the result of newStore, or the
+// earlier Store if the kind has been registered before.
 func Register(db *core.DB, spec *core.KindSpec, newStore func(*core.Kind) any) (store any, err error) {
 	if db.Closed.Load() {
 		return nil, savepoint.ErrClosed
 	}
 	k, problems := core.NewKind(spec)
-	return register(db, k, problems, newStore(k))
-}
-
-// register registers the kind k and returns its *Store. That is s, unless the kind has been
-// registered before, in which case it is the earlier Store.
-func register(db *core.DB, k *core.Kind, problems []string, s any) (store any, err error) {
+	s := newStore(k)
 	defer func() { registration.NoteRejected(db, k.Name, err) }()
 	problems = append(problems, k.SetDefaults(&db.Options)...)
 	if len(problems) > 0 {
@@ -72,11 +71,49 @@ func register(db *core.DB, k *core.Kind, problems []string, s any) (store any, e
 	if k.IsNew {
 		registration.WarnIfNew(db, k)
 	}
+	startKind(db, k)
+	return s, nil
+}
+
+// addToCatalog gives a kind its catalog.
+func addToCatalog(db *core.DB, k *core.Kind) {
+	k.Catalog = db.Catalog.Register(catalog.Schema{
+		Name:          k.Name,
+		Stored:        k.StoredName,
+		Number:        k.Number,
+		Version:       k.PackedVersion,
+		Final:         k.Final,
+		FinalAsStored: k.FinalAsStored,
+		Upcasts:       k.Upcasts,
+		Phases:        k.HasPhase,
+		Labels:        k.Labels != nil,
+		KeepsEvents:   savepoint.KeepsEvents(k.Strategy),
+		Untyped:       k.Untyped(),
+		IsNew:         k.IsNew,
+	}, feed.Machines{DB: db, Kind: k})
+}
+
+// addToTails gives a kind its tails.Keeper, if it needs one.
+func addToTails(db *core.DB, k *core.Kind) {
+	if db.StoresTails(k) && !db.Options.ReadOnly {
+		k.Tails = tails.New(tails.Env{
+			Catalog:  db.Catalog,
+			Kind:     k.Catalog,
+			OpenedAt: db.PosAtOpen,
+			Machines: closing.Machines{DB: db, Kind: k},
+		})
+	}
+}
+
+// startKind deals with what a rollback has left of a newly registered kind, and starts the kind's
+// background work.
+func startKind(db *core.DB, k *core.Kind) {
 	jobs := db.Maintainer.Register(k.Catalog, verification.Machines{DB: db, Kind: k})
 	mayHaveNewerPhases := k.RolledBack || (k.Fields.Waiver != nil && feed.ListedByState(k))
 	if mayHaveNewerPhases && db.Writable() == nil {
 		if err := jobs.CorrectPhases(db.Background); err != nil {
-			db.Log.Warn("cannot correct the stored phases after a rollback: machines may be listed under the newer version's phase names until their next write", "kind", k.Name, "error", err)
+			db.Log.Warn("cannot correct the stored phases after a rollback: machines may be listed under the newer version's phase names until their next write",
+				"kind", k.Name, "error", err)
 		}
 	}
 	migration.NoteRelease(db, k)
@@ -92,5 +129,4 @@ func register(db *core.DB, k *core.Kind, problems []string, s any) (store any, e
 	if !k.IsNew && !k.Untyped() && derivesValues {
 		k.Catalog.StartSurvey()
 	}
-	return s, nil
 }

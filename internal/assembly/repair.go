@@ -37,11 +37,15 @@ func (b Bridge) Repair(ctx context.Context, q repair.Request) (r repair.Result, 
 		r.Segment, err = lookUpSegment(ctx, b.DB, &q)
 		return r, err
 	case repair.NextNotes:
-		return repair.Result{Notes: registration.NextNotes(b.DB), Pending: migration.PendingRollbacks(ctx, b.DB)}, nil
+		return repair.Result{
+			Notes:   registration.NextNotes(b.DB),
+			Pending: migration.PendingRollbacks(ctx, b.DB),
+		}, nil
 	}
 	k := b.DB.Kinds.Find(b.DB.Kinds.FindOrStub(q.Kind).Name)
 	if k == nil {
-		return r, fmt.Errorf("%w: the server has not registered kind %.60q: try again if it is starting, and otherwise stop it first", savepoint.ErrUnsupported, q.Kind)
+		return r, fmt.Errorf("%w: the server has not registered kind %.60q: try again if it is starting, and otherwise stop it first",
+			savepoint.ErrUnsupported, q.Kind)
 	}
 	switch q.Op {
 	case repair.Labeled:
@@ -56,6 +60,7 @@ func (b Bridge) Repair(ctx context.Context, q repair.Request) (r repair.Result, 
 	return r, err
 }
 
+// repairMachine executes a repair that concerns one machine of kind k.
 func repairMachine(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Request) (r repair.Result, err error) {
 	if q.Writes() || q.Op == repair.Check {
 		if err := checkRepair(k, q.Target()); err != nil {
@@ -74,28 +79,39 @@ func repairMachine(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Req
 		}
 		return recovery.SetFields(ctx, db, k, q)
 	case repair.Recover:
-		r.Recover, err = recovery.Recover(ctx, db, k, q.ID, recovery.Options{To: repairPoint(q.Point), Partial: q.Partial,
-			TakeBack: q.TakeBack, IfSeq: q.IfSeq, DryRun: q.DryRun, Reason: q.Reason, Actor: q.Actor})
+		r.Recover, err = recovery.Recover(ctx, db, k, q.ID, recovery.Options{
+			To:       repairPoint(q.Point),
+			Partial:  q.Partial,
+			TakeBack: q.TakeBack,
+			IfSeq:    q.IfSeq,
+			DryRun:   q.DryRun,
+			Reason:   q.Reason,
+			Actor:    q.Actor,
+		})
 	case repair.Fork:
 		var h savepoint.Head
-		if h, err = history.Fork(ctx, db, k, q.ID, repairPoint(q.Point), q.NewID, []savepoint.WriteOption{savepoint.By(q.Actor), savepoint.Because(q.Reason)}); err == nil {
+		opts := []savepoint.WriteOption{savepoint.By(q.Actor), savepoint.Because(q.Reason)}
+		if h, err = history.Fork(ctx, db, k, q.ID, repairPoint(q.Point), q.NewID, opts); err == nil {
 			r.Head, err = json.Marshal(&h)
 		}
 	case repair.Redact:
 		if err := erasure.CheckGame(ctx, db, k, q.ID, q.Game); err != nil {
 			return r, err
 		}
-		err = erasure.Redact(ctx, db, k, q.ID, erasure.Redaction{Seqs: q.Seqs, Edit: func(rec *savepoint.AnyRecord) error { return clearRecord(rec, &q.Redaction) }})
+		redact := func(rec *savepoint.AnyRecord) error { return clearRecord(rec, &q.Redaction) }
+		err = erasure.Redact(ctx, db, k, q.ID, erasure.Redaction{Seqs: q.Seqs, Edit: redact})
 	case repair.Purge:
 		err = erasure.Purge(ctx, db, k, q.ID, q.Game)
 	default:
-		err = fmt.Errorf("%w: the server does not know the repair %.60q: upgrade it, or stop it first", savepoint.ErrUnsupported, q.Op)
+		err = fmt.Errorf("%w: the server does not know the repair %.60q: upgrade it, or stop it first",
+			savepoint.ErrUnsupported, q.Op)
 	}
 	return r, err
 }
 
 // takenOver reports whether a new game of package keep has taken an ID after record seq, which the
-// head does not show. It ignores records that cannot be read, so that corrupt games can be repaired.
+// head does not show. It ignores records that cannot be read, so that corrupt games can be
+// repaired.
 func takenOver(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64) (taken bool) {
 	if k.Patched == nil || seq == 0 {
 		return false

@@ -6,10 +6,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/closing"
-	"github.com/liap-tui/savepoint/internal/feature/closing/tails"
 	"github.com/liap-tui/savepoint/internal/feature/erasure"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
@@ -34,17 +31,138 @@ func openServices(db *core.DB) {
 	openUptime(db)
 }
 
+// openCatalog creates the database's catalog.
+func openCatalog(db *core.DB) {
+	db.Catalog = catalog.New(catalog.Env{
+		Engine:      db.Engine,
+		Notes:       db.Notes,
+		Commits:     &db.CommitLock,
+		Writable:    db.Writable,
+		Closed:      db.Closed.Load,
+		Tasks:       db.Tasks,
+		Callbacks:   db.Callbacks,
+		Log:         db.Log,
+		Now:         db.Options.Now,
+		ReadOnly:    db.Options.ReadOnly,
+		OthersWrite: feed.OthersWrite(db),
+	})
+}
+
+// openMaintainer sets db.Maintainer.
+func openMaintainer(db *core.DB) {
+	o := &db.Options
+	db.Maintainer = maintain.New(maintain.Env{
+		Catalog:  db.Catalog,
+		OpenedAt: db.PosAtOpen,
+		Crashed:  !db.OpenReport.Clean,
+		Repairs:  o.RecoverPartial,
+		Verify:   !o.NoVerify && !o.ReadOnly,
+		// A database server does not crash together with this process.
+		CheckCrash: !o.NoRecoverAll && !o.ReadOnly && db.Owner == nil,
+	})
+}
+
+// openRetainer sets db.Retainer.
+func openRetainer(db *core.DB) {
+	env := retainer.Env{
+		Catalog:     db.Catalog,
+		Projections: db.Projections,
+		Every:       db.Options.RetainEvery,
+		Shared:      db.Options.Shared,
+		Gone:        func(err error) bool { return errors.Is(err, savepoint.ErrNotFound) },
+
+		Purges:       max(1, db.Options.Queue/4),
+		DeletesKeys:  db.Options.KeyStore != nil || db.Options.KeyStoreURL != "",
+		BeforePurges: func(ctx context.Context) { prepareForPurges(ctx, db) },
+	}
+	if db.Options.VacuumAtPurge {
+		env.Vacuum = func(ctx context.Context) error { return erasure.VacuumPurged(ctx, db) }
+	}
+	db.Retainer = retainer.New(env)
+}
+
+// prepareForPurges empties most of the journal in advance, because a purge empties it while all
+// writes wait.
+func prepareForPurges(ctx context.Context, db *core.DB) {
+	if file := db.FileEngine(); file != nil {
+		_ = file.Prepare(ctx, false) // The purges report what is wrong with the file.
+	}
+}
+
+// openUptime sets db.Uptime.
+func openUptime(db *core.DB) {
+	records, _ := contract.As[engine.Querier](db.Engine)
+	db.Uptime = scheduler.NewUptime(scheduler.UptimeEnv{
+		Records:  records,
+		Opened:   engine.History{Eras: db.Eras, Last: db.PosAtOpen},
+		Notes:    db.Notes,
+		Tasks:    db.Tasks,
+		Now:      db.Options.Now,
+		Writable: db.Writable,
+		ReadOnly: db.Options.ReadOnly,
+		Shared:   db.Options.Shared,
+		Crashed:  !db.OpenReport.Clean,
+	})
+}
+
+// openProjections sets db.Projections.
+func openProjections(db *core.DB) {
+	positions := feedPositions{db}
+	db.Projections = projection.New(projection.Env{
+		Notes:        db.Notes,
+		Tasks:        db.Tasks,
+		Shared:       db.Options.Shared,
+		RetainUnread: db.Options.RetainUnread,
+		Position:     positions.stored,
+		SavePosition: positions.save,
+		Last:         positions.last,
+		RollingBack:  func() bool { return migration.RollingBack(db) },
+	})
+}
+
+// feedPositions gives projections their positions in the feed; see [projection.Env].
+type feedPositions struct{ db *core.DB }
+
+func (p feedPositions) stored(ctx context.Context, name string) (uint64, error) {
+	pos, err := feed.StoredPos(ctx, p.db, name)
+	if _, foreign := errors.AsType[*savepoint.HistoryError](err); foreign || notes.IsCorrupt(err) {
+		return 0, nil
+	}
+	return pos, err
+}
+
+func (p feedPositions) save(ctx context.Context, name string, pos uint64, store func(ctx context.Context, position []byte) error) error {
+	return feed.SavePosWith(ctx, p.db, name, pos, store)
+}
+
+func (p feedPositions) last(ctx context.Context) (uint64, error) {
+	reader, err := feed.NewReader(p.db)
+	if err != nil {
+		return 0, nil // Without a feed, there is nothing to read.
+	}
+	history, err := reader.Engine.History(ctx)
+	return history.Last, err
+}
+
 // startServices starts the background work of an open database. A new job is started here.
 // Shutdown needs no change, because it stops all tasks by their stage.
 func startServices(db *core.DB) {
 	logCrash(db)
-	db.Tasks.Start(task.Task{Name: "look for unregistered kinds", After: registerWithin, Run: func(ctx context.Context) error { return registration.WarnUnregistered(ctx, db) },
-		Failure: "the kinds in the database cannot be listed, so the check for machines of unregistered kinds was skipped"})
+	db.Tasks.Start(task.Task{
+		Name:    "look for unregistered kinds",
+		After:   registerWithin,
+		Run:     func(ctx context.Context) error { return registration.WarnUnregistered(ctx, db) },
+		Failure: "the kinds in the database cannot be listed, so the check for machines of unregistered kinds was skipped",
+	})
 	if store, ok := verification.Scrubbed(db); ok && db.Options.ScrubEvery > 0 {
 		db.Tasks.Go("scrub the file", func(ctx context.Context) { db.Scrub.Run(ctx, store) })
 	}
 	if db.Options.VacuumAtOpen > 0 {
-		db.Tasks.Start(task.Task{Name: "vacuum", Run: func(ctx context.Context) error { return vacuumAtOpen(ctx, db) }, Failure: "vacuum at open failed; the file is unchanged"})
+		db.Tasks.Start(task.Task{
+			Name:    "vacuum",
+			Run:     func(ctx context.Context) error { return vacuumAtOpen(ctx, db) },
+			Failure: "vacuum at open failed; the file is unchanged",
+		})
 	}
 	resumeRekey(db)
 	file, _ := contract.As[engine.Backuper](db.Engine)
@@ -70,96 +188,6 @@ func startServices(db *core.DB) {
 // registerWithin is how soon after Open the application is expected to register its kinds.
 const registerWithin = time.Minute
 
-// openCatalog creates the database's catalog.
-func openCatalog(db *core.DB) {
-	db.Catalog = catalog.New(catalog.Env{
-		Engine: db.Engine, Notes: db.Notes, Commits: &db.CommitLock,
-		Writable: db.Writable, Closed: db.Closed.Load,
-		Tasks: db.Tasks, Callbacks: db.Callbacks, Log: db.Log, Now: db.Options.Now,
-		ReadOnly: db.Options.ReadOnly, OthersWrite: feed.OthersWrite(db),
-	})
-}
-
-// addToCatalog gives a kind its catalog.
-func addToCatalog(db *core.DB, k *core.Kind) {
-	k.Catalog = db.Catalog.Register(catalog.Schema{
-		Name: k.Name, Stored: k.StoredName, Number: k.Number, Version: k.PackedVersion, Final: k.Final, FinalAsStored: k.FinalAsStored, Upcasts: k.Upcasts,
-		Phases: k.HasPhase, Labels: k.Labels != nil, KeepsEvents: savepoint.KeepsEvents(k.Strategy), Untyped: k.Untyped(), IsNew: k.IsNew,
-	}, feed.Machines{DB: db, Kind: k})
-}
-
-// addToTails gives a kind its tails.Keeper, if it needs one.
-func addToTails(db *core.DB, k *core.Kind) {
-	if db.StoresTails(k) && !db.Options.ReadOnly {
-		k.Tails = tails.New(tails.Env{Catalog: db.Catalog, Kind: k.Catalog, OpenedAt: db.PosAtOpen, Machines: closing.Machines{DB: db, Kind: k}})
-	}
-}
-
-// openMaintainer sets db.maintainer.
-func openMaintainer(db *core.DB) {
-	o := &db.Options
-	db.Maintainer = maintain.New(maintain.Env{
-		Catalog: db.Catalog, OpenedAt: db.PosAtOpen, Crashed: !db.OpenReport.Clean, Repairs: o.RecoverPartial,
-		Verify:     !o.NoVerify && !o.ReadOnly,
-		CheckCrash: !o.NoRecoverAll && !o.ReadOnly && db.Owner == nil, // A database server does not crash together with this process.
-	})
-}
-
-// openRetainer sets db.retainer.
-func openRetainer(db *core.DB) {
-	env := retainer.Env{
-		Catalog: db.Catalog, Projections: db.Projections, Every: db.Options.RetainEvery, Shared: db.Options.Shared,
-		Gone: func(err error) bool { return errors.Is(err, savepoint.ErrNotFound) },
-
-		Purges: max(1, db.Options.Queue/4), DeletesKeys: db.Options.KeyStore != nil || db.Options.KeyStoreURL != "",
-		// A purge empties the journal while all writes wait, so do most of that in advance.
-		BeforePurges: func(ctx context.Context) {
-			if file := db.FileEngine(); file != nil {
-				_ = file.Prepare(ctx, false) // The purges report what is wrong with the file.
-			}
-		},
-	}
-	if db.Options.VacuumAtPurge {
-		env.Vacuum = func(ctx context.Context) error { return erasure.VacuumPurged(ctx, db) }
-	}
-	db.Retainer = retainer.New(env)
-}
-
-// openUptime sets db.uptime.
-func openUptime(db *core.DB) {
-	records, _ := contract.As[engine.Querier](db.Engine)
-	db.Uptime = scheduler.NewUptime(scheduler.UptimeEnv{
-		Records: records, Opened: engine.History{Eras: db.Eras, Last: db.PosAtOpen}, Notes: db.Notes, Tasks: db.Tasks,
-		Now: db.Options.Now, Writable: db.Writable, ReadOnly: db.Options.ReadOnly, Shared: db.Options.Shared, Crashed: !db.OpenReport.Clean,
-	})
-}
-
-// openProjections sets db.projections.
-func openProjections(db *core.DB) {
-	db.Projections = projection.New(projection.Env{
-		Notes: db.Notes, Tasks: db.Tasks, Shared: db.Options.Shared, RetainUnread: db.Options.RetainUnread,
-		Position: func(ctx context.Context, name string) (uint64, error) {
-			pos, err := feed.StoredPos(ctx, db, name)
-			if _, foreign := errors.AsType[*savepoint.HistoryError](err); foreign || notes.IsCorrupt(err) {
-				return 0, nil
-			}
-			return pos, err
-		},
-		SavePosition: func(ctx context.Context, name string, pos uint64, store func(ctx context.Context, position []byte) error) error {
-			return feed.SavePosWith(ctx, db, name, pos, store)
-		},
-		Last: func(ctx context.Context) (uint64, error) {
-			reader, err := feed.NewReader(db)
-			if err != nil {
-				return 0, nil // Without a feed, there is nothing to read.
-			}
-			history, err := reader.Engine.History(ctx)
-			return history.Last, err
-		},
-		RollingBack: func() bool { return migration.RollingBack(db) },
-	})
-}
-
 // logCrash logs a warning if the previous process did not close the database.
 func logCrash(db *core.DB) {
 	var opened time.Time
@@ -172,7 +200,8 @@ func logCrash(db *core.DB) {
 // vacuumAtOpen runs Vacuum if the free space reaches the threshold in Options.VacuumAtOpen.
 func vacuumAtOpen(ctx context.Context, db *core.DB) error {
 	size, err := db.Engine.Size(ctx)
-	if err != nil || size.FileFree < minVacuumed || float64(size.FileFree) < db.Options.VacuumAtOpen*float64(size.FileBytes) {
+	wanted := db.Options.VacuumAtOpen * float64(size.FileBytes)
+	if err != nil || size.FileFree < minVacuumed || float64(size.FileFree) < wanted {
 		return nil
 	}
 	_, err = db.Vacuum(ctx)
@@ -181,25 +210,6 @@ func vacuumAtOpen(ctx context.Context, db *core.DB) error {
 
 // minVacuumed is the minimum free space, in bytes, for which Open starts a vacuum.
 const minVacuumed = 4 << 20
-
-// encryptedFile returns the database's file if it is encrypted and was opened for writing, and nil
-// otherwise.
-func encryptedFile(db *core.DB) boltbridge.File {
-	if db.Options.Encryption == nil || db.Options.ReadOnly || db.OpenReport.ReadOnly != nil {
-		return nil
-	}
-	return db.FileEngine()
-}
-
-// resumeRekey requests the full copy that the continuous backup still lacks if an earlier process
-// ended soon after Rekey.
-func resumeRekey(db *core.DB) {
-	if file := encryptedFile(db); file != nil {
-		if _, err := db.Backup.ReleaseKeys(db.Background, db.Notes, file); err != nil {
-			db.Log.Warn("cannot find out whether the continuous backup needs replaced encryption keys: keep them, and call Rekey again", "error", err)
-		}
-	}
-}
 
 // stopWhenLost ends all writing when another process has taken over the database.
 func stopWhenLost(ctx context.Context, db *core.DB, o engine.Owner) {

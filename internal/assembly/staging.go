@@ -15,7 +15,7 @@ import (
 )
 
 // Stage implements the Stage method of [bridge.Import]. It calls fn with a copy of the database. If
-// fn succeeds and has changed the copy, stage replaces the database's file with the copy and closes
+// fn succeeds and has changed the copy, Stage replaces the database's file with the copy and closes
 // db. This is safe for three reasons:
 //   - db keeps its file locked throughout, so no write by another process can be lost.
 //   - The copy is in a temporary directory beside the file. If the process is killed, the next
@@ -74,7 +74,8 @@ func openCopy(ctx context.Context, db *core.DB, path string, o config.Options) (
 	if err != nil {
 		return nil, err
 	}
-	if err := staged.Projections.CopyTimeline(ctx, db.Projections); err != nil { // Open has mistaken the copy for a restored backup.
+	// Open has mistaken the copy for a restored backup.
+	if err := staged.Projections.CopyTimeline(ctx, db.Projections); err != nil {
 		return nil, errors.Join(err, Close(staged))
 	}
 	if err := staged.Claim.Succeed(ctx, staged.Notes, &db.Claim, path); err != nil {

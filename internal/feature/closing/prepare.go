@@ -31,8 +31,9 @@ var shortWork = threshold.New("savepoint.shortWork", 32, 1) // this many units o
 
 // Prepare is the first stage of Shutdown. It stores pending writes, snapshots and digests in
 // rounds, while the database remains fully usable. It takes at most half of the time that ctx has
-// left. err is only for errors that the rest of Shutdown would not run into again, and unstored says
-// why a machine may lack its snapshot. leaving is nil unless another server waits to take over.
+// left. err is only for errors that the rest of Shutdown would not run into again, and unstored
+// says why a machine may lack its snapshot. leaving is nil unless another server waits to take
+// over.
 func Prepare(ctx context.Context, db *core.DB, leaving *succession.Leaving) (unstored, err error) {
 	ctx, cancel := withHalf(ctx, prepareLimit)
 	defer cancel()
@@ -43,7 +44,12 @@ func Prepare(ctx context.Context, db *core.DB, leaving *succession.Leaving) (uns
 	if ctx.Err() != nil {
 		return unstored, nil
 	}
-	p := preparation{db: db, leaving: leaving != nil, thorough: leaving != nil && leaving.NewRules, stores: map[*core.Machine]int{}}
+	p := preparation{
+		db:       db,
+		leaving:  leaving != nil,
+		thorough: leaving != nil && leaving.NewRules,
+		stores:   map[*core.Machine]int{},
+	}
 	err = db.Tasks.Await(ctx, "prepare to close", p.run)
 	if p.thorough { // It can still be canceled without a pause.
 		unstored = cmp.Or(unstored, err)
@@ -65,7 +71,8 @@ type preparation struct {
 // run repeats rounds until little work remains, or until a round fails to reduce the remaining work
 // by a quarter. The second condition ensures that the rounds end even if writers keep adding work.
 func (p *preparation) run(ctx context.Context) error {
-	for before, first := math.MaxInt, true; ctx.Err() == nil; first = false {
+	before := math.MaxInt
+	for first := true; ctx.Err() == nil; first = false {
 		machines, work := p.due()
 		last := work <= shortWork || work > before-before/4
 		if last && !first {
@@ -110,7 +117,8 @@ func (p *preparation) due() (machines []*core.Machine, work int) {
 func (p *preparation) storeMachines(ctx context.Context, machines []*core.Machine) error {
 	db := p.db
 	for size := minBatch; len(machines) > 0; {
-		batch, writes := machines[:min(size, len(machines))], db.Catalog.Writes()
+		batch := machines[:min(size, len(machines))]
+		writes := db.Catalog.Writes()
 		machines = machines[len(batch):]
 		// Shutdown flushes again later and reports a failed write then. The error must be returned
 		// here only if it has stopped the database.

@@ -1,2 +1,13 @@
-// Package feed serves feeds, watches, queries, lists and views.
+// Package feed serves the reads that follow or search a database: feeds, watches, queries, lists
+// and views.
+//
+// [Follow] yields the records of all machines in order, and [FollowMachine] the records of one.
+// [SavePos], [Pos], [PositionText] and [ParsePosition] let a reader keep its position, and
+// [OpenProjection] connects a projection to the feed.
+//
+// [Search] finds records, and [ListKind] finds machines. Lists rely on the phase and labels in
+// stored heads, which [Machines] derives for the catalog and [CheckRebuilt] compares with the
+// states.
+//
+// [SubscribeView], [ReadThroughOutage] and [StatesForView] support package view.
 package feed

@@ -3,7 +3,6 @@ package feed
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,6 +22,8 @@ type projectionSource struct {
 	reader *Reader
 }
 
+// OpenProjection returns the source of records for the projection with the given name. It fails if
+// the name is invalid, the database is not writable, or the engine has no feed.
 func OpenProjection(db *core.DB, name string) (projection.Source[savepoint.AnyRecord], error) {
 	if err := checkFeedName(name); err != nil {
 		return nil, err
@@ -63,17 +64,6 @@ func (s *projectionSource) Announce(ctx context.Context, saved uint64, report fu
 	return cmp.Or(refused, savepoint.Outward(err))
 }
 
-// otherTimeline is the error that tells a projection about a restore or an import. It wraps a
-// HistoryError but has its own text, because it is not known how far the projection had read
-// before.
-type otherTimeline struct {
-	err  *savepoint.HistoryError
-	text string
-}
-
-func (e otherTimeline) Error() string { return e.text }
-func (e otherTimeline) Unwrap() error { return e.err }
-
 func (s *projectionSource) Next(ctx context.Context, after uint64, limit int, fn func(projection.Page[savepoint.AnyRecord]) error) error {
 	return s.reader.next(ctx, after, limit, func(page *recordPage, upTo uint64) error {
 		// Purge records a loss before it removes the machine, so this must follow the read of page.
@@ -81,15 +71,16 @@ func (s *projectionSource) Next(ctx context.Context, after uint64, limit int, fn
 		if err != nil {
 			return err
 		}
-		var items []projection.Item[savepoint.AnyRecord]
+		var items []projectionItem
 		for _, p := range purges {
 			items = append(items, s.purgeItem(p))
 		}
 		for i := range page.records {
 			items = append(items, s.recordItem(ctx, &page.records[i]))
 		}
-		slices.SortFunc(items, func(a, b projection.Item[savepoint.AnyRecord]) int { return cmp.Compare(a.Record.Pos, b.Record.Pos) })
-		if err := fn(projection.Page[savepoint.AnyRecord]{Items: items, UpTo: upTo, More: page.full()}); err != nil {
+		slices.SortFunc(items, func(a, b projectionItem) int { return cmp.Compare(a.Record.Pos, b.Record.Pos) })
+		next := projection.Page[savepoint.AnyRecord]{Items: items, UpTo: upTo, More: page.full()}
+		if err := fn(next); err != nil {
 			return err
 		}
 		s.Reached(upTo)
@@ -98,30 +89,36 @@ func (s *projectionSource) Next(ctx context.Context, after uint64, limit int, fn
 }
 
 // purgeItem returns the item that tells a projection about a purge.
-func (s *projectionSource) purgeItem(p projection.Purge) projection.Item[savepoint.AnyRecord] {
-	kind, what := s.db.Kinds.FindOrStub(p.Kind).Name, "a machine"
+func (s *projectionSource) purgeItem(p projection.Purge) projectionItem {
+	kind := s.db.Kinds.FindOrStub(p.Kind).Name
+	what := "a machine"
 	if p.Earlier > 0 {
 		what = fmt.Sprintf("up to %d machines", p.Earlier+1)
 	}
-	return projection.Item[savepoint.AnyRecord]{
+	return projectionItem{
 		Record: savepoint.AnyRecord{Meta: savepoint.Meta{Kind: kind, Seq: p.Seq, Pos: p.Pos}},
 		State:  projection.Purged,
-		Err:    savepoint.Outwardf("%w: %w: Purge removed records of %s of kind %q before the projection had read them", savepoint.ErrCompacted, savepoint.ErrNotFound, what, kind),
+		Err: savepoint.Outwardf("%w: %w: Purge removed records of %s of kind %q before the projection had read them",
+			savepoint.ErrCompacted, savepoint.ErrNotFound, what, kind),
 	}
 }
 
 // recordItem decodes a record for a projection. Like Feed, it falls back to a document if it cannot
 // decode the event into its Go type. Unlike Feed, it also reports the reason.
-func (s *projectionSource) recordItem(ctx context.Context, rec *engine.Record) projection.Item[savepoint.AnyRecord] {
+func (s *projectionSource) recordItem(ctx context.Context, rec *engine.Record) projectionItem {
 	db := s.db
-	var item projection.Item[savepoint.AnyRecord]
+	var item projectionItem
 	out, env, err := parseFeedRecord(db, rec)
 	if err == nil {
 		if k := db.Kinds.Find(out.Kind); k == nil {
 			item.State = projection.Unregistered
 			out, err = db.DocumentRecord(out.Kind, out.ID, rec.Seq, rec.Pos, &env)
 			if err == nil && len(s.Kinds()) > 0 && db.LeftByRollback(ctx, out.Kind) {
-				return projection.Item[savepoint.AnyRecord]{Record: out, State: projection.RolledBack, Err: savepoint.Outwardf("%w: only a release that was rolled back has the kind", savepoint.ErrNewer)}
+				return projectionItem{
+					Record: out,
+					State:  projection.RolledBack,
+					Err:    savepoint.Outwardf("%w: only a release that was rolled back has the kind", savepoint.ErrNewer),
+				}
 			}
 		} else if out, err = (&core.Upcaster{Kind: k, ID: out.ID}).Record(rec.Seq, rec.Pos, &env); err != nil {
 			out, _ = db.DocumentRecord(out.Kind, out.ID, rec.Seq, rec.Pos, &env) // the first error is more informative
@@ -154,17 +151,18 @@ func (s *projectionSource) newerRecord(ctx context.Context, m *savepoint.Meta, w
 		return projection.Unreadable, savepoint.Outward(err)
 	}
 	if head.Version.Compare(k.Version) > 0 {
-		// A rollback leaves deleted machines as they are; see hasNewerVersion.
+		// A rollback leaves deleted machines as they are; see hasNewerVersion in package core.
 		leftByRollback := head.Deleted && (k.RolledBack || s.Shared())
 		if !leftByRollback {
 			return projection.Unreadable, savepoint.Outward(why)
 		}
 	}
-	return projection.RolledBack, savepoint.Outwardf("%w: version %s wrote the record, and was rolled back before the projection had read it", savepoint.ErrNewer, m.Version)
+	return projection.RolledBack, savepoint.Outwardf("%w: version %s wrote the record, and was rolled back before the projection had read it",
+		savepoint.ErrNewer, m.Version)
 }
 
 func (s *projectionSource) Kinds() map[string]bool {
-	kinds, _ := s.db.Kinds.Named(nil) // fails only for a name
+	kinds := s.db.Kinds.All()
 	keepsEvents := make(map[string]bool, len(kinds))
 	for _, k := range kinds {
 		keepsEvents[k.Name] = savepoint.KeepsEvents(k.Strategy)
@@ -176,49 +174,19 @@ func (s *projectionSource) Registered(kind string) bool {
 	return s.db.Kinds.Has(kind) || s.db.Kinds.Find(kind) != nil
 }
 
-// Closed is true as soon as Lead can return ErrClosed, which is just before db.closed is set.
+// Closed is true as soon as Lead can return ErrClosed, which is just before db.Closed is set.
 func (s *projectionSource) Closed() bool { return s.db.Tasks.Stopping() }
 
-// SavePos implements DB.SaveFeedPos of the root package.
-func SavePos(ctx context.Context, db *core.DB, name string, pos uint64) error {
-	return SavePosWith(ctx, db, name, pos, func(ctx context.Context, position []byte) error {
-		return projection.PositionNote.Of(name).Write(ctx, db.Notes, position)
-	})
+// A projectionItem is a record, or the loss of one, as a projection receives it.
+type projectionItem = projection.Item[savepoint.AnyRecord]
+
+// otherTimeline is the error that tells a projection about a restore or an import. It wraps a
+// HistoryError but has its own text, because it is not known how far the projection had read
+// before.
+type otherTimeline struct {
+	err  *savepoint.HistoryError
+	text string
 }
 
-// Pos implements DB.FeedPos of the root package.
-func Pos(ctx context.Context, db *core.DB, name string) (uint64, error) {
-	deferred := db.Projections.Deferred(name) // first, because a save clears it
-	pos, err := StoredPos(ctx, db, name)
-	if err == nil {
-		pos = max(pos, deferred)
-		db.Projections.ReportPosition(name, pos)
-	}
-	return pos, err
-}
-
-// PositionText implements DB.PositionText of the root package.
-func PositionText(db *core.DB, pos uint64) string {
-	return base64.RawURLEncoding.EncodeToString(appendPosition(db, nil, pos))
-}
-
-// ParsePosition implements DB.ParsePosition of the root package.
-func ParsePosition(ctx context.Context, db *core.DB, text string) (uint64, error) {
-	if db.Closed.Load() {
-		return 0, savepoint.ErrClosed
-	}
-	b, err := base64.RawURLEncoding.DecodeString(text)
-	var pos uint64
-	if err == nil {
-		if pos, b, err = cutPosition(ctx, db, b); err != nil && !isBadPosition(err) {
-			return 0, savepoint.Outwardf("check position %d: %w", pos, err)
-		}
-	}
-	if he, ok := errors.AsType[*savepoint.HistoryError](err); ok {
-		return 0, he
-	}
-	if err != nil || len(b) > 0 {
-		return 0, fmt.Errorf("%w: %.40q was not returned by PositionText", savepoint.ErrBadCursor, text)
-	}
-	return pos, nil
-}
+func (e otherTimeline) Error() string { return e.text }
+func (e otherTimeline) Unwrap() error { return e.err }

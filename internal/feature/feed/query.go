@@ -2,11 +2,8 @@ package feed
 
 import (
 	"context"
-	"encoding/base64"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math"
 	"slices"
 	"time"
@@ -22,24 +19,27 @@ import (
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
+// Query is converted from the type of the root package, which documents it.
+type Query struct {
+	Kind             string
+	ID               string
+	Since, Until     time.Time
+	From, To         string
+	Name             string
+	Actor            string
+	Origin           savepoint.Origin
+	Correlation, Tag string
+	Action           string
+	Newest           bool
+	Limit            int
+	Cursor           string
+}
+
 // defaultQueryLimit is the Limit of a query that sets none.
 const defaultQueryLimit = 100
 
-// recordDecoder converts an envelope into the record that the caller gets.
-type recordDecoder func(kind, id string, seq, pos uint64, env *record.Envelope) (savepoint.AnyRecord, error)
-
-// SearchKind implements Store.Query.
-func SearchKind(ctx context.Context, db *core.DB, k *core.Kind, q *Query) (page savepoint.Page[savepoint.AnyRecord], err error) {
-	if q.Kind != "" && q.Kind != k.Name {
-		return page, savepoint.Outwardf("query of %s: Query.Kind is %.60q: leave Kind empty, or use DB.Query", k.Name, q.Kind)
-	}
-	q.Kind = k.Name
-	return Search(ctx, db, q, func(_, id string, seq, pos uint64, env *record.Envelope) (savepoint.AnyRecord, error) {
-		rec, err := (&core.Upcaster{Kind: k, ID: id}).Record(seq, pos, env)
-		return rec, db.RecordError(ctx, k, id, err)
-	})
-}
-
+// Search implements DB.Query of the root package. It returns one page of the records that match q,
+// each converted by decode. It sets q.Limit to the default if that is 0.
 func Search(ctx context.Context, db *core.DB, q *Query, decode recordDecoder) (savepoint.Page[savepoint.AnyRecord], error) {
 	c := pageCollector{db: db, q: q, decode: decode}
 	if err := c.collect(ctx); err != nil {
@@ -48,6 +48,23 @@ func Search(ctx context.Context, db *core.DB, q *Query, decode recordDecoder) (s
 	c.time(ctx)
 	return c.page, nil
 }
+
+// SearchKind implements Store.Query of the root package. It is like Search for the records of k,
+// and sets q.Kind. It fails if q names another kind.
+func SearchKind(ctx context.Context, db *core.DB, k *core.Kind, q *Query) (page savepoint.Page[savepoint.AnyRecord], err error) {
+	if q.Kind != "" && q.Kind != k.Name {
+		return page, savepoint.Outwardf("query of %s: Query.Kind is %.60q: leave Kind empty, or use DB.Query",
+			k.Name, q.Kind)
+	}
+	q.Kind = k.Name
+	return Search(ctx, db, q, func(_, id string, seq, pos uint64, env *record.Envelope) (savepoint.AnyRecord, error) {
+		rec, err := (&core.Upcaster{Kind: k, ID: id}).Record(seq, pos, env)
+		return rec, db.RecordError(ctx, k, id, err)
+	})
+}
+
+// recordDecoder converts an envelope into the record that the caller gets.
+type recordDecoder func(kind, id string, seq, pos uint64, env *record.Envelope) (savepoint.AnyRecord, error)
 
 // pageCollector collects one page of a query.
 type pageCollector struct {
@@ -77,7 +94,8 @@ func (c *pageCollector) collect(ctx context.Context) error {
 	}
 	switch {
 	case q.Limit < 0:
-		return fmt.Errorf("limit is %d: use a positive number, or 0 for the default of %d", q.Limit, defaultQueryLimit)
+		return fmt.Errorf("limit is %d: use a positive number, or 0 for the default of %d",
+			q.Limit, defaultQueryLimit)
 	case q.ID != "" && q.Kind == "":
 		return errors.New("ID is set without Kind: set both")
 	}
@@ -85,7 +103,8 @@ func (c *pageCollector) collect(ctx context.Context) error {
 	c.low, c.high = math.MinInt64, math.MaxInt64
 	if !q.Since.IsZero() {
 		c.low = core.Micros(q.Since)
-		if core.TimeOf(c.low).Before(q.Since) && c.low < math.MaxInt64 { // Record times have microsecond resolution.
+		// Record times have microsecond resolution.
+		if core.TimeOf(c.low).Before(q.Since) && c.low < math.MaxInt64 {
 			c.low++
 		}
 	}
@@ -112,8 +131,16 @@ func (c *pageCollector) queryEngine(ctx context.Context) error {
 	if !ok {
 		return fmt.Errorf("%w: the engine does not support queries", savepoint.ErrUnsupported)
 	}
-	eq := engine.Query{Newest: q.Newest, MinTime: c.low, MaxTime: c.high, Name: q.Name, From: q.From, To: q.To,
-		Actor: q.Actor, Origin: uint8(q.Origin)}
+	eq := engine.Query{
+		Newest:  q.Newest,
+		MinTime: c.low,
+		MaxTime: c.high,
+		Name:    q.Name,
+		From:    q.From,
+		To:      q.To,
+		Actor:   q.Actor,
+		Origin:  uint8(q.Origin),
+	}
 	if q.Newest {
 		eq.Before = c.after.pos
 	} else {
@@ -192,7 +219,8 @@ func (c *pageCollector) readMachine(ctx context.Context) error {
 	c.last.number = head.Number
 	for limit := q.Limit; ; limit = min(4*limit, maxQueryBatch) {
 		n := 0
-		head, err := log.Walk(ctx, machinelog.Records(after, to).Backward(q.Newest).Limit(limit).Raw().DespiteHead(), func(e *machinelog.Entry) error {
+		batch := machinelog.Records(after, to).Backward(q.Newest).Limit(limit).Raw().DespiteHead()
+		head, err := log.Walk(ctx, batch, func(e *machinelog.Entry) error {
 			n++
 			passed(e.Seq, e.Last)
 			if e.Err == nil && c.after.pos > 0 && (e.Pos > c.after.pos) == q.Newest {
@@ -311,93 +339,4 @@ func (c *pageCollector) time(ctx context.Context) {
 		last[f.machine] = f
 		c.page.Records[i].Took = took
 	}
-}
-
-// A cursor marks where a page of a Query ended. Its string form is Page.Next. Callers may store it,
-// so later releases must be able to read it.
-type cursor struct {
-	query  uint32 // Query.sum of the query
-	pos    uint64 // of the last record of the page
-	seq    uint64 // of that record
-	number uint64 // of the machine, if the query is about one
-}
-
-// The first byte of a cursor identifies its layout. The old layout has a bare position. The current
-// one also identifies the database's timeline; see DB.appendPosition.
-const (
-	cursorShapeOld = 1
-	cursorShape    = 2
-)
-
-func (c *cursor) text(db *core.DB) string {
-	b := binary.BigEndian.AppendUint32([]byte{cursorShape}, c.query)
-	b = appendPosition(db, b, c.pos)
-	b = binary.AppendUvarint(binary.AppendUvarint(b, c.seq), c.number)
-	return base64.RawURLEncoding.EncodeToString(b)
-}
-
-func (c *cursor) parse(ctx context.Context, db *core.DB, text string, query uint32) error {
-	b, err := base64.RawURLEncoding.DecodeString(text)
-	knownShape := len(b) >= 8 && (b[0] == cursorShape || b[0] == cursorShapeOld)
-	if err != nil || !knownShape {
-		return fmt.Errorf("%w: %.40q: pass Page.Next unchanged", savepoint.ErrBadCursor, text)
-	}
-	old := b[0] == cursorShapeOld
-	c.query = binary.BigEndian.Uint32(b[1:])
-	if c.query != query {
-		return fmt.Errorf("%w: the cursor belongs to another query: only Limit may change between two pages", savepoint.ErrBadCursor)
-	}
-	b = b[5:]
-	fields := []*uint64{&c.pos, &c.seq, &c.number}
-	if !old {
-		if c.pos, b, err = cutPosition(ctx, db, b); isBadPosition(err) {
-			return fmt.Errorf("%w: %w", savepoint.ErrBadCursor, err)
-		} else if err != nil {
-			return err
-		}
-		fields = fields[1:]
-	}
-	for _, field := range fields {
-		v, n := binary.Uvarint(b)
-		if n <= 0 {
-			return fmt.Errorf("%w: %.40q is truncated", savepoint.ErrBadCursor, text)
-		}
-		*field, b = v, b[n:]
-	}
-	if len(b) > 0 {
-		return fmt.Errorf("%w: %.40q has trailing bytes", savepoint.ErrBadCursor, text)
-	}
-	if old {
-		return checkPosition(ctx, db, c.pos, nil)
-	}
-	return nil
-}
-
-// sum returns a checksum of the query, excluding Limit and Cursor.
-func (q *Query) sum() uint32 {
-	asked := fmt.Appendf(nil, "%q %q %d %d %q %q %q %q %d %q %t", q.Kind, q.ID, q.Since.UnixNano(), q.Until.UnixNano(),
-		q.From, q.To, q.Name, q.Actor, q.Origin, q.Correlation, q.Newest)
-	if q.Tag != "" { // This keeps cursors valid that were created before Tag existed.
-		asked = fmt.Appendf(asked, " %q", q.Tag)
-	}
-	if q.Action != "" {
-		asked = fmt.Appendf(asked, " action %q", q.Action)
-	}
-	return crc32.Checksum(asked, crc32.MakeTable(crc32.Castagnoli))
-}
-
-// Query is converted from the type of the root package, which documents it.
-type Query struct {
-	Kind             string
-	ID               string
-	Since, Until     time.Time
-	From, To         string
-	Name             string
-	Actor            string
-	Origin           savepoint.Origin
-	Correlation, Tag string
-	Action           string
-	Newest           bool
-	Limit            int
-	Cursor           string
 }

@@ -64,7 +64,8 @@ func (c *pageCollector) prependArchived(ctx context.Context, log core.StoredLog,
 		later := c.page.Records
 		c.page.Records = nil
 		for _, r := range s.Records {
-			_ = c.add(engine.Record{Machine: log.Key, Seq: r.Seq, Pos: r.Pos, Bytes: r.Bytes}) // The page has no limit.
+			// The page has no limit.
+			_ = c.add(engine.Record{Machine: log.Key, Seq: r.Seq, Pos: r.Pos, Bytes: r.Bytes})
 		}
 		c.page.Records = slices.Concat(c.page.Records, later)
 		base = new(record.Snapshot)
@@ -85,7 +86,8 @@ func checkedSegment(ctx context.Context, db *core.DB, log core.StoredLog, base *
 		if optional {
 			return nil, nil
 		}
-		return nil, fmt.Errorf("%w: the records up to %d are archived, but no archive is configured", savepoint.ErrCompacted, base.Seq)
+		return nil, fmt.Errorf("%w: the records up to %d are archived, but no archive is configured",
+			savepoint.ErrCompacted, base.Seq)
 	}
 	u := history.Unarchiver{DB: db, Kind: log.Kind, ID: log.ID}
 	s, err := u.Get(ctx, base)

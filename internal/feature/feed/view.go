@@ -16,26 +16,32 @@ import (
 
 // This file supports package view. See [bridge.Views].
 
-// SubscribeView subscribes a view to a machine.
+// SubscribeView subscribes a view to a machine's commits. The caller must call the result's Stop.
 func SubscribeView(db *core.DB, k *core.Kind, id string) bridge.Subscription {
 	key := k.KeyOf(id)
 	k.AddViewers(1)
 	sub := db.Notifier.Subscribe(key)
-	s := bridge.Subscription{Changed: sub.Signal, Closed: db.Background.Done(), Stop: func() {
-		db.Notifier.Unsubscribe(key, sub)
-		k.AddViewers(-1)
-	}}
+	s := bridge.Subscription{
+		Changed: sub.Signal,
+		Closed:  db.Background.Done(),
+		Stop: func() {
+			db.Notifier.Unsubscribe(key, sub)
+			k.AddViewers(-1)
+		},
+	}
 	if stopped := db.Stopped(); stopped != nil {
 		s.Ended = savepoint.Outwardf("watch %s %.60q: %w: %w", k.Name, id, savepoint.ErrStopped, stopped)
 	}
 	return s
 }
 
-// ReadThroughOutage is like readForView, but continues after the engine's timeout.
+// ReadThroughOutage returns the latest durable state of a machine for a view. Unlike readForView,
+// it continues after the engine's timeout, until ctx is done or the database stops.
 func ReadThroughOutage(ctx context.Context, db *core.DB, at core.Address, changes *bridge.Changes) (bridge.Latest, error) {
 	for {
 		latest, err := readForView(ctx, db, at, changes)
-		outage := (errors.Is(err, savepoint.ErrUnavailable) && !outdated.Is(err)) || errors.Is(err, savepoint.ErrInDoubt)
+		unavailable := errors.Is(err, savepoint.ErrUnavailable) && !outdated.Is(err)
+		outage := unavailable || errors.Is(err, savepoint.ErrInDoubt)
 		if db.Timeout == nil || !outage || db.Stopped() != nil {
 			return latest, err
 		}
@@ -58,7 +64,8 @@ func readForView(ctx context.Context, db *core.DB, at core.Address, changes *bri
 			return nil
 		})
 	}
-	if err = read(); errors.Is(err, savepoint.ErrDeleted) { // Load reports a deletion without waiting for it to be stored.
+	// Load reports a deletion without waiting for it to be stored.
+	if err = read(); errors.Is(err, savepoint.ErrDeleted) {
 		_, _ = db.AwaitDurable(ctx, at.Kind, at.ID) // The next read reports the outcome.
 		err = read()
 	}

@@ -31,7 +31,7 @@ type replicaSource struct {
 	// holds mu for writing, and takes the original, which leaves both state and encoded nil.
 	mu      sync.RWMutex
 	state   any          // a *State[S] that no application code can reach; or nil
-	encoded []byte       // in place of state; see machine.CopyLatest
+	encoded []byte       // in place of state; see core.Machine.CopyLatest
 	decode  sync.Once    // sets state from encoded
 	copies  atomic.Int64 // calls of copy so far
 

@@ -35,8 +35,9 @@ func StatesForView(ctx context.Context, db *core.DB, k *core.Kind, id string, p 
 	return nil
 }
 
-// rebuiltInLife is like RebuiltAt, but never returns a state of a deleted game. A point before the
-// start of a fork, or before the ID was used again, stands for the start of the current life.
+// rebuiltInLife is like [history.RebuiltAt], but never returns a state of a deleted game. A point
+// before the start of a fork, or before the ID was used again, stands for the start of the current
+// life.
 func rebuiltInLife(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (savepoint.Head, *core.RebuiltState, error) {
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
 		return savepoint.Head{}, nil, err
@@ -64,7 +65,8 @@ func rebuiltInLife(ctx context.Context, db *core.DB, k *core.Kind, id string, p 
 		head, first, err = history.RebuiltAt(ctx, db, k, id, history.AtSeq(head.Seq+1))
 	}
 	if err == nil && first.Head.Life != first.Latest.Life {
-		return savepoint.Head{}, nil, fmt.Errorf("%w: the point belongs to a machine that has been deleted since", savepoint.ErrDeleted)
+		return savepoint.Head{}, nil, fmt.Errorf("%w: the point belongs to a machine that has been deleted since",
+			savepoint.ErrDeleted)
 	}
 	return head, first, err
 }
@@ -72,7 +74,7 @@ func rebuiltInLife(ctx context.Context, db *core.DB, k *core.Kind, id string, p 
 // startOfLife returns the seq of the latest record after seq that began a fork, or a new machine
 // under a deleted ID. It returns 0 if the log has none.
 func startOfLife(ctx context.Context, l core.StoredLog, latest *record.Head, seq uint64) (uint64, error) {
-	to := uint64(engine.All)
+	to := engine.All
 	if latest.Life == 0 { // Only the first record can be the start.
 		to = latest.Base + 1
 		if seq >= to {

@@ -23,75 +23,13 @@ import (
 // Restore discards them on purpose, so they return only if the rollback is canceled before an older
 // release has started. A machine gets its state back if its latest record still holds it.
 
-// takenBackBy reports whether the draft's latest record holds a state that r has discarded.
-func takenBackBy(d *core.Draft, r *kindnote.Rollback) bool {
-	return d.Newer != nil && d.Newer.TakenBack == r.ID()
-}
-
-// reinstate gives a machine back what rollback r has taken, and reports whether play prevents that.
-func (m *Migrator) reinstate(ctx context.Context, d *core.Draft, r *kindnote.Rollback) (played bool, err error) {
-	d.IgnoreRollback()
-	if d.Seq == 0 {
-		return false, core.NotFoundError(d.Machine)
-	}
-	k := m.Kind
-	n, played, err := takeSetAside(ctx, d, r)
-	if n == nil {
-		n = d.Newer
-	}
-	hasDroppedValues := n != nil && n.TakenBack == 0 && n.Differs
-	switch {
-	case err != nil:
-		return false, err
-	case n != nil && n.Version > k.PackedVersion:
-	case n != nil && n.TakenBack == r.ID():
-		return played, m.restoreNewer(d, n)
-	case hasDroppedValues && !m.starting && k.Upcasts(d.Head.Version):
-		return played, d.MigrateHere(savepoint.By(m.Options.Actor), savepoint.Because(m.Options.Reason)) // Otherwise the older release could still drop it.
-	}
-	existedAtRollback := !d.Head.Deleted && d.Head.Created <= r.Time
-	playedSinceRestore := r.Restore && existedAtRollback && d.Head.Active() > r.Time
-	return played || playedSinceRestore, nil
-}
-
-// restoreNewer adds the record that makes n the machine's state again.
-func (m *Migrator) restoreNewer(d *core.Draft, n *record.Newer) error {
-	k := m.Kind
-	enc, st, err := (&core.Upcaster{Kind: k, ID: d.Machine.ID}).Live(n.Seq, n.Version, n.State)
-	if err != nil {
-		return err
-	}
-	if k.Upcasts(d.Head.Version) {
-		d.KeepOlder()
-	}
-	cause := fmt.Sprintf(record.CauseMigrated, savepoint.UnpackVersion(d.Head.Version), k.Version) + record.CauseCanceled + record.CauseRestored + strconv.FormatUint(n.Seq, 10)
-	d.SetOptions(m.writeOptions(cause))
-	env := d.Envelope(record.Replaced)
-	then := d.Head
-	resumed := timers.Resumption{Encoded: k.WithoutOrigin(enc)}
-	env.Reason = record.Migrated
-	then.Deleted = false
-	then.Updated = n.Active + n.Timing.Idle
-	then.Timing = n.Timing
-	if then.Phase, err = k.PhaseOf(k.Value(st)); err != nil {
-		return err
-	}
-	if d.Head.Deleted || d.Head.Active() != n.Active || d.Head.Timing.Postponed != n.Timing.Postponed { // TakeBack has restarted the clock.
-		resumed.Postponed = timers.RestartPostponement(d, &core.RebuiltState{Seq: n.Seq, Head: then, State: st})
-	}
-	if err := timers.AddResumed(d, &env, resumed); err != nil || k.Strategy == savepoint.EventSourced {
-		return err
-	}
-	return d.OwnSnapshot(record.SnapshotAfterRollback)
-}
-
 // cancelRollback ends the kind's rollback, and reinstates the machines that r has changed. r may be
 // nil. After an error, the remaining machines reject writes until the next attempt.
 func (m *Migrator) cancelRollback(ctx context.Context, r *kindnote.Rollback) error {
 	db, k := m.DB, m.Kind
 	if r != nil && r.From <= k.PackedVersion { // The older release has nothing to cancel.
 		setRollback(db, k, &rollback{to: k.Version, storedNote: r, canceling: true})
-		_ = db.FlushUnchecked(ctx) // See rollBack.
+		_ = db.FlushUnchecked(ctx) // See Migrator.rollBack.
 		err := m.reinstateAll(ctx, r)
 		if err == nil {
 			err = kindnote.EndRollback(ctx, db.Notes, k.StoredName, r)
@@ -105,7 +43,8 @@ func (m *Migrator) cancelRollback(ctx context.Context, r *kindnote.Rollback) err
 	}
 	if played := m.rep.Played; len(played) > 0 {
 		slices.Sort(played)
-		db.Log.Warn("machines were played during a rollback that is now canceled, so they do not get back what it took", "kind", k.Name, "machines", len(played), "first", played[:min(len(played), maxChanges)])
+		db.Log.Warn("machines were played during a rollback that is now canceled, so they do not get back what it took",
+			"kind", k.Name, "machines", len(played), "first", played[:min(len(played), maxChanges)])
 	}
 	return nil
 }
@@ -147,8 +86,73 @@ func (m *Migrator) reinstateAll(ctx context.Context, r *kindnote.Rollback) error
 	})
 }
 
-// Savepoint 0.5.0 did not store the newer state in a rollback's record. It set that state aside in a
-// snapshot whose reason ends with the rollback's label. Such a rollback may still be open, so
+// takenBackBy reports whether the draft's latest record holds a state that r has discarded.
+func takenBackBy(d *core.Draft, r *kindnote.Rollback) bool {
+	return d.Newer != nil && d.Newer.TakenBack == r.ID()
+}
+
+// reinstate gives a machine back what rollback r has taken, and reports whether play prevents that.
+func (m *Migrator) reinstate(ctx context.Context, d *core.Draft, r *kindnote.Rollback) (played bool, err error) {
+	d.IgnoreRollback()
+	if d.Seq == 0 {
+		return false, core.NotFoundError(d.Machine)
+	}
+	k := m.Kind
+	n, played, err := takeSetAside(ctx, d, r)
+	if n == nil {
+		n = d.Newer
+	}
+	hasDroppedValues := n != nil && n.TakenBack == 0 && n.Differs
+	switch {
+	case err != nil:
+		return false, err
+	case n != nil && n.Version > k.PackedVersion:
+	case n != nil && n.TakenBack == r.ID():
+		return played, m.restoreNewer(d, n)
+	case hasDroppedValues && !m.starting && k.Upcasts(d.Head.Version):
+		// Otherwise the older release could still drop it.
+		return played, d.MigrateHere(savepoint.By(m.Options.Actor), savepoint.Because(m.Options.Reason))
+	}
+	existedAtRollback := !d.Head.Deleted && d.Head.Created <= r.Time
+	playedSinceRestore := r.Restore && existedAtRollback && d.Head.Active() > r.Time
+	return played || playedSinceRestore, nil
+}
+
+// restoreNewer adds the record that makes n the machine's state again.
+func (m *Migrator) restoreNewer(d *core.Draft, n *record.Newer) error {
+	k := m.Kind
+	enc, st, err := (&core.Upcaster{Kind: k, ID: d.Machine.ID}).Live(n.Seq, n.Version, n.State)
+	if err != nil {
+		return err
+	}
+	if k.Upcasts(d.Head.Version) {
+		d.KeepOlder()
+	}
+	cause := fmt.Sprintf(record.CauseMigrated, savepoint.UnpackVersion(d.Head.Version), k.Version)
+	cause += record.CauseCanceled + record.CauseRestored + strconv.FormatUint(n.Seq, 10)
+	d.SetOptions(m.writeOptions(cause))
+	env := d.Envelope(record.Replaced)
+	then := d.Head
+	resumed := timers.Resumption{Encoded: k.WithoutOrigin(enc)}
+	env.Reason = record.Migrated
+	then.Deleted = false
+	then.Updated = n.Active + n.Timing.Idle
+	then.Timing = n.Timing
+	if then.Phase, err = k.PhaseOf(k.Value(st)); err != nil {
+		return err
+	}
+	timesDiffer := d.Head.Active() != n.Active || d.Head.Timing.Postponed != n.Timing.Postponed
+	if d.Head.Deleted || timesDiffer { // TakeBack has restarted the clock.
+		resumed.Postponed = timers.RestartPostponement(d, &core.RebuiltState{Seq: n.Seq, Head: then, State: st})
+	}
+	if err := timers.AddResumed(d, &env, resumed); err != nil || k.Strategy == savepoint.EventSourced {
+		return err
+	}
+	return d.OwnSnapshot(record.SnapshotAfterRollback)
+}
+
+// Savepoint 0.5.0 did not store the newer state in a rollback's record. It set that state aside in
+// a snapshot whose reason ends with the rollback's label. Such a rollback may still be open, so
 // pruning, compaction, Rebuild and Redact keep those snapshots, and canceling reads them.
 
 // takeSetAside returns the oldest state that rollback r has set aside and after which the machine
@@ -175,7 +179,8 @@ func takeSetAside(ctx context.Context, d *core.Draft, r *kindnote.Rollback) (n *
 		deleted := m.Head.Deleted && m.Head.Life == s.Life+1 && slices.Contains(s.Tags, record.TagRollback) // by TakeBack
 		unplayed := next == s.Seq+1 || deleted
 		if !unplayed {
-			if unplayed, err = d.OnlyMaintainedSince(ctx, core.StampOf(s.Seq, &then)); errors.Is(err, savepoint.ErrCompacted) {
+			unplayed, err = d.OnlyMaintainedSince(ctx, core.StampOf(s.Seq, &then))
+			if errors.Is(err, savepoint.ErrCompacted) {
 				unplayed, err = m.Head.Active() == then.Active(), nil
 			}
 		}
@@ -183,68 +188,19 @@ func takeSetAside(ctx context.Context, d *core.Draft, r *kindnote.Rollback) (n *
 			return n, err == nil && !m.Head.Deleted, err
 		}
 		next = s.Seq
-		n = &record.Newer{Version: s.Version, State: s.State, TakenBack: r.ID(), Seq: s.Seq, Active: then.Active(), Timing: s.Timing}
+		n = &record.Newer{
+			Version:   s.Version,
+			State:     s.State,
+			TakenBack: r.ID(),
+			Seq:       s.Seq,
+			Active:    then.Active(),
+			Timing:    s.Timing,
+		}
 		s.Reason = strings.TrimSuffix(s.Reason, label)
-		s.Tags = slices.DeleteFunc(s.Tags, func(tag string) bool { return deleted && tag == record.TagRollback })
+		s.Tags = slices.DeleteFunc(s.Tags, func(tag string) bool {
+			return deleted && tag == record.TagRollback
+		})
 		d.RelabelSnapshot(s)
 	}
 	return n, false, nil
-}
-
-// NoteRelease records that the kind's version starts. If that version was rolled back and no older
-// one has started since, it cancels the rollback, unless other servers or an operator may need it.
-func NoteRelease(db *core.DB, k *core.Kind) {
-	if k.Untyped() || db.Writable() != nil {
-		return
-	}
-	if k.IsNew || (len(k.Migrations.Starts) == 0 && !k.RolledBack) {
-		// No other version has written a machine, but one may have been rolled back before it did.
-		if releases, err := kindnote.ReadReleases(db.Background, db.Notes, k.StoredName); err == nil && releases.Rollback == nil {
-			return
-		}
-	}
-	r, err := kindnote.NoteStart(db.Background, db.Engine, db.Notes, k.StoredName, k.KeyOf(""), k.Number, kindnote.Upgrade{Version: k.PackedVersion, Time: core.Micros(db.Options.Now())}, Resumed(db))
-	if err != nil {
-		db.Log.Warn("cannot record the start of a kind's version: if it was being rolled back, run migrate without -to", "kind", k.Name, "error", err)
-	}
-	if r == nil || db.Options.Shared || leavesRollbacks(db) {
-		return
-	}
-	m := &Migrator{DB: db, Kind: k, rep: new(savepoint.MigrateReport), starting: true}
-	err = m.cancelRollback(db.Background, r)
-	if err = errors.Join(append(m.rep.Failed, err)...); err != nil {
-		db.Log.Error("machines have not got back the moves that a rollback took back", "kind", k.Name, "error", err)
-	}
-	if m.rep.Reinstated == 0 {
-		return
-	}
-	db.Log.Warn("the newer version has started again, which cancels its rollback: repeat the rollback before you start the older release", "kind", k.Name, "reinstated", m.rep.Reinstated)
-	if pos, err := db.Catalog.LastPosition(db.Background); err == nil && r.From == k.PackedVersion && !Resumed(db) {
-		core.Attached[kindStart](k).suspended.Store(&suspendedRollback{opt: Options{To: savepoint.UnpackVersion(r.To), Restore: r.Restore, TakeBack: r.Restore, AcceptLoss: r.AcceptLoss}, pos: pos})
-	}
-}
-
-// CloseRollbacks leaves the rollbacks of all kinds ready for the next process.
-func CloseRollbacks(ctx context.Context, db *core.DB, handsOver bool) {
-	for _, k := range db.Kinds.All() {
-		if s := core.Attached[kindStart](k).suspended.Swap(nil); s != nil && !handsOver {
-			if err := repeatRollback(ctx, db, k, s); err != nil {
-				db.Log.Warn("cannot repeat the rollback that Register canceled: repeat it before you start the older release", "kind", k.Name, "error", err)
-			}
-		}
-	}
-	finishRollbacks(ctx, db)
-}
-
-// repeatRollback rolls the kind back again, unless it has been written to.
-func repeatRollback(ctx context.Context, db *core.DB, k *core.Kind, s *suspendedRollback) error {
-	setRollback(db, k, &rollback{to: s.opt.To, noDown: true}) // TakeBack must not discard a late move.
-	_ = db.FlushUnchecked(ctx)                                // See rollBack.
-	for h, err := range heads.Scan(ctx, db.Engine, k.KeyOf(""), "", 0) {
-		if err != nil || h.Raw.Pos > s.pos {
-			setRollback(db, k, nil)
-			return err
-		}
-	}
-	return (&Migrator{DB: db, Kind: k, Options: s.opt, rep: new(savepoint.MigrateReport)}).run(ctx)
 }

@@ -1,21 +1,16 @@
 package migration
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
@@ -24,56 +19,35 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/heads"
 	"github.com/liap-tui/savepoint/internal/storage/record"
-	"github.com/liap-tui/savepoint/internal/upcast"
 )
 
-// call runs the migration, and returns the results of [Store.Migrate].
-func (m *Migrator) call(ctx context.Context) (*savepoint.MigrateReport, error) {
-	k := m.Kind
-	m.rep = &savepoint.MigrateReport{Kind: k.Name, To: m.Options.To, DryRun: m.Options.DryRun}
-	resume := feed.ExpectStale(k)
-	defer resume()
-	start := time.Now()
-	err := m.run(ctx)
-	m.rep.Took = time.Since(start)
-	if err != nil {
-		err = savepoint.Outwardf("migrate %s: %w", k.Name, err)
-	}
-	return m.rep, err
+// Options is converted from the type of the root package, which documents it.
+type Options struct {
+	To            savepoint.Version
+	AcceptLoss    bool
+	Restore       bool
+	TakeBack      bool
+	Workers       int
+	Progress      func(done, total int)
+	DryRun        bool
+	Reason, Actor string
 }
 
-func Status(ctx context.Context, db *core.DB, k *core.Kind) (savepoint.MigrationStatus, error) {
-	st := savepoint.MigrationStatus{Kind: k.Name, Version: k.Version}
-	if db.Closed.Load() {
-		return st, savepoint.ErrClosed
-	}
-	counts, err := engine.Versions(ctx, db.Engine, k.Number, k.PackedVersion)
-	if err != nil {
-		return st, savepoint.Outwardf("count the machines of kind %s by version: %w", k.Name, err)
-	}
-	for _, v := range core.InOrder(counts) {
-		vs := savepoint.VersionStatus{Version: savepoint.UnpackVersion(v), Machines: counts[v]}
-		path, err := k.Path(vs.Version)
-		vs.Err = err
-		if len(path) > 0 {
-			vs.Back = hasDown(path)
-			vs.Path = append(vs.Path, vs.Version)
-		}
-		for _, h := range path {
-			vs.Path = append(vs.Path, h.To)
-		}
-		st.Versions = append(st.Versions, vs)
-	}
-	return st, nil
+// Migrate implements Store.Migrate of the root package. It migrates all machines of k to version
+// o.To, which defaults to the kind's version. The report is never nil, even after an error.
+func Migrate(ctx context.Context, db *core.DB, k *core.Kind, o Options) (*savepoint.MigrateReport, error) {
+	config.OrDefault(&o.To, k.Version)
+	return (&Migrator{DB: db, Kind: k, Options: o}).call(ctx)
 }
 
-// migrateWorkers is the default for MigrateOptions.Workers.
+// migrateWorkers is the default for Options.Workers.
 const migrateWorkers = 16
 
 // maxChanges is the maximum number of machines for which a dry run lists changes.
 const maxChanges = 100
 
-// Migrator holds the state of one Migrate call.
+// A Migrator holds the state of one call of [Migrate]. To upgrade a single machine, set the
+// exported fields, including Options.To, and call [Migrator.Migrate].
 type Migrator struct {
 	DB      *core.DB
 	Kind    *core.Kind
@@ -91,6 +65,21 @@ type Migrator struct {
 	mu     sync.Mutex   // guards rep.Lost and passed
 	passed []string     // see repair.Prepared
 	lossy  atomic.Int64 // in a dry run, the machines that have values which Down drops
+}
+
+// call runs the migration, and returns the results of the function [Migrate].
+func (m *Migrator) call(ctx context.Context) (*savepoint.MigrateReport, error) {
+	k := m.Kind
+	m.rep = &savepoint.MigrateReport{Kind: k.Name, To: m.Options.To, DryRun: m.Options.DryRun}
+	resume := feed.ExpectStale(k)
+	defer resume()
+	start := time.Now()
+	err := m.run(ctx)
+	m.rep.Took = time.Since(start)
+	if err != nil {
+		err = savepoint.Outwardf("migrate %s: %w", k.Name, err)
+	}
+	return m.rep, err
 }
 
 func (m *Migrator) run(ctx context.Context) (err error) {
@@ -147,10 +136,12 @@ func (m *Migrator) checkTarget() error {
 		return nil
 	}
 	if to.Compare(m.Kind.Version) > 0 {
-		return fmt.Errorf("%w: cannot migrate to version %s, because the kind has version %s: deploy the newer release first", savepoint.ErrNewer, to, m.Kind.Version)
+		return fmt.Errorf("%w: cannot migrate to version %s, because the kind has version %s: deploy the newer release first",
+			savepoint.ErrNewer, to, m.Kind.Version)
 	}
 	if len(m.Kind.Migrations.Hops[to]) == 0 && m.previous == nil {
-		return fmt.Errorf("%w: cannot migrate to version %s: choose the current version, or the From version of an entry in Kind.Migrations %v", savepoint.ErrNoMigration, to, m.Kind.Migrations.Starts)
+		return fmt.Errorf("%w: cannot migrate to version %s: choose the current version, or the From version of an entry in Kind.Migrations %v",
+			savepoint.ErrNoMigration, to, m.Kind.Migrations.Starts)
 	}
 	_, err := m.Kind.Path(to)
 	return err
@@ -263,7 +254,7 @@ func stopsMigration(ctx context.Context, err error) bool {
 		errors.Is(err, savepoint.ErrUnavailable)
 }
 
-// Migrate migrates one machine in its own step. With MigrateOptions.Restore, change describes the
+// Migrate migrates one machine in its own step. With Options.Restore, change describes the
 // earlier state to which the machine was returned.
 func (m *Migrator) Migrate(ctx context.Context, id string) (change *savepoint.MachineChange, err error) {
 	if err := m.checkHistory(ctx, id); err != nil {
@@ -296,7 +287,12 @@ func (m *Migrator) Migrate(ctx context.Context, id string) (change *savepoint.Ma
 
 // writeOptions returns the options of a record that the migration adds.
 func (m *Migrator) writeOptions(cause string) *savepoint.WriteOptions {
-	return savepoint.NewWriteOptions([]savepoint.WriteOption{savepoint.OriginSystem, savepoint.Cause(cause), savepoint.By(m.Options.Actor), savepoint.Because(m.Options.Reason)})
+	return savepoint.NewWriteOptions([]savepoint.WriteOption{
+		savepoint.OriginSystem,
+		savepoint.Cause(cause),
+		savepoint.By(m.Options.Actor),
+		savepoint.Because(m.Options.Reason),
+	})
 }
 
 // checkHistory upcasts all stored records and snapshots of a machine, and returns an error if a
@@ -314,94 +310,6 @@ func (m *Migrator) checkHistory(ctx context.Context, id string) error {
 	})
 }
 
-// try is the dry run of migrate. It works on a copy.
-func (m *Migrator) try(ctx context.Context, id string) (c *savepoint.MachineChange, err error) {
-	if _, err := m.DB.AwaitDurable(ctx, m.Kind, id); err != nil {
-		return nil, err
-	}
-	err = core.RetryRewritten(ctx, func() error {
-		r, err := history.Reach(ctx, m.DB, m.Kind, id, history.Latest()) // upcasts, applies and validates
-		if err != nil {
-			return err
-		}
-		c, err = m.tryFrom(ctx, id, r)
-		return m.DB.LogOf(m.Kind, id).Explain(ctx, r.Version(), err)
-	})
-	return c, err
-}
-
-// tryFrom is like try, for a machine whose latest state is r.
-func (m *Migrator) tryFrom(ctx context.Context, id string, r *core.RebuiltState) (*savepoint.MachineChange, error) {
-	u := &core.Upcaster{Kind: m.Kind, ID: id}
-	if !m.upgrades() {
-		return m.tryBack(ctx, u, r)
-	}
-	if err := m.checkHistory(ctx, id); err != nil {
-		return nil, err
-	}
-	return m.tryUp(ctx, u, r)
-}
-
-// tryUp is the dry run of an upgrade. It lists the differences between the machine's latest state
-// before and after the migration. The state before is the one that the older version stored or, if
-// there is none, the result of Down. If neither is available, tryUp compares only the fields of the
-// two versions; see MachineChange.FieldsOnly.
-func (m *Migrator) tryUp(ctx context.Context, u *core.Upcaster, r *core.RebuiltState) (*savepoint.MachineChange, error) {
-	k, version := m.Kind, r.Head.Version
-	now, err := k.Encode(k.Value(r.State))
-	if err != nil {
-		return nil, err
-	}
-	stored, err := m.DB.StoredState(ctx, k, u.ID, r.Seq)
-	if err != nil {
-		return nil, err
-	}
-	c := &savepoint.MachineChange{ID: u.ID, Seq: r.Seq, From: savepoint.UnpackVersion(version), To: k.Version}
-	seq, old := stored.Seq, stored.State
-	version = stored.Version
-	if len(stored.Records) > 0 || record.IsStateTail(old) {
-		down, err := u.Downcast(r.Seq, c.From, now)
-		c.FieldsOnly = err != nil
-		if err == nil {
-			seq = r.Seq
-			version = r.Head.Version
-			old = down
-		}
-	}
-	up, err := u.State(seq, version, old)
-	if err != nil {
-		return nil, err
-	}
-	again, err := u.State(seq, version, old)
-	if err == nil {
-		err = checkSame(u, seq, version, up, again)
-	}
-	if err != nil {
-		return c, err
-	}
-	if c.FieldsOnly {
-		c.Differences, err = fieldDifferences(u, r.Head.Version, now)
-		return c, err
-	}
-	c.Differences = compare.Documents(old, k.WithoutOrigin(now))
-	if !r.Head.Deleted {
-		err = m.validate(u, seq, version, up)
-	}
-	return c, err
-}
-
-// validate returns an error if the kind rejects a state that was upcast from the given version.
-func (m *Migrator) validate(u *core.Upcaster, seq, version uint64, up []byte) error {
-	st, err := m.Kind.Decode(up)
-	if err == nil {
-		err = m.Kind.Validate(m.Kind.Value(st))
-	}
-	if err != nil {
-		return u.Failed(seq, version, "", err)
-	}
-	return nil
-}
-
 // ReportProgress calls the caller's Progress function, if any, and converts a panic into an error.
 func ReportProgress(progress func(done, total int), done, total int) (err error) {
 	if progress == nil {
@@ -410,101 +318,4 @@ func ReportProgress(progress func(done, total int), done, total int) (err error)
 	defer savepoint.Guard("Progress", &err)
 	progress(done, total)
 	return nil
-}
-
-func Check(m upcast.Migration, d savepoint.Doc) error {
-	if p := m.Problem(); p != "" {
-		return fmt.Errorf("%s: %s", &m, p)
-	}
-	if m.Up == nil { // Rename or Drop alone
-		return nil
-	}
-	b, err := codec.Marshal(d)
-	if err != nil {
-		return fmt.Errorf("%s: encode document: %w", &m, err)
-	}
-	up, err := twice(&m, b, (*upcast.Migration).CallUp)
-	if err != nil {
-		return fmt.Errorf("%s: up: %w", &m, err)
-	}
-	if m.Down == nil {
-		return nil
-	}
-	down, err := twice(&m, up, (*upcast.Migration).CallDown)
-	if err != nil {
-		return fmt.Errorf("%s: down: %w", &m, err)
-	}
-	if how := compare.Documents(b, down); len(how) > 0 {
-		return fmt.Errorf("%s: Up followed by Down does not restore the document: %s", &m, strings.Join(how, "; "))
-	}
-	return nil
-}
-
-// twice calls Up or Down two times and returns the result, or an error if the two results differ.
-func twice(m *upcast.Migration, b []byte, way func(*upcast.Migration, savepoint.Doc) (savepoint.Doc, error)) (out []byte, err error) {
-	for range 2 {
-		d, err := core.Document(b)
-		if err == nil {
-			d, err = way(m, d)
-		}
-		if err != nil {
-			return nil, err
-		}
-		again, err := codec.Marshal(d)
-		if err != nil {
-			return nil, err
-		}
-		if out == nil {
-			out = again
-		} else if how := compare.Documents(out, again); len(how) > 0 {
-			return nil, fmt.Errorf("the migration is not deterministic: %s", strings.Join(how, "; "))
-		}
-	}
-	return out, nil
-}
-
-// Migrate implements Store.Migrate.
-func Migrate(ctx context.Context, db *core.DB, k *core.Kind, o Options) (*savepoint.MigrateReport, error) {
-	config.OrDefault(&o.To, k.Version)
-	return (&Migrator{DB: db, Kind: k, Options: o}).call(ctx)
-}
-
-// checkSame returns an error if a and b, two results of migrating the same state, differ.
-func checkSame(u *core.Upcaster, seq, version uint64, a, b []byte) error {
-	if how := compare.Encoded(u.Kind, a, b); len(how) > 0 {
-		return u.Failed(seq, version, "", fmt.Errorf("the migration is not deterministic: %s", strings.Join(how, "; ")))
-	}
-	return nil
-}
-
-// fieldDifferences compares the state's shape in an older version with its shape in the kind's
-// version, and returns a line for each field that differs. The argument now is the encoded current
-// state. The line for an added field shows the field's value in that state. The line for a removed
-// or changed field, or for a field inside a slice or a map, shows types instead.
-func fieldDifferences(u *core.Upcaster, version uint64, now []byte) (lines []string, err error) {
-	shapes := u.Kind.Fields.Shapes("", version)
-	shape := kindnote.ShapeOf(u.Kind.StateType)
-	if len(shapes) == 0 {
-		return nil, nil
-	}
-	changes, err := codec.CompareShapes(shapes[len(shapes)-1], shape)
-	if err != nil {
-		return nil, err
-	}
-	doc, err := core.Document(now, shape)
-	for _, c := range changes[:min(len(changes), compare.MaxDifferences)] {
-		path := strings.Split(c.Path, ".")
-		name := path[len(path)-1]
-		in := map[string]any(doc)
-		for _, parent := range path[:len(path)-1] {
-			in, _ = in[parent].(map[string]any)
-		}
-		v, there := in[name]
-		line := fmt.Sprintf("%s: %.60s != %.60s", cmp.Or(c.Path, "(value)"), cmp.Or(c.From, "(absent)"), cmp.Or(c.To, "(absent)"))
-		if c.What == codec.Added && there {
-			line = strings.TrimSuffix(c.Path, name) + codec.Diff(map[string]any{}, map[string]any{name: v}, 1)[0]
-		}
-		lines = append(lines, line)
-	}
-	return lines, err
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -15,7 +14,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/timers"
-	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
@@ -26,10 +24,10 @@ import (
 )
 
 // The command rollback runs in the previous binary, which knows what it lacks. The running release
-// then hands the machines back: each gets a record with its full state, so that the previous release
-// need not replay the newer one's moves. That is the rollback of Migrate, which here needs no
-// migration. Last, the operator's consent is stored; see DB.storeConsent. The rollback is complete
-// when the previous release starts; see KindRegister.recordRollbackTime.
+// then hands the machines back: each gets a record with its full state, so that the previous
+// release need not replay the newer one's moves. That is the rollback of Migrate, which here needs
+// no migration. Last, the operator's consent is stored; see storeConsent. The rollback is complete
+// when the previous release starts; see recordRollbackTime in package registration.
 
 // A handback prepares one stored kind for the previous release.
 type handback struct {
@@ -38,7 +36,8 @@ type handback struct {
 	migrator *Migrator            // nil if no machine is converted
 }
 
-// HandBack implements [repair.RollBack]. If it fails for one kind, none stays rolled back.
+// HandBack implements [repair.RollBack]. It prepares all kinds for the previous release. If it
+// fails for one kind, none stays rolled back.
 func HandBack(ctx context.Context, db *core.DB, q *repair.Request) (prepared []repair.Prepared, err error) {
 	all, err := planHandbacks(ctx, db, q)
 	if err != nil {
@@ -55,7 +54,9 @@ func HandBack(ctx context.Context, db *core.DB, q *repair.Request) (prepared []r
 		kind := begun[i].Kind
 		var n kindnote.Note
 		if n, _, err = kindnote.Read(ctx, db.Engine, kind); err == nil {
-			undo = append(undo, func() error { return storeConsent(context.WithoutCancel(ctx), db, kind, n.Consent()) })
+			undo = append(undo, func() error {
+				return storeConsent(context.WithoutCancel(ctx), db, kind, n.Consent())
+			})
 			err = storeConsent(ctx, db, kind, begun[i].consent().With(n.Consent()))
 		}
 	}
@@ -116,11 +117,16 @@ func (h *handback) planServed(db *core.DB, k *core.Kind, info *savepoint.KindInf
 	case to.Major == k.Version.Major: // The previous release can read a newer minor version.
 		to = k.Version
 	default:
-		return fmt.Errorf(`%w: nothing was changed, because no Down leads from version %s of kind %q to %s: see "If the migration has no Down" in docs/CHANGING.md`, savepoint.ErrNoMigration, k.Version, k.Name, to)
+		return fmt.Errorf(`%w: nothing was changed, because no Down leads from version %s of kind %q to %s: see "If the migration has no Down" in docs/CHANGING.md`,
+			savepoint.ErrNoMigration, k.Version, k.Name, to)
 	}
 	h.From, h.Reopened = k.PackedVersion, map[string]int{}
-	h.migrator = &Migrator{DB: db, Kind: k, previous: h.previous,
-		Options: Options{To: to, AcceptLoss: true, DryRun: q.DryRun, Reason: q.Reason, Actor: q.Actor}}
+	h.migrator = &Migrator{
+		DB:       db,
+		Kind:     k,
+		previous: h.previous,
+		Options:  Options{To: to, AcceptLoss: true, DryRun: q.DryRun, Reason: q.Reason, Actor: q.Actor},
+	}
 	for phase := range k.Final {
 		if n := info.Phases[phase]; n > 0 && to.Major == k.Version.Major && !slices.Contains(h.previous.Final, phase) {
 			h.Reopened[phase] = int(n)
@@ -129,8 +135,8 @@ func (h *handback) planServed(db *core.DB, k *core.Kind, info *savepoint.KindInf
 	return nil
 }
 
-// planUnserved checks a kind whose machines no newer release can convert. If k is not nil, it is the
-// previous release's kind, and planUnserved finds the machines whose moves that has to replay.
+// planUnserved checks a kind whose machines no newer release can convert. If k is not nil, it is
+// the previous release's kind, and planUnserved finds the machines whose moves that has to replay.
 func planUnserved(ctx context.Context, db *core.DB, h *handback, k *core.Kind) error {
 	n, _, err := kindnote.Read(ctx, db.Engine, h.Kind)
 	if err != nil {
@@ -140,7 +146,8 @@ func planUnserved(ctx context.Context, db *core.DB, h *handback, k *core.Kind) e
 	counts, err := engine.Versions(ctx, db.Engine, n.Number, savepoint.PackVersion(own))
 	for _, v := range core.InOrder(counts) {
 		if savepoint.UnpackVersion(v).Major > own.Major {
-			return fmt.Errorf(`%w: kind %q has machines of version %s, and only that release can convert them: start it and repeat this command, or run "migrate <file.db> -kind %[2]s -to %[4]s" with its binary first`, savepoint.ErrNewer, h.Kind, savepoint.UnpackVersion(v), own)
+			return fmt.Errorf(`%w: kind %q has machines of version %s, and only that release can convert them: start it and repeat this command, or run "migrate <file.db> -kind %[2]s -to %[4]s" with its binary first`,
+				savepoint.ErrNewer, h.Kind, savepoint.UnpackVersion(v), own)
 		}
 	}
 	if err != nil || k == nil || k.Patched != nil {
@@ -200,9 +207,9 @@ func (m *Migrator) readsAnyway() bool {
 }
 
 // handsBack reports whether the command rollback stores the state of a machine whose version need
-// not change. It does so if this release has written to the machine, whose phase and labels may then
-// be wrong too. If that is uncertain, it does so if the previous release would continue the machine,
-// or replay it.
+// not change. It does so if this release has written to the machine, whose phase and labels may
+// then be wrong too. If that is uncertain, it does so if the previous release would continue the
+// machine, or replay it.
 func (m *Migrator) handsBack(ctx context.Context, h *heads.Stored) bool {
 	k := m.Kind
 	p := m.previous
@@ -254,7 +261,9 @@ func lacksFieldsOfShape(k *core.Kind, number uint32) bool {
 		return true
 	}
 	changes, err := codec.CompareShapes(other.Text, kindnote.ShapeOf(k.StateType))
-	return err != nil || slices.ContainsFunc(changes, func(c codec.Change) bool { return c.What != codec.Added })
+	return err != nil || slices.ContainsFunc(changes, func(c codec.Change) bool {
+		return c.What != codec.Added
+	})
 }
 
 // skips reports whether the command rollback continues after err, the failure of one machine. That
@@ -268,7 +277,9 @@ func (m *Migrator) skips(ctx context.Context, id string, err error) bool {
 		if err != nil {
 			return err
 		}
-		return m.DB.Callbacks.Run(func() error { return TryFunctions(m.DB, m.Kind, core.PublicHead(m.Kind, id, s.Seq, &s.Head), s) })
+		return m.DB.Callbacks.Run(func() error {
+			return TryFunctions(m.DB, m.Kind, core.PublicHead(m.Kind, id, s.Seq, &s.Head), s)
+		})
 	}) != nil
 }
 
@@ -306,60 +317,4 @@ func TryFunctions(db *core.DB, k *core.Kind, h savepoint.Head, s *core.RebuiltSt
 		_, err = k.Patched.Normalize(doc)
 	}
 	return err
-}
-
-// Consent returns the consent that the kind needs, or nil.
-func Consent(k *core.Kind) *kindnote.Consent { return k.Fields.Waiver.Remaining(k.RolledBack) }
-
-// AwaitsPrevious reports whether c is the consent for an older release that has not written yet.
-func AwaitsPrevious(k *core.Kind, c *kindnote.Consent) bool {
-	if c == nil || !c.AnyPhase {
-		return false
-	}
-	own := cmp.Or(Consent(k), &kindnote.Consent{})
-	return c.Version < k.PackedVersion || len(c.Fields) > len(own.Fields) || len(c.Events) > len(own.Events)
-}
-
-// storeConsent replaces the consent in the note of the kind with the given stored name.
-func storeConsent(ctx context.Context, db *core.DB, kind string, c *kindnote.Consent) error {
-	r := &db.Kinds
-	if err := r.Registering.Acquire(ctx, db.Callbacks, callback.Call); err != nil {
-		return err
-	}
-	defer r.Registering.Release()
-	return r.Unnoted.StoreConsent(ctx, r.Engine, db.Notes.Engine, kind, c)
-}
-
-// withdrawConsent reduces the stored consent of a kind to what this release needs itself.
-func withdrawConsent(ctx context.Context, db *core.DB, k *core.Kind) error {
-	n, _, err := kindnote.Read(ctx, db.Engine, k.StoredName)
-	if err != nil || k.Untyped() || n.Consent() == nil || reflect.DeepEqual(n.Consent(), Consent(k)) {
-		return err
-	}
-	prior := core.Attached[kindStart](k).priorRollbackTime
-	if leavesRollbacks(db) && k.RollbackTime != prior { // Register has taken this tool for the previous release.
-		if err := kindnote.RollbackTime.Of(k.StoredName).Write(ctx, db.Notes, prior); err != nil {
-			return err
-		}
-	}
-	return storeConsent(ctx, db, k.StoredName, Consent(k))
-}
-
-// PendingRollbacks names the registered kinds that wait for an older release. It skips a note that
-// it cannot read. See [repair.Result].
-func PendingRollbacks(ctx context.Context, db *core.DB) map[string]string {
-	names := map[string]string{}
-	for _, k := range db.Kinds.All() {
-		pending := rollbackOf(k) != nil
-		if r, err := kindnote.ReadReleases(ctx, db.Notes, k.StoredName); err == nil && r.Rollback != nil {
-			pending = pending || r.Rollback.From <= k.PackedVersion
-		}
-		if n, _, err := kindnote.Read(ctx, db.Engine, k.StoredName); err == nil && !k.Untyped() {
-			pending = pending || AwaitsPrevious(k, n.Consent())
-		}
-		if pending {
-			names[k.StoredName] = k.Name
-		}
-	}
-	return names
 }

@@ -43,7 +43,7 @@ func rollbackOf(k *core.Kind) *rollback {
 // setRollback replaces the kind's rollback with r, which may be nil. The time in which a rollback
 // keeps players from moving counts as downtime.
 func setRollback(db *core.DB, k *core.Kind, r *rollback) (before *rollback) {
-	if blocks(r) {
+	if r.blocks() {
 		db.Uptime.Hold()
 	}
 	var next core.Rollback
@@ -51,17 +51,27 @@ func setRollback(db *core.DB, k *core.Kind, r *rollback) (before *rollback) {
 		next = r
 	}
 	before, _ = k.SwapRollback(next).(*rollback)
-	if blocks(before) {
+	if before.blocks() {
 		db.Uptime.Release()
 	}
 	return before
 }
 
-func blocks(r *rollback) bool {
+// blocks reports whether the rollback keeps players from moving. r may be nil.
+func (r *rollback) blocks() bool {
 	if r == nil {
 		return false
 	}
 	return r.noDown || (r.canceling && r.storedNote.Restore)
+}
+
+// cause returns the start of Meta.Cause for the rollback's records.
+func (r *rollback) cause(k *core.Kind) string {
+	cause := fmt.Sprintf(record.CauseMigrated, k.Version, r.to)
+	if r.previous {
+		cause += record.CauseForPrevious
+	}
+	return cause
 }
 
 // Target implements [core.Rollback].
@@ -95,7 +105,8 @@ func (r *rollback) checkReinstated(d *core.Draft) error {
 	n := d.Machine.Newer
 	awaitsReinstatement := n != nil && n.TakenBack == r.storedNote.ID()
 	if awaitsReinstatement {
-		return fmt.Errorf("%w: a rollback is being canceled: retry the write, and if this lasts, call Migrate without To", savepoint.ErrUnavailable)
+		return fmt.Errorf("%w: a rollback is being canceled: retry the write, and if this lasts, call Migrate without To",
+			savepoint.ErrUnavailable)
 	}
 	return nil
 }
@@ -115,7 +126,8 @@ func (r *rollback) GoBack(ctx context.Context, d *core.Draft) error {
 		return nil
 	}
 	if r.noDown || (d.Machine.Newer != nil && d.Machine.Newer.TakenBack == r.storedNote.ID()) {
-		return fmt.Errorf("%w: the kind was rolled back to version %s without Down: retry the write in the older release", savepoint.ErrUnavailable, r.to)
+		return fmt.Errorf("%w: the kind was rolled back to version %s without Down: retry the write in the older release",
+			savepoint.ErrUnavailable, r.to)
 	}
 	enc, err := d.Encoded()
 	if err != nil {
@@ -127,11 +139,20 @@ func (r *rollback) GoBack(ctx context.Context, d *core.Draft) error {
 		return err
 	}
 	if len(c.lost) > 0 && !r.acceptLoss {
-		return fmt.Errorf("%w: the kind was rolled back to version %s without Down, and the write would lose %s: retry it in the older release", savepoint.ErrUnavailable, r.to, strings.Join(c.lost, ", "))
+		return fmt.Errorf("%w: the kind was rolled back to version %s without Down, and the write would lose %s: retry it in the older release",
+			savepoint.ErrUnavailable, r.to, strings.Join(c.lost, ", "))
 	}
-	env := record.Envelope{Time: d.Now, Version: savepoint.PackVersion(r.to), Name: record.Replaced, Reason: record.Migrated, From: d.Head.Phase,
-		Origin: uint8(savepoint.OriginSystem), Cause: cause(r, k) + record.CauseAfterWrite, Payload: c.old,
-		Newer: newerState(d, r, enc, c.State, false)}
+	env := record.Envelope{
+		Time:    d.Now,
+		Version: savepoint.PackVersion(r.to),
+		Name:    record.Replaced,
+		Reason:  record.Migrated,
+		From:    d.Head.Phase,
+		Origin:  uint8(savepoint.OriginSystem),
+		Cause:   r.cause(k) + record.CauseAfterWrite,
+		Payload: c.old,
+		Newer:   newerState(d, r, enc, c.State, false),
+	}
 	return d.EndWithOlder(&env)
 }
 
@@ -164,7 +185,8 @@ func finishRollbacks(ctx context.Context, db *core.DB) {
 	for written := true; written; {
 		_ = db.FlushUnchecked(ctx) // Shutdown flushes again, and reports an error then.
 		if behind := db.Projections.CatchUp(ctx); len(behind) > 0 {
-			db.Log.Warn("closing after a rollback although projections have not read all records: the older release cannot pass them the records of this version", "projections", behind)
+			db.Log.Warn("closing after a rollback although projections have not read all records: the older release cannot pass them the records of this version",
+				"projections", behind)
 			return
 		}
 		written = false

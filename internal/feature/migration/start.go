@@ -1,12 +1,18 @@
 package migration
 
 import (
+	"context"
+	"errors"
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
 )
 
-// This file holds what a process has to remember about its own start, for the sake of rollbacks.
+// This file holds what the start of a process means for rollbacks, and what the process has to
+// remember about that until it closes.
 
 // processStart is attached to a database. It is set before any kind is registered.
 type processStart struct {
@@ -42,4 +48,73 @@ func RememberRollbackTime(k *core.Kind, stored int64) {
 type suspendedRollback struct {
 	opt Options
 	pos uint64 // the database's last position after that
+}
+
+// NoteRelease records that the kind's version starts. If that version was rolled back and no older
+// one has started since, it cancels the rollback, unless other servers or an operator may need it.
+func NoteRelease(db *core.DB, k *core.Kind) {
+	if k.Untyped() || db.Writable() != nil {
+		return
+	}
+	if k.IsNew || (len(k.Migrations.Starts) == 0 && !k.RolledBack) {
+		// No other version has written a machine, but one may have been rolled back before it did.
+		if releases, err := kindnote.ReadReleases(db.Background, db.Notes, k.StoredName); err == nil && releases.Rollback == nil {
+			return
+		}
+	}
+	upgrade := kindnote.Upgrade{Version: k.PackedVersion, Time: core.Micros(db.Options.Now())}
+	r, err := kindnote.NoteStart(db.Background, db.Engine, db.Notes, k.StoredName, k.KeyOf(""), k.Number, upgrade, Resumed(db))
+	if err != nil {
+		db.Log.Warn("cannot record the start of a kind's version: if it was being rolled back, run migrate without -to",
+			"kind", k.Name, "error", err)
+	}
+	if r == nil || db.Options.Shared || leavesRollbacks(db) {
+		return
+	}
+	m := &Migrator{DB: db, Kind: k, rep: new(savepoint.MigrateReport), starting: true}
+	err = m.cancelRollback(db.Background, r)
+	if err = errors.Join(append(m.rep.Failed, err)...); err != nil {
+		db.Log.Error("machines have not got back the moves that a rollback took back",
+			"kind", k.Name, "error", err)
+	}
+	if m.rep.Reinstated == 0 {
+		return
+	}
+	db.Log.Warn("the newer version has started again, which cancels its rollback: repeat the rollback before you start the older release",
+		"kind", k.Name, "reinstated", m.rep.Reinstated)
+	if pos, err := db.Catalog.LastPosition(db.Background); err == nil && r.From == k.PackedVersion && !Resumed(db) {
+		opt := Options{
+			To:         savepoint.UnpackVersion(r.To),
+			Restore:    r.Restore,
+			TakeBack:   r.Restore,
+			AcceptLoss: r.AcceptLoss,
+		}
+		core.Attached[kindStart](k).suspended.Store(&suspendedRollback{opt: opt, pos: pos})
+	}
+}
+
+// CloseRollbacks leaves the rollbacks of all kinds ready for the next process.
+func CloseRollbacks(ctx context.Context, db *core.DB, handsOver bool) {
+	for _, k := range db.Kinds.All() {
+		if s := core.Attached[kindStart](k).suspended.Swap(nil); s != nil && !handsOver {
+			if err := repeatRollback(ctx, db, k, s); err != nil {
+				db.Log.Warn("cannot repeat the rollback that Register canceled: repeat it before you start the older release",
+					"kind", k.Name, "error", err)
+			}
+		}
+	}
+	finishRollbacks(ctx, db)
+}
+
+// repeatRollback rolls the kind back again, unless it has been written to.
+func repeatRollback(ctx context.Context, db *core.DB, k *core.Kind, s *suspendedRollback) error {
+	setRollback(db, k, &rollback{to: s.opt.To, noDown: true}) // TakeBack must not discard a late move.
+	_ = db.FlushUnchecked(ctx)                                // See Migrator.rollBack.
+	for h, err := range heads.Scan(ctx, db.Engine, k.KeyOf(""), "", 0) {
+		if err != nil || h.Raw.Pos > s.pos {
+			setRollback(db, k, nil)
+			return err
+		}
+	}
+	return (&Migrator{DB: db, Kind: k, Options: s.opt, rep: new(savepoint.MigrateReport)}).run(ctx)
 }

@@ -19,13 +19,13 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// Check compares a kind with its note in the database, and completes the kind from that note. If the
-// kind cannot read what is stored, the error is usually a *KindError. The caller holds
+// Check compares a kind with its note in the database, and completes the kind from that note. If
+// the kind cannot read what is stored, the error is usually a *KindError. The caller holds
 // db.Kinds.Registering.
 func Check(db *core.DB, k *core.Kind) error {
-	r := &checker{db: db, accepted: db.Options.Acceptance(), probe: core.Attached[probing](db).notes}
+	c := &checker{db: db, accepted: db.Options.Acceptance(), probe: core.Attached[probing](db).notes}
 	for n := 1; ; n++ {
-		err := r.compareAndNote(db.CommitContext, k)
+		err := c.compareAndNote(db.CommitContext, k)
 		changedByOtherProcess := errors.Is(err, kindnote.ErrChanged)
 		if !changedByOtherProcess || n >= core.MaxConflicts {
 			return err
@@ -43,13 +43,13 @@ type checker struct {
 
 // compareAndNote checks a kind against its note in the file, and sets the kind's number. Changes to
 // the note are stored with the first write to a machine of the kind.
-func (r *checker) compareAndNote(ctx context.Context, k *core.Kind) error {
-	n, there, err := r.findNote(ctx, k)
-	if next := r.probe[k.StoredName]; err == nil && next != nil {
+func (c *checker) compareAndNote(ctx context.Context, k *core.Kind) error {
+	n, there, err := c.findNote(ctx, k)
+	if next := c.probe[k.StoredName]; err == nil && next != nil {
 		n, err = kindnote.Parse(next)
 	}
 	if err == nil && n.Number == 0 {
-		n.Number, err = kindnote.NextNumber(ctx, r.db.Notes, r.db.Options.ReadOnly)
+		n.Number, err = kindnote.NextNumber(ctx, c.db.Notes, c.db.Options.ReadOnly)
 	}
 	if err != nil {
 		if _, refused := errors.AsType[*savepoint.KindError](err); refused {
@@ -61,19 +61,20 @@ func (r *checker) compareAndNote(ctx context.Context, k *core.Kind) error {
 	k.IsNew = !there
 	k.RolledBack = n.Version > k.PackedVersion || importedUntyped(&n)
 	k.Fields.Old = n.Old
-	k.Fields.Log = r.db.Log
-	k.Fields.Waiver = r.waiverFor(k, &n)
-	k.Fields.Accept = r.accepted.All || r.accepted.Mentions(k.Name) || k.Fields.Waiver != nil
-	k.Fields.AnyPhase = r.accepted.All
-	trimmed := r.withoutObsolete(ctx, k, n)
-	retired := trimmed != nil && !r.db.Options.Shared
+	k.Fields.Log = c.db.Log
+	k.Fields.Waiver = c.waiverFor(k, &n)
+	k.Fields.Accept = c.accepted.All || c.accepted.Mentions(k.Name) || k.Fields.Waiver != nil
+	k.Fields.AnyPhase = c.accepted.All
+	trimmed := c.withoutObsolete(ctx, k, n)
+	retired := trimmed != nil && !c.db.Options.Shared
 	if retired {
 		n = *trimmed
 	}
 	k.Fields.Stored = n.Shapes
 	var problems []string
 	checks := []func(context.Context, *core.Kind, *kindnote.Note) ([]string, error){
-		r.checkVersions, r.checkEvents, r.checkSuccession, r.checkFields, r.checkGraphs, r.checkPhases, r.checkWaived,
+		c.checkVersions, c.checkEvents, c.checkSuccession, c.checkFields,
+		c.checkGraphs, c.checkPhases, c.checkWaived,
 	}
 	for _, check := range checks {
 		found, err := check(ctx, k, &n)
@@ -84,13 +85,14 @@ func (r *checker) compareAndNote(ctx context.Context, k *core.Kind) error {
 		problems = append(problems, found...)
 	}
 	if len(problems) > 0 {
-		r.completeAdvice(k, problems)
-		if trimmed != nil && r.db.Options.Shared {
+		c.completeAdvice(k, problems)
+		if trimmed != nil && c.db.Options.Shared {
 			problems[len(problems)-1] += ifSharedAndEmpty
 		}
 		return &savepoint.KindError{Kind: k.Name, Problems: problems, Mismatch: !k.IsNew}
 	}
-	if k.RollbackTime, err = r.recordRollbackTime(ctx, k, &n); err != nil { // The checks must not rely on kind.readsAs.
+	// The checks must not rely on readsAs in package core.
+	if k.RollbackTime, err = c.recordRollbackTime(ctx, k, &n); err != nil {
 		return savepoint.Outwardf("register %q: %w", k.Name, err)
 	}
 	k.SetDroppers()
@@ -102,17 +104,17 @@ func (r *checker) compareAndNote(ctx context.Context, k *core.Kind) error {
 		n.AddGraph(core.UnknownGraph, k.PackedVersion)
 	}
 	k.Fields.Stored = n.Shapes
-	if r.db.Options.ReadOnly {
+	if c.db.Options.ReadOnly {
 		return nil
 	}
 	if changed || retired || !there {
-		err = r.db.Kinds.Unnoted.Add(k.StoredName, &n)
-		if err == nil && r.db.Options.Shared {
-			err = r.db.Kinds.Unnoted.StoreKind(ctx, r.db.Notes.Engine, k.Number)
+		err = c.db.Kinds.Unnoted.Add(k.StoredName, &n)
+		if err == nil && c.db.Options.Shared {
+			err = c.db.Kinds.Unnoted.StoreKind(ctx, c.db.Notes.Engine, k.Number)
 		}
 	}
 	if err == nil {
-		err = r.noteRenamed(ctx, k)
+		err = c.noteRenamed(ctx, k)
 	}
 	if err != nil {
 		return savepoint.Outwardf("register %q: %w", k.Name, err)
@@ -143,27 +145,32 @@ func ownShapes(k *core.Kind) *kindnote.Note {
 
 // checkVersions rejects a kind if stored machines have a newer version than the kind, or an older
 // version from which there is no migration path.
-func (r *checker) checkVersions(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
-	counts, err := engine.Versions(ctx, r.db.Kinds.Engine, k.Number, k.PackedVersion)
+func (c *checker) checkVersions(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
+	counts, err := engine.Versions(ctx, c.db.Kinds.Engine, k.Number, k.PackedVersion)
 	for _, v := range core.InOrder(counts) {
 		_, err := k.Path(savepoint.UnpackVersion(v))
-		if errors.Is(err, savepoint.ErrNewer) && k.Fields.Waiver.Probes() { // The running release will convert them.
+		if errors.Is(err, savepoint.ErrNewer) && k.Fields.Waiver.Probes() {
+			// The running release will convert them.
 			continue
 		}
 		if errors.Is(err, savepoint.ErrNewer) {
 			if savepoint.UnpackVersion(v).Major > k.Version.Major {
-				err = fmt.Errorf(`%w; to roll back, %s, or run "migrate <file.db> -kind %s -to %s" with the newer binary`, err, kindnote.CommandAdvice, k.Name, k.Version)
+				err = fmt.Errorf(`%w; to roll back, %s, or run "migrate <file.db> -kind %s -to %s" with the newer binary`,
+					err, kindnote.CommandAdvice, k.Name, k.Version)
 			} else {
-				err = r.newerMinor(ctx, k, n, savepoint.UnpackVersion(v))
+				err = c.newerMinor(ctx, k, n, savepoint.UnpackVersion(v))
 			}
-			return nil, fmt.Errorf("the database has %s of version %s: %w", plural.Count(counts[v], "machine"), savepoint.UnpackVersion(v), err)
+			return nil, fmt.Errorf("the database has %s of version %s: %w",
+				plural.Count(counts[v], "machine"), savepoint.UnpackVersion(v), err)
 		}
 		if err != nil {
 			advice := "add a migration, or keep the major version if you only added fields"
 			if last, ok := k.Migrations.LastStartBefore(savepoint.UnpackVersion(v)); ok {
-				advice = fmt.Sprintf("add a migration, or change From from %s to %s, which covers both, even if that version was rolled back", last, savepoint.UnpackVersion(v))
+				advice = fmt.Sprintf("add a migration, or change From from %s to %s, which covers both, even if that version was rolled back",
+					last, savepoint.UnpackVersion(v))
 			}
-			problems = append(problems, fmt.Sprintf("the database has %s of version %s, but the application declares %s, and there is no migration path between them: %s", plural.Count(counts[v], "machine"), savepoint.UnpackVersion(v), k.Version, advice))
+			problems = append(problems, fmt.Sprintf("the database has %s of version %s, but the application declares %s, and there is no migration path between them: %s",
+				plural.Count(counts[v], "machine"), savepoint.UnpackVersion(v), k.Version, advice))
 		}
 	}
 	return problems, err
@@ -171,30 +178,32 @@ func (r *checker) checkVersions(ctx context.Context, k *core.Kind, n *kindnote.N
 
 // newerMinor returns the error for machines of a newer minor version. To find the fields that the
 // operator would have to accept, it changes k, which must not be registered afterwards.
-func (r *checker) newerMinor(ctx context.Context, k *core.Kind, n *kindnote.Note, stored savepoint.Version) error {
+func (c *checker) newerMinor(ctx context.Context, k *core.Kind, n *kindnote.Note, stored savepoint.Version) error {
 	k.Fields.Accept = true
 	// The version is the reason to report. Any others follow once it is accepted.
-	_, _ = r.checkEvents(ctx, k, n)
-	_, _ = r.checkFields(ctx, k, n)
-	_, _ = r.checkGraphs(ctx, k, n)
+	_, _ = c.checkEvents(ctx, k, n)
+	_, _ = c.checkFields(ctx, k, n)
+	_, _ = c.checkGraphs(ctx, k, n)
 	advice := kindnote.CommandAdvice
 	if !k.Fields.LacksEvent {
-		advice = kindnote.RollbackAdvice + " of any added fields" + r.accepted.Advice(k.Name, k.Fields.Lost)
+		advice = kindnote.RollbackAdvice + " of any added fields" + c.accepted.Advice(k.Name, k.Fields.Lost)
 	}
-	return fmt.Errorf("%w: the data has version %s, but the application has %s: to roll back, %s", savepoint.ErrNewer, stored, k.Version, advice)
+	return fmt.Errorf("%w: the data has version %s, but the application has %s: to roll back, %s",
+		savepoint.ErrNewer, stored, k.Version, advice)
 }
 
 // checkEvents rejects a kind that lacks an event for which records are stored, unless a migration
 // renames or drops the event. It reads all records of the kind only if a previously registered
 // event is missing and has no migration.
-func (r *checker) checkEvents(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
+func (c *checker) checkEvents(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
 	counts := map[string]int{}
 	for name := range n.Events {
 		if k.Events[name] != nil {
 			continue
 		}
 		outgrown := hasOutgrown(k, name, n.Last[name])
-		if waived := (!outgrown || n.Last[name] > k.PackedVersion) && k.Fields.Waiver.Event(name); !outgrown && !waived {
+		waived := (!outgrown || n.Last[name] > k.PackedVersion) && k.Fields.Waiver.Event(name)
+		if !outgrown && !waived {
 			counts[name] = 0
 		}
 	}
@@ -203,7 +212,7 @@ func (r *checker) checkEvents(ctx context.Context, k *core.Kind, n *kindnote.Not
 	}
 	var keys []string
 	prefix := k.KeyOf("")
-	if err := r.db.Kinds.Engine.Scan(ctx, prefix, "", 0, func(key string, _ engine.Head) error {
+	if err := c.db.Kinds.Engine.Scan(ctx, prefix, "", 0, func(key string, _ engine.Head) error {
 		keys = append(keys, key)
 		return nil
 	}); err != nil {
@@ -212,7 +221,7 @@ func (r *checker) checkEvents(ctx context.Context, k *core.Kind, n *kindnote.Not
 	there := map[string]bool{}
 	complete := true // False if a machine was skipped for lack of its key; it could contain the event.
 	for _, key := range keys {
-		log := machinelog.Log{Source: r.db.Kinds.Engine, Key: key}
+		log := machinelog.Log{Source: c.db.Kinds.Engine, Key: key}
 		if _, err := log.Walk(ctx, machinelog.Records(0, engine.All).DespiteHead(), func(e *machinelog.Entry) error {
 			if env := e.Record; env != nil {
 				if _, lost := counts[env.Name]; lost {
@@ -229,10 +238,11 @@ func (r *checker) checkEvents(ctx context.Context, k *core.Kind, n *kindnote.Not
 			return nil, err
 		}
 	}
-	for name, c := range counts {
-		if c > 0 {
+	for name, count := range counts {
+		if count > 0 {
 			k.Fields.LacksEvent = true
-			problems = append(problems, fmt.Sprintf("the database has %s of event %q, which the kind does not list: list it, or add migrations that rename or drop it; if this is a rollback, %s", plural.Count(c, "record"), name, kindnote.CommandAdvice))
+			problems = append(problems, fmt.Sprintf("the database has %s of event %q, which the kind does not list: list it, or add migrations that rename or drop it; if this is a rollback, %s",
+				plural.Count(count, "record"), name, kindnote.CommandAdvice))
 		} else if complete && !there[name] {
 			delete(n.Events, name)
 			delete(n.Last, name)
@@ -244,7 +254,7 @@ func (r *checker) checkEvents(ctx context.Context, k *core.Kind, n *kindnote.Not
 // checkPhases rejects a kind whose Legal omits a phase that machines are in, because they could
 // never leave it. After a rollback to this version, it ignores the machines of this and older
 // versions, because the engine may still count them under the newer version's phase names.
-func (r *checker) checkPhases(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
+func (c *checker) checkPhases(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
 	if k.Legal == nil {
 		return nil, nil
 	}
@@ -254,25 +264,27 @@ func (r *checker) checkPhases(ctx context.Context, k *core.Kind, n *kindnote.Not
 			w.Phase(phase) // No machine may be in it now, but an undo can return there.
 		}
 	}
-	counts, err := r.db.Kinds.Engine.Counts(ctx)
+	counts, err := c.db.Kinds.Engine.Counts(ctx)
 	if err != nil {
 		return nil, err
 	}
 	stuck := map[string]int64{}
-	for _, c := range counts {
-		if c.Kind != k.Number || c.Deleted || k.KnowsPhase(c.Phase) || k.Upcasts(c.Schema) {
+	for _, count := range counts {
+		if count.Kind != k.Number || count.Deleted || k.KnowsPhase(count.Phase) || k.Upcasts(count.Schema) {
 			continue
 		}
-		if !k.Fields.Waiver.Phase(c.Phase) && !(k.RolledBack && c.Schema <= k.PackedVersion) {
-			stuck[c.Phase] += c.Machines
+		if !k.Fields.Waiver.Phase(count.Phase) && !(k.RolledBack && count.Schema <= k.PackedVersion) {
+			stuck[count.Phase] += count.Machines
 		}
 	}
 	for phase, n := range stuck {
 		if k.Fields.AnyPhase {
-			r.db.Log.Warn("machines are in a phase that the application does not know, so they cannot leave it: list the phase in Kind.Legal, or rename it in a state migration", "kind", k.Name, "phase", phase, "machines", n)
+			c.db.Log.Warn("machines are in a phase that the application does not know, so they cannot leave it: list the phase in Kind.Legal, or rename it in a state migration",
+				"kind", k.Name, "phase", phase, "machines", n)
 			continue
 		}
-		problems = append(problems, fmt.Sprintf("the database has %s in phase %q, which Legal does not list, so %s: list the phase, or add a state migration that renames it", plural.Count(n, "machine"), phase, plural.Pick(n, "it could never leave that phase", "they could never leave it")))
+		problems = append(problems, fmt.Sprintf("the database has %s in phase %q, which Legal does not list, so %s: list the phase, or add a state migration that renames it",
+			plural.Count(n, "machine"), phase, plural.Pick(n, "it could never leave that phase", "they could never leave it")))
 		problems[len(problems)-1] += "; if this is a rollback, " + kindnote.CommandAdvice
 		if k.Fields.Accept && !k.Fields.LacksEvent {
 			problems[len(problems)-1] += ", or also set " + kindnote.AcceptVariable + "=true"

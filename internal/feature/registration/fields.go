@@ -19,19 +19,19 @@ import (
 // This file checks which stored fields a kind would lose, or would take for fields of its own.
 
 // checkFields rejects a kind that would lose fields that may be stored in the file.
-func (r *checker) checkFields(_ context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
+func (c *checker) checkFields(_ context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
 	lost, err := n.LostFields(readerOf(k).readsUnchanged, k.Fields.Without)
 	if err != nil {
 		return nil, err
 	}
 	for _, f := range lost {
-		if f.What != codec.Gone || !r.acceptLoss(k, f.String(), "type", f.From) {
+		if f.What != codec.Gone || !c.acceptLoss(k, f.String(), "type", f.From) {
 			problems = append(problems, f.Problem())
 		}
 	}
 	inMessages, err := n.LostMessageFields(readerOf(k).readsMessages, k.Fields.Without)
 	for _, f := range inMessages {
-		if !r.acceptLoss(k, f.Path, "name", f.Name) {
+		if !c.acceptLoss(k, f.Path, "name", f.Name) {
 			problems = append(problems, f.Problem()+ifRollback)
 		}
 	}
@@ -44,18 +44,20 @@ const ifRollback = "; if this is a rollback, " + kindnote.RollbackAdvice
 
 // acceptLoss records that a kind lacks a stored field, and reports whether the operator has
 // accepted that. If so, it lets the kind drop the field, and logs the consequences with attrs.
-func (r *checker) acceptLoss(k *core.Kind, field string, attrs ...any) bool {
+func (c *checker) acceptLoss(k *core.Kind, field string, attrs ...any) bool {
 	k.Fields.Lost = migration.AppendNew(k.Fields.Lost, field)
-	waived, why := k.Fields.Waiver.Field(field), "AcceptLossOf is set"
+	waived := k.Fields.Waiver.Field(field)
+	why := "AcceptLossOf is set"
 	switch {
 	case waived:
 		why = "the command rollback has accepted that"
-	case !r.accepted.Covers(k.Name, field):
+	case !c.accepted.Covers(k.Name, field):
 		return false
-	case r.accepted.Blanket(k.Name):
+	case c.accepted.Blanket(k.Name):
 		why = "AcceptLostFields is set"
 	}
-	k.Fields.Without[field], k.Fields.Lossy = true, true
+	k.Fields.Without[field] = true
+	k.Fields.Lossy = true
 	key, text := "field", "this release lacks a stored field; "+why+", so machines lose the field at their next write"
 	if !isField(k, field) {
 		key, text = "name", "this release lacks a registered type or external value; "+why+", so it loads as nil, and machines lose it at their next write"
@@ -63,27 +65,29 @@ func (r *checker) acceptLoss(k *core.Kind, field string, attrs ...any) bool {
 	if k.Patched == nil && savepoint.KeepsEvents(k.Strategy) && !waived {
 		text += ", and replays are wrong if the newer Apply used it"
 	}
-	r.db.Log.Warn(text, append([]any{"kind", k.Name, key, field}, attrs...)...)
+	c.db.Log.Warn(text, append([]any{"kind", k.Name, key, field}, attrs...)...)
 	return true
 }
 
 // isField reports whether a name from Kind.Without refers to a field, and not to a registered type
 // or an external value.
 func isField(k *core.Kind, name string) bool {
-	_, isType := codec.VariantOfPath(name[max(0, strings.LastIndex(name, ".(")+1):]) // It may follow an event's name.
+	// It may follow an event's name.
+	_, isType := codec.VariantOfPath(name[max(0, strings.LastIndex(name, ".(")+1):])
 	return !isType && !slices.ContainsFunc(k.Fields.Stored, func(s kindnote.Shape) bool {
 		return s.Event == record.GraphShape && graph.NilIfLost(s.Text, name)
 	})
 }
 
 // completeAdvice adds the setting that accepts all of a kind's lost fields to the last problem that
-// suggests accepting one. If the kind would not start with that setting, it removes the suggestions.
-func (r *checker) completeAdvice(k *core.Kind, problems []string) {
+// suggests accepting one. If the kind would not start with that setting, it removes the
+// suggestions.
+func (c *checker) completeAdvice(k *core.Kind, problems []string) {
 	for i, problem := range slices.Backward(problems) {
 		if k.Fields.LacksEvent {
 			problems[i] = strings.Replace(problem, kindnote.RollbackAdvice, kindnote.CommandAdvice, 1)
 		} else if strings.HasSuffix(problem, kindnote.RollbackAdvice) {
-			problems[i] += r.accepted.Advice(k.Name, k.Fields.Lost)
+			problems[i] += c.accepted.Advice(k.Name, k.Fields.Lost)
 			return
 		}
 	}
@@ -92,12 +96,12 @@ func (r *checker) completeAdvice(k *core.Kind, problems []string) {
 // checkSuccession compares a kind with the previous release. It rejects fields that take the names
 // of retired ones, and records the new losses that a blanket acceptance hides. It must run before
 // any loss is accepted.
-func (r *checker) checkSuccession(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
+func (c *checker) checkSuccession(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
 	if k.Untyped() {
 		return nil, nil
 	}
 	for _, s := range n.Successions(ownShapes(k), readerOf(k).readsUnchanged) {
-		if r.accepted.Blanket(k.Name) {
+		if c.accepted.Blanket(k.Name) {
 			for _, field := range slices.DeleteFunc(goneSince(k, s.Previous), s.Accepted) {
 				k.Fields.Hidden = migration.AppendNew(k.Fields.Hidden, field)
 			}
@@ -111,7 +115,7 @@ func (r *checker) checkSuccession(ctx context.Context, k *core.Kind, n *kindnote
 				"choose a different name, or add a migration of %[1]s", what, field))
 		}
 	}
-	if len(problems) > 0 && !r.db.Options.Shared && r.isEmpty(ctx, k) {
+	if len(problems) > 0 && !c.db.Options.Shared && c.isEmpty(ctx, k) {
 		return nil, nil
 	}
 	return problems, nil
@@ -162,7 +166,7 @@ func goneSince(k *core.Kind, s kindnote.Shape) (fields []string) {
 
 // checkGraphs checks a kind of package keep against the stored shapes of its game type. It returns
 // a problem for each piece of stored data that the current types would lose.
-func (r *checker) checkGraphs(_ context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
+func (c *checker) checkGraphs(_ context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
 	if k.Patched == nil || k.Patched.Untyped {
 		return nil, nil
 	}
@@ -185,7 +189,8 @@ func (r *checker) checkGraphs(_ context.Context, k *core.Kind, n *kindnote.Note)
 	for _, version := range slices.Sorted(maps.Keys(shapes)) {
 		losses, err := graphLosses(k, version, shapes[version])
 		if err != nil {
-			return nil, fmt.Errorf("%w: cannot read the stored schema of the games: %w", savepoint.ErrCorrupt, err)
+			return nil, fmt.Errorf("%w: cannot read the stored schema of the games: %w",
+				savepoint.ErrCorrupt, err)
 		}
 		for _, loss := range losses {
 			if loss.Severity == graph.Fatal && loss.Name != "" {
@@ -197,7 +202,7 @@ func (r *checker) checkGraphs(_ context.Context, k *core.Kind, n *kindnote.Note)
 			case loss.Severity == graph.Notable && version != k.PackedVersion:
 			case loss.Severity != graph.Fatal:
 				k.Warnings = append(k.Warnings, loss)
-			case loss.Name != "" && r.acceptLoss(k, loss.Name):
+			case loss.Name != "" && c.acceptLoss(k, loss.Name):
 				k.Patched.AcceptLoss(loss.Name)
 			case !slices.Contains(problems, loss.Problem):
 				problems = append(problems, loss.Problem)

@@ -13,24 +13,28 @@ import (
 )
 
 // findNote determines a kind's stored name, which may be a former name, and returns its note.
-func (r *checker) findNote(ctx context.Context, k *core.Kind) (n kindnote.Note, there bool, err error) {
-	n, there, err = kindnote.Read(ctx, r.db.Kinds.Engine, k.Name)
+func (c *checker) findNote(ctx context.Context, k *core.Kind) (n kindnote.Note, there bool, err error) {
+	n, there, err = kindnote.Read(ctx, c.db.Kinds.Engine, k.Name)
 	switch {
 	case err != nil:
 		return n, there, err
 	case n.StoredAs != "":
 		k.StoredName = n.StoredAs
 	case len(k.FormerNames) > 0:
-		if err := r.findFormer(ctx, k, n.Number); err != nil {
+		if err := c.findFormer(ctx, k, n.Number); err != nil {
 			return n, there, err
 		}
 	}
-	if other := r.db.Kinds.FindStored(k.StoredName); other != nil {
-		return n, there, &savepoint.KindError{Kind: k.Name, Problems: []string{fmt.Sprintf(
-			"the machines stored under %q belong to the registered kind %q, because one name is a former name of the other: register only one of them, or remove the name from FormerNames", k.StoredName, other.Name)}}
+	if other := c.db.Kinds.FindStored(k.StoredName); other != nil {
+		return n, there, &savepoint.KindError{
+			Kind: k.Name,
+			Problems: []string{fmt.Sprintf(
+				"the machines stored under %q belong to the registered kind %q, because one name is a former name of the other: register only one of them, or remove the name from FormerNames",
+				k.StoredName, other.Name)},
+		}
 	}
 	if k.StoredName != k.Name {
-		n, there, err = kindnote.Read(ctx, r.db.Kinds.Engine, k.StoredName)
+		n, there, err = kindnote.Read(ctx, c.db.Kinds.Engine, k.StoredName)
 	}
 	return n, there, err
 }
@@ -41,14 +45,14 @@ func (r *checker) findNote(ctx context.Context, k *core.Kind) (n kindnote.Note, 
 // number is the kind number that the file has for the current name, or 0 if it has none. If number
 // is 0 and no name has machines, findFormer picks the latest former name, so that the previous
 // build of the application can find the machines that this build creates.
-func (r *checker) findFormer(ctx context.Context, k *core.Kind, number uint32) error {
-	counts, err := r.db.Kinds.Engine.Counts(ctx)
+func (c *checker) findFormer(ctx context.Context, k *core.Kind, number uint32) error {
+	counts, err := c.db.Kinds.Engine.Counts(ctx)
 	if err != nil {
 		return err
 	}
 	machines := map[uint32]int64{}
-	for _, c := range counts {
-		machines[c.Kind] += c.Machines
+	for _, count := range counts {
+		machines[count.Kind] += count.Machines
 	}
 	delete(machines, 0) // corrupt heads, whose kind is unknown
 	found := map[string]int64{}
@@ -56,10 +60,10 @@ func (r *checker) findFormer(ctx context.Context, k *core.Kind, number uint32) e
 		found[k.Name] = n
 	}
 	for _, name := range k.FormerNames {
-		n, _, err := kindnote.Read(ctx, r.db.Kinds.Engine, name)
+		n, _, err := kindnote.Read(ctx, c.db.Kinds.Engine, name)
 		if err == nil && n.StoredAs != "" {
 			name = n.StoredAs
-			n, _, err = kindnote.Read(ctx, r.db.Kinds.Engine, name)
+			n, _, err = kindnote.Read(ctx, c.db.Kinds.Engine, name)
 		}
 		if err != nil {
 			return err
@@ -73,8 +77,13 @@ func (r *checker) findFormer(ctx context.Context, k *core.Kind, number uint32) e
 		for _, name := range slices.Sorted(maps.Keys(found)) {
 			each = append(each, fmt.Sprintf("%d under %q", found[name], name))
 		}
-		return &savepoint.KindError{Kind: k.Name, Mismatch: true, Problems: []string{fmt.Sprintf(
-			"the database has machines under several of its names, %s: register each name as a kind without FormerNames, and move or purge the machines of all but one", strings.Join(each, ", "))}}
+		return &savepoint.KindError{
+			Kind:     k.Name,
+			Mismatch: true,
+			Problems: []string{fmt.Sprintf(
+				"the database has machines under several of its names, %s: register each name as a kind without FormerNames, and move or purge the machines of all but one",
+				strings.Join(each, ", "))},
+		}
 	}
 	if len(found) == 0 && number == 0 {
 		k.StoredName = k.FormerNames[len(k.FormerNames)-1]
@@ -87,14 +96,14 @@ func (r *checker) findFormer(ctx context.Context, k *core.Kind, number uint32) e
 
 // noteRenamed records the stored name of a renamed kind, so that the kind can later be found
 // without Kind.FormerNames.
-func (r *checker) noteRenamed(ctx context.Context, k *core.Kind) error {
+func (c *checker) noteRenamed(ctx context.Context, k *core.Kind) error {
 	if k.StoredName == k.Name {
 		return nil
 	}
-	n, _, err := kindnote.Read(ctx, r.db.Kinds.Engine, k.Name)
+	n, _, err := kindnote.Read(ctx, c.db.Kinds.Engine, k.Name)
 	if err != nil || n.StoredAs == k.StoredName {
 		return err
 	}
-	r.db.Log.Info("a kind was renamed", "kind", k.Name, "stored as", k.StoredName)
-	return kindnote.WriteRenamed(ctx, r.db.Notes, k.Name, k.StoredName)
+	c.db.Log.Info("a kind was renamed", "kind", k.Name, "stored as", k.StoredName)
+	return kindnote.WriteRenamed(ctx, c.db.Notes, k.Name, k.StoredName)
 }

@@ -14,8 +14,8 @@ import (
 // types, if the kind has no machines, and otherwise nil. The other shapes stay, because a rollback
 // uses them. The command rollback keeps all of them, because the running release may yet create a
 // machine.
-func (r *checker) withoutObsolete(ctx context.Context, k *core.Kind, n kindnote.Note) *kindnote.Note {
-	if len(n.Shapes) == 0 || r.probe != nil || k.Untyped() || !r.isEmpty(ctx, k) {
+func (c *checker) withoutObsolete(ctx context.Context, k *core.Kind, n kindnote.Note) *kindnote.Note {
+	if len(n.Shapes) == 0 || c.probe != nil || k.Untyped() || !c.isEmpty(ctx, k) {
 		return nil
 	}
 	if retired := n.Retire(func(n *kindnote.Note) bool { return conflictsWith(k, n) }); !retired {
@@ -26,14 +26,15 @@ func (r *checker) withoutObsolete(ctx context.Context, k *core.Kind, n kindnote.
 
 // isEmpty reports whether a kind is known to have no machines. Deleted and archived machines count,
 // because their records can still be read.
-func (r *checker) isEmpty(ctx context.Context, k *core.Kind) bool {
-	counts, err := r.db.Kinds.Engine.Counts(ctx)
-	mayBelong := func(c engine.Count) bool { return c.Kind == k.Number || c.Kind == 0 } // Kind 0 counts corrupt heads.
+func (c *checker) isEmpty(ctx context.Context, k *core.Kind) bool {
+	counts, err := c.db.Kinds.Engine.Counts(ctx)
+	// Kind 0 counts corrupt heads.
+	mayBelong := func(count engine.Count) bool { return count.Kind == k.Number || count.Kind == 0 }
 	if err != nil || slices.ContainsFunc(counts, mayBelong) {
 		return false
 	}
 	found := false // A corrupt head may not be counted at all.
-	err = r.db.Kinds.Engine.Scan(ctx, k.KeyOf(""), "", 1, func(string, engine.Head) error {
+	err = c.db.Kinds.Engine.Scan(ctx, k.KeyOf(""), "", 1, func(string, engine.Head) error {
 		found = true
 		return nil
 	})

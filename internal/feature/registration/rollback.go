@@ -1,10 +1,8 @@
 package registration
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 
@@ -14,97 +12,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
-	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // This file lets a release register its kinds without what a newer release has added, once the
 // command rollback has stored the operator's consent; see [kindnote.Consent].
 
-// probing is attached to a database.
-type probing struct {
-	notes map[string][]byte // not nil during Probe
-}
-
-// Probe calls register, during which the kinds accept whatever they lack, and returns what that was.
-// notes replace the stored notes of their kinds.
-func Probe(db *core.DB, notes map[string][]byte, register func() error) (all []repair.PreviousKind, err error) {
-	r := core.Attached[probing](db)
-	r.notes = map[string][]byte{}
-	maps.Copy(r.notes, notes)
-	defer func() { r.notes = nil }()
-	if err := register(); err != nil {
-		return nil, err
-	}
-	for _, k := range db.Kinds.All() {
-		p := repair.PreviousKind{Name: k.StoredName, Final: slices.Sorted(maps.Keys(k.Final)), Lacks: k.Fields.Waiver.Needed}
-		p.Nil = slices.DeleteFunc(slices.Clone(p.Lacks.Fields), func(name string) bool { return isField(k, name) })
-		p.Replays, p.NewerMajor = k.ReplaysApply(), savepoint.KeepsEvents(k.Strategy) && hadNewerMajor(k)
-		all = append(all, p)
-	}
-	return all, nil
-}
-
-// hadNewerMajor reports whether the kind's note lists a newer major version.
-func hadNewerMajor(k *core.Kind) bool {
-	newer := func(version uint64) bool { return savepoint.UnpackVersion(version).Major > k.Version.Major }
-	return slices.ContainsFunc(k.Fields.Stored, func(s kindnote.Shape) bool { return slices.ContainsFunc(s.Versions, newer) })
-}
-
-// LackedUnused implements the method of that name of bridge.DB.
-func LackedUnused(ctx context.Context, db *core.DB, notes map[string][]byte) map[string][]string {
-	all := map[string][]string{}
-	for _, k := range db.Kinds.All() {
-		n, _, err := kindnote.Read(ctx, db.Engine, k.StoredName)
-		if next := notes[k.StoredName]; next != nil {
-			n, err = kindnote.Parse(next)
-		}
-		if err != nil { // Register has read the note.
-			continue
-		}
-		var lacked []string
-		for _, name := range slices.Sorted(maps.Keys(n.Events)) {
-			if k.Events[name] == nil && !hasOutgrown(k, name, n.Last[name]) && !k.Fields.Waiver.LacksEvent(name) {
-				lacked = append(lacked, fmt.Sprintf("the event %q", name))
-			}
-		}
-		for _, s := range n.Shapes {
-			for _, version := range s.Versions {
-				s.Versions = []uint64{version}
-				unreadableGraph := s.Event == record.GraphShape && (k.Patched == nil || s.Text == core.UnknownGraph)
-				if notes[k.StoredName] == nil || unreadableGraph {
-					continue
-				}
-				for _, field := range goneSince(k, s) {
-					lacked = migration.AppendNew(lacked, cmp.Or(field, "a type"))
-				}
-			}
-		}
-		if notes[k.StoredName] != nil && n.Version > k.PackedVersion && !k.RolledBack {
-			lacked = append(lacked, "version "+savepoint.UnpackVersion(n.Version).String())
-		}
-		if len(lacked) > 0 {
-			all[k.Name] = lacked
-		}
-	}
-	return all
-}
-
-// NextNotes returns the notes that will be stored before the next write to their kinds. A rollback
-// is such a write, so its consent has to cover them.
-func NextNotes(db *core.DB) map[string][]byte {
-	notes := map[string][]byte{}
-	for _, k := range db.Kinds.All() {
-		if b := db.Kinds.Unnoted.Encoded(k.Number); b != nil {
-			notes[k.StoredName] = b
-		}
-	}
-	return notes
-}
-
 // waiverFor returns what a kind with the note n may lack, or nil.
-func (r *checker) waiverFor(k *core.Kind, n *kindnote.Note) *kindnote.Waiver {
-	if r.probe != nil {
+func (c *checker) waiverFor(k *core.Kind, n *kindnote.Note) *kindnote.Waiver {
+	if c.probe != nil {
 		return &kindnote.Waiver{Needed: kindnote.Consent{Version: k.PackedVersion}}
 	}
 	return n.WaiverFor(k.PackedVersion)
@@ -113,52 +29,53 @@ func (r *checker) waiverFor(k *core.Kind, n *kindnote.Note) *kindnote.Waiver {
 // recordRollbackTime returns the time up to which a rollback has declared that records may follow
 // other rules. If k is the release that a rollback waits for, that covers all records so far, and
 // is stored. So a rollback that fails or is abandoned declares nothing.
-func (r *checker) recordRollbackTime(ctx context.Context, k *core.Kind, n *kindnote.Note) (int64, error) {
+func (c *checker) recordRollbackTime(ctx context.Context, k *core.Kind, n *kindnote.Note) (int64, error) {
 	note := kindnote.RollbackTime.Of(k.StoredName)
-	earlier, err := note.Read(ctx, r.db.Notes)
+	earlier, err := note.Read(ctx, c.db.Notes)
 	migration.RememberRollbackTime(k, earlier)
-	if err != nil || !r.completesRollback(ctx, k, n) {
+	if err != nil || !c.completesRollback(ctx, k, n) {
 		return earlier, err
 	}
-	latest, err := r.lastRecordTime(ctx, k)
-	if err == nil && latest > earlier && !r.db.Options.ReadOnly {
-		err = note.Write(ctx, r.db.Notes, latest)
+	latest, err := c.lastRecordTime(ctx, k)
+	if err == nil && latest > earlier && !c.db.Options.ReadOnly {
+		err = note.Write(ctx, c.db.Notes, latest)
 	}
 	if err != nil { // A full disk must not keep the previous release from starting.
-		r.db.Log.Warn("cannot record the rollback: if the newer release had other rules and the same minor version, its games may be reported until you raise the minor version", "kind", k.Name, "error", err)
+		c.db.Log.Warn("cannot record the rollback: if the newer release had other rules and the same minor version, its games may be reported until you raise the minor version",
+			"kind", k.Name, "error", err)
 	}
 	return max(earlier, latest), nil
 }
 
 // lastRecordTime returns a time after which k's kind has no record. A rollback by a running server
 // has noted one when it began, so that the previous release need not read all heads.
-func (r *checker) lastRecordTime(ctx context.Context, k *core.Kind) (int64, error) {
-	if releases, err := kindnote.ReadReleases(ctx, r.db.Notes, k.StoredName); err == nil && releases.Rollback != nil {
-		return max(releases.Rollback.Time, core.Micros(r.db.Catalog.Now())), nil
+func (c *checker) lastRecordTime(ctx context.Context, k *core.Kind) (int64, error) {
+	if releases, err := kindnote.ReadReleases(ctx, c.db.Notes, k.StoredName); err == nil && releases.Rollback != nil {
+		return max(releases.Rollback.Time, core.Micros(c.db.Catalog.Now())), nil
 	}
-	return kindnote.LatestRecordTime(ctx, r.db.Kinds.Engine, k.KeyOf(""))
+	return kindnote.LatestRecordTime(ctx, c.db.Kinds.Engine, k.KeyOf(""))
 }
 
 // completesRollback reports whether a rollback waits for k, be it one of the command or of Migrate.
 // A release counts as the previous one unless its version or its types show that it is newer.
-func (r *checker) completesRollback(ctx context.Context, k *core.Kind, n *kindnote.Note) bool {
-	if k.Untyped() || k.Patched != nil || r.probe != nil || migration.Resumed(r.db) {
+func (c *checker) completesRollback(ctx context.Context, k *core.Kind, n *kindnote.Note) bool {
+	if k.Untyped() || k.Patched != nil || c.probe != nil || migration.Resumed(c.db) {
 		return false
 	}
-	if c := n.Consent(); c != nil && c.AnyPhase {
-		return migration.Consent(k) != nil || !migration.AwaitsPrevious(k, c)
+	if consent := n.Consent(); consent != nil && consent.AnyPhase {
+		return migration.Consent(k) != nil || !migration.AwaitsPrevious(k, consent)
 	}
 	if !k.RolledBack {
 		return false
 	}
-	releases, err := kindnote.ReadReleases(ctx, r.db.Notes, k.StoredName) // DB.NoteRelease reports an error.
+	releases, err := kindnote.ReadReleases(ctx, c.db.Notes, k.StoredName) // migration.NoteRelease reports an error.
 	return err == nil && releases.Rollback != nil && k.PackedVersion < releases.Rollback.From
 }
 
 // checkWaived lets a kind with a waiver drop the fields and registered types of newer major
 // versions, because Down may pass them on. It rejects a waiver that would cost the values of a
 // field that the kind has.
-func (r *checker) checkWaived(_ context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
+func (c *checker) checkWaived(_ context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
 	w := k.Fields.Waiver
 	if w == nil || k.Untyped() {
 		return nil, nil
@@ -175,7 +92,7 @@ func (r *checker) checkWaived(_ context.Context, k *core.Kind, n *kindnote.Note)
 	}
 	if !w.Probes() && k.Patched == nil && len(w.Given.Fields) > 0 && !returnsToMajor(k, n) {
 		if _, t := readerOf(k).readsUnchanged("", w.Given.Version); t == nil {
-			r.db.Log.Warn("machines of an older version may still have the fields of a release that was rolled back: make sure that Up accepts them, with migrate -dry-run",
+			c.db.Log.Warn("machines of an older version may still have the fields of a release that was rolled back: make sure that Up accepts them, with migrate -dry-run",
 				"kind", k.Name, "version", savepoint.UnpackVersion(w.Given.Version), "fields", w.Given.Fields)
 		}
 	}

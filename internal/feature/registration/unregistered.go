@@ -16,15 +16,16 @@ import (
 // has machines of other kinds that are still not registered after newKindGrace, or at Close. In
 // that case, k may be one of those kinds under a mistyped or changed name.
 func WarnIfNew(db *core.DB, k *core.Kind) {
-	r := &db.Kinds
-	names, err := r.StoredNames(db.CommitContext)
-	names = slices.DeleteFunc(names, r.Has)
+	names, err := db.Kinds.StoredNames(db.CommitContext)
+	names = slices.DeleteFunc(names, db.Kinds.Has)
 	if err != nil || len(names) == 0 || db.Closed.Load() {
 		return // WarnUnregistered looks again, and reports an error.
 	}
 	db.Tasks.Go("look for a mistyped kind", func(ctx context.Context) {
 		_ = pace.Rest(ctx, newKindGrace) // Close ends the wait, not the check.
-		known := func(name string) bool { return r.Has(name) || db.LeftByRollback(db.CommitContext, name) }
+		known := func(name string) bool {
+			return db.Kinds.Has(name) || db.LeftByRollback(db.CommitContext, name)
+		}
 		names = slices.DeleteFunc(names, known)
 		if len(names) > 0 {
 			db.Log.Warn("a new kind was registered, but the database has machines of unregistered kinds: was the name mistyped, or the kind renamed without Kind.FormerNames?",
@@ -48,7 +49,8 @@ func WarnUnregistered(ctx context.Context, db *core.DB) error {
 			continue
 		}
 		if db.LeftByRollback(ctx, k.Name) {
-			db.Log.Info("the database has machines of a kind that was rolled back", "kind", k.Name, "machines", k.Machines)
+			db.Log.Info("the database has machines of a kind that was rolled back",
+				"kind", k.Name, "machines", k.Machines)
 		} else {
 			names = append(names, k.Name)
 			db.Log.Warn("the database has machines of a kind that is not registered: was it renamed without Kind.FormerNames?",
@@ -59,7 +61,7 @@ func WarnUnregistered(ctx context.Context, db *core.DB) error {
 	return nil
 }
 
-// rejections is attached to a database.
+// rejections is attached to a database, so that a rehearsal can say why a kind is not registered.
 type rejections struct {
 	problems sync.Map // from a kind's name to the Problems of its latest KindError
 }

@@ -23,13 +23,13 @@ import (
 )
 
 // Extract writes a new database file at path, with which another release can test that it handles
-// the current games; see DB.Rehearse. The file contains:
+// the current games; see [Rehearse]. The file contains:
 //   - the machines in play of all registered kinds, encrypted as they are in this database;
 //   - a snapshot of each machine's latest state, so that the test also checks the latest moves;
 //   - the notes that Register and a replay need;
-//   - a [extract.Manifest].
+//   - an [extract.Manifest].
 //
-// Each machine is consistent, but different machines may be copied at different times. extract
+// Each machine is consistent, but different machines may be copied at different times. Extract
 // delays a write at most for as long as it takes to encode the state of that write's machine.
 func Extract(ctx context.Context, db *core.DB, path string) error {
 	if db.Closed.Load() {
@@ -45,7 +45,13 @@ func Extract(ctx context.Context, db *core.DB, path string) error {
 	if err != nil {
 		return savepoint.Outwardf("extract: %w", err)
 	}
-	file, err := core.OpenFile(path, &config.Options{Encryption: db.Options.Encryption, HideIDs: idSecret != nil, NoCompression: db.Options.NoCompression, Journal: -1}, nil)
+	options := &config.Options{
+		Encryption:    db.Options.Encryption,
+		HideIDs:       idSecret != nil,
+		NoCompression: db.Options.NoCompression,
+		Journal:       -1,
+	}
+	file, err := core.OpenFile(path, options, nil)
 	if err != nil {
 		return savepoint.Outwardf("extract: %w", err)
 	}
@@ -56,16 +62,7 @@ func Extract(ctx context.Context, db *core.DB, path string) error {
 	return nil
 }
 
-// SealedEngine returns the engine below the layer that encrypts erasable machines. Reading from it
-// returns those machines still encrypted.
-func SealedEngine(db *core.DB) engine.Engine {
-	if db.Shredding != nil {
-		return db.Shredding.Inner()
-	}
-	return db.Engine
-}
-
-// An extractor holds the state of one call of extract.
+// An extractor holds the state of one call of Extract.
 type extractor struct {
 	db       *core.DB
 	out      *extract.Writer
@@ -74,10 +71,15 @@ type extractor struct {
 
 func (x *extractor) run(ctx context.Context) error {
 	db := x.db
-	kinds, _ := db.Kinds.Named(nil) // named fails only for an unknown name.
-	x.manifest.Unsteady, x.manifest.Closing = map[string][]string{}, extract.Closing{}
-	notes := map[string]bool{record.NoteKinds: true, record.NoteOutside: true, record.NoteDowntime: true, record.NoteProcessors: true}
-	for _, k := range kinds {
+	x.manifest.Unsteady = map[string][]string{}
+	x.manifest.Closing = extract.Closing{}
+	notes := map[string]bool{
+		record.NoteKinds:      true,
+		record.NoteOutside:    true,
+		record.NoteDowntime:   true,
+		record.NoteProcessors: true,
+	}
+	for _, k := range db.Kinds.All() {
 		if err := x.kind(ctx, k); err != nil {
 			return err
 		}
@@ -170,7 +172,8 @@ func (x *extractor) machine(ctx context.Context, k *core.Kind, id string) error 
 
 // noteClosing adds a machine to the manifest if Close will not store its state.
 func (x *extractor) noteClosing(ctx context.Context, k *core.Kind, id string, stored *engine.Head, h *record.Head) error {
-	if stores, err := (closing.Machines{DB: x.db, Kind: k}).EnsureNoTailAtClose(ctx, id, stored, h); stores || err != nil {
+	machines := closing.Machines{DB: x.db, Kind: k}
+	if stores, err := machines.EnsureNoTailAtClose(ctx, id, stored, h); stores || err != nil {
 		return err
 	}
 	loaded := extract.Loaded{Seq: stored.Seq, Version: k.PackedVersion}

@@ -8,26 +8,20 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/errs"
-	"github.com/liap-tui/savepoint/internal/feature/feed"
-	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/feature/registration"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal/extract"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
-	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
-	"github.com/liap-tui/savepoint/internal/storage/machinelog"
-	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 	"github.com/liap-tui/savepoint/keystore"
-	"github.com/liap-tui/savepoint/report"
 )
 
-// Rehearse implements Rehearse, and fills in rep.
+// Rehearse implements DB.Rehearse of the root package. It replays the machines in play with the
+// registered kinds, and fills in rep. The error matches ErrProgram if it has found problems.
 func Rehearse(ctx context.Context, db *core.DB, rep *findings.Report) error {
 	if db.Closed.Load() {
 		return savepoint.ErrClosed
@@ -82,15 +76,6 @@ func (r *rehearser) run(ctx context.Context) error {
 	r.db.Log.Info("rehearsal finished", "machines", r.rep.Machines, "problems", len(r.rep.Problems), "skipped", len(r.rep.Skipped),
 		"uncompared", r.rep.Uncompared)
 	return nil
-}
-
-func (r *rehearser) problem(kind, id string, err error) {
-	r.rep.Problems = append(r.rep.Problems, findings.Problem{Kind: kind, ID: id, Err: err})
-}
-
-func (r *rehearser) skip(kind, id string, err error) {
-	r.rep.Skipped = append(r.rep.Skipped, findings.Problem{Kind: kind, ID: id, Err: err})
-	r.db.Log.Warn("the rehearsal skipped a machine that cannot be read, so this release was not tested against it", "kind", kind, "id", id, "error", err)
 }
 
 // unregistered adds a problem to the report for a stored kind that the application has not
@@ -169,15 +154,11 @@ func (r *rehearser) finished(ctx context.Context, k *core.Kind) error {
 	}
 	counts, err := extract.WithSourceCounts(r.db.Engine).Counts(ctx)
 	if n := k.Catalog.LongWait(counts); n > 0 {
-		r.warn(k.Name, "", fmt.Errorf("the first lists of version %s may wait until %d finished machines have been rebuilt: set Kind.FinalAsStored", k.Version, n))
+		r.warn(k.Name, "", fmt.Errorf("the first lists of version %s may wait until %d finished machines have been rebuilt: set Kind.FinalAsStored",
+			k.Version, n))
 		r.db.Catalog.MarkAdvised(k.StoredName)
 	}
 	return err
-}
-
-func (r *rehearser) warn(kind, id string, err error) {
-	r.rep.Warnings = append(r.rep.Warnings, findings.Problem{Kind: kind, ID: id, Err: err})
-	r.db.Log.Warn("the rehearsal found that this release affects how finished machines are listed", "kind", kind, "id", id, "problem", err)
 }
 
 // judge adds the results for the machines of one kind to the report. trials[i] is the result for
@@ -205,7 +186,8 @@ func (r *rehearser) judge(k *core.Kind, ids []string, trials []trial, unsteady m
 		}
 		if err := t.verdict(unsteady); err != nil {
 			if remedy := r.remedy(k, t, err); remedy != "" && !advised[remedy] {
-				err, advised[remedy] = fmt.Errorf("%w; what to do: %s", err, remedy), true
+				err = fmt.Errorf("%w; what to do: %s", err, remedy)
+				advised[remedy] = true
 			}
 			if errors.Is(err, errs.ErrKeyStore) { // Otherwise it would look like a newer Kind.Version.
 				err = fmt.Errorf("%w: %w", keystore.ErrNoKey, err)
@@ -224,172 +206,6 @@ func (r *rehearser) judge(k *core.Kind, ids []string, trials []trial, unsteady m
 	for _, i := range keyless {
 		r.skip(k.Name, ids[i], trials[i].err)
 	}
-}
-
-// IDs returns the sorted IDs of the machines in play. The result may include other
-// machines too. If load is set, it first builds the catalog's set of them if necessary, and a
-// writable database then stores that set. If reopened is set, the result includes the finished
-// machines that a migration may put back in play.
-func IDs(ctx context.Context, db *core.DB, k *core.Kind, load, reopened bool) (ids []string, err error) {
-	if ids, ok, err := k.Catalog.InPlayIDs(ctx, load, reopened); ok || err != nil {
-		return ids, err
-	}
-	// Reading the heads as they are stored needs no keys.
-	err = SealedEngine(db).Scan(ctx, k.KeyOf(""), "", 0, func(key string, stored engine.Head) error {
-		_, id, _ := core.SplitKey(key)
-		var h record.Head
-		if stored.Err == nil && h.Parse(stored.Bytes, key) == nil {
-			if phase, known := k.Catalog.Phase(id, &h); h.Deleted || (known && k.Final[phase]) {
-				return nil
-			}
-		} else if phase, deleted, ok := record.PeekPhase(stored.Bytes); ok && (deleted || k.Final[string(phase)]) {
-			return nil
-		}
-		ids = append(ids, id)
-		return nil
-	})
-	slices.Sort(ids)
-	return ids, err
-}
-
-// A trial holds the result of rehearsing one machine.
-type trial struct {
-	verification.TrialFindings
-	err     error
-	exposed bool                           // its last moves may get other rules; see compareTail
-	sealed  bool                           // the machine has its own key
-	stale   bool                           // err is about the stored phase or labels, and includes its remedy
-	cause   verification.SuspectDivergence // what verdict has found
-	version uint64                         // of the kind, as stored in the head
-}
-
-// run rehearses a machine. It returns ErrNotFound if the machine is not in play, and a
-// *CorruptError only if stored bytes are corrupt.
-func (t *trial) run(ctx context.Context, r *rehearser, k *core.Kind, id string) error {
-	db, err := r.db, t.replay(ctx, r, k, id)
-	if c, ok := errors.AsType[*savepoint.CorruptError](err); ok && c.Part != "head" && c.Part != "chain" && intact(ctx, db.LogOf(k, id)) {
-		err = &savepoint.ProgramError{Kind: k.Name, ID: id, Part: c.Part, Seq: c.Seq, Why: c.Why}
-	}
-	if p, ok := errors.AsType[*savepoint.ProgramError](err); ok && p.Part == "event" && k.ReplaysApply() {
-		if cause := db.OtherProcessor(ctx, k, id, p.Seq-1, p.Seq); cause != "" {
-			err = fmt.Errorf("%w%s", err, cause)
-		}
-	}
-	if db.Shredding == nil {
-		return err
-	}
-	// The phase of an erasable machine is readable without its key.
-	stored, _ := machinelog.Log{Source: SealedEngine(db), Key: k.KeyOf(id)}.Head(ctx) // replay has reported any error.
-	t.sealed = record.Encrypted(stored.Bytes)
-	if phase, deleted, _ := record.PeekPhase(stored.Bytes); core.KeyMissing(err) && (deleted || k.Final[string(phase)]) {
-		return savepoint.ErrNotFound
-	}
-	return err
-}
-
-// intact reports whether the base, all snapshots and all records of a machine can be read, without
-// using the kind's types. If they can, a failure to decode them is a fault in the application, not
-// corruption.
-func intact(ctx context.Context, l core.StoredLog) bool {
-	head, h, err := l.ReadHead(ctx)
-	if err != nil {
-		return false
-	}
-	first := h.Base
-	if !savepoint.KeepsEvents(l.Kind.Strategy) {
-		first = head.Seq
-	}
-	based := false
-	_, err = l.Walk(ctx, machinelog.Snapshots(head.Seq), func(e *machinelog.Entry) error {
-		based = based || e.Seq == first
-		return e.Err
-	})
-	if err != nil || !based {
-		return false
-	}
-	_, err = l.Walk(ctx, machinelog.Records(first, head.Seq).Complete().Gaps(h.Gaps), func(e *machinelog.Entry) error {
-		if e.GivenUp {
-			return nil
-		}
-		return e.Err
-	})
-	return err == nil
-}
-
-// replay does the work of run. It may report an error from the application's decoders as
-// corruption, which run then corrects.
-func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id string) error {
-	db := r.db
-	stored, h, err := db.LogOf(k, id).ReadHead(ctx)
-	if err != nil {
-		return err
-	}
-	if h.Deleted {
-		return savepoint.ErrNotFound
-	}
-	// A rebuild of engine.All would also update what List knows about the machine.
-	s, err := db.RebuildUnchecked(ctx, k, id, stored.Seq)
-	if err != nil {
-		if k.Final[h.Phase] && core.IsProgramError(err) { // As in List, the stored phase counts.
-			return savepoint.ErrNotFound
-		}
-		return err
-	}
-	head := core.PublicHead(k, id, s.Seq, &s.Head)
-	db.RenamePhase(k, &head, &s.State)
-	if head.Deleted || k.Final[head.Phase] {
-		return savepoint.ErrNotFound
-	}
-	if err := migration.TryFunctions(db, k, head, s); err != nil {
-		return fmt.Errorf("after record %d: %w", s.Seq, functionError{err})
-	}
-	if savepoint.KeepsEvents(k.Strategy) {
-		err = core.RetryRewritten(ctx, func() error {
-			*t = trial{version: h.Version, TrialFindings: verification.TrialFindings{Closing: r.storesAtClose(k, id, &h)}}
-			v := verification.Verifier{DB: db, Kind: k, Report: &report.Verify{Kind: k.Name, ID: id}, Trial: &t.TrialFindings}
-			err := v.Verify(ctx)
-			t.Uncompared = t.Uncompared || v.Agreed < v.Report.Head
-			if err == nil && v.Agreed < v.Report.Head && len(t.Differences) == 0 {
-				r.compareTail(k, id, s, t)
-			}
-			return err
-		})
-	}
-	if err != nil || len(t.Differences) > 0 || !feed.CanBeStale(k, &s.Head) || s.Seq != s.Stored.Seq {
-		return err
-	}
-	if want, err := feed.ListedAs(db, k, id, s.Seq, &s.Head, &s.State); err == nil {
-		if problem := want.Problem(k.Catalog, &s.Head); problem != "" {
-			t.stale = true
-			return functionError{fmt.Errorf("after record %d: %s", s.Seq, problem)}
-		}
-	}
-	return nil
-}
-
-// functionError makes an error match ErrProgram without changing its text.
-type functionError struct{ error }
-
-func (e functionError) Unwrap() []error {
-	return []error{savepoint.ErrProgram, savepoint.WithoutRefusal(e.error)}
-}
-
-// verdict returns the machine's first problem, or nil. It ignores a divergence that a
-// nondeterministic event can explain. unsteady holds the names of those events.
-func (t *trial) verdict(unsteady map[string]bool) error {
-	if t.err != nil {
-		return t.err
-	}
-	for _, d := range t.Differences {
-		if !slices.ContainsFunc(d.Events, func(name string) bool { return unsteady[name] }) {
-			t.cause = d
-			if d.Err != nil {
-				return d.Err
-			}
-			return fmt.Errorf("%s (events since the last stored state: %s)", d.String(), strings.Join(d.Events, ", "))
-		}
-	}
-	return nil
 }
 
 // remedy says what to do about err, the result of verdict. It returns "" if err already says so.
@@ -413,4 +229,20 @@ func (r *rehearser) remedy(k *core.Kind, t *trial, err error) string {
 		return errs.ChangedByMigration
 	}
 	return errs.ChangedApply
+}
+
+func (r *rehearser) problem(kind, id string, err error) {
+	r.rep.Problems = append(r.rep.Problems, findings.Problem{Kind: kind, ID: id, Err: err})
+}
+
+func (r *rehearser) skip(kind, id string, err error) {
+	r.rep.Skipped = append(r.rep.Skipped, findings.Problem{Kind: kind, ID: id, Err: err})
+	r.db.Log.Warn("the rehearsal skipped a machine that cannot be read, so this release was not tested against it",
+		"kind", kind, "id", id, "error", err)
+}
+
+func (r *rehearser) warn(kind, id string, err error) {
+	r.rep.Warnings = append(r.rep.Warnings, findings.Problem{Kind: kind, ID: id, Err: err})
+	r.db.Log.Warn("the rehearsal found that this release affects how finished machines are listed",
+		"kind", kind, "id", id, "problem", err)
 }

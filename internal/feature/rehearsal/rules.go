@@ -18,8 +18,8 @@ import (
 )
 
 // storesAtClose reports whether the running release will store the latest state of a machine before
-// this one starts. A running server has put that into the extract. In its backup, only the machine's
-// head h tells, and the server is assumed to have this release's settings.
+// this one starts. A running server has put that into the extract. In its backup, only the
+// machine's head h tells, and the server is assumed to have this release's settings.
 func (r *rehearser) storesAtClose(k *core.Kind, id string, h *record.Head) bool {
 	if r.rep.Running {
 		return r.db.StoresTails(k) && !k.DropsFieldsOf(h) && !k.Upcasts(h.Version)
@@ -37,7 +37,8 @@ func (r *rehearser) compareTail(k *core.Kind, id string, s *core.RebuiltState, t
 	if !replaysTail || h.Version > k.PackedVersion || k.SameRules(h.Version) {
 		return
 	}
-	match, running := core.SumUnknown, r.closing[k.StoredName][id]
+	match := core.SumUnknown
+	running := r.closing[k.StoredName][id]
 	if running.Seq == s.Seq {
 		match = k.MatchSum(s.State, running.Version, running.State)
 	}
@@ -46,8 +47,15 @@ func (r *rehearser) compareTail(k *core.Kind, id string, s *core.RebuiltState, t
 	case match == core.SumUnknown:
 		t.exposed = true
 	case match == core.SumDiffers:
-		t.Differences = append(t.Differences, verification.SuspectDivergence{Declared: true, Events: t.Replayed,
-			Divergence: report.Divergence{Seq: s.Seq, At: s.Seq, What: "a replay differs from the state that the running release loads"}})
+		t.Differences = append(t.Differences, verification.SuspectDivergence{
+			Declared: true,
+			Events:   t.Replayed,
+			Divergence: report.Divergence{
+				Seq:  s.Seq,
+				At:   s.Seq,
+				What: "a replay differs from the state that the running release loads",
+			},
+		})
 	}
 }
 
@@ -66,8 +74,8 @@ func (r *rehearser) unstoredRemedy(k *core.Kind) string {
 const maxExamples = 3
 
 // warnOfRules says how many machines replay differently because a version has declared other rules.
-// It warns for each version that has played such moves, the latest first, so that an accident stands
-// out from the changes of earlier releases.
+// It warns for each version that has played such moves, the latest first, so that an accident
+// stands out from the changes of earlier releases.
 func (r *rehearser) warnOfRules(k *core.Kind, ids []string, trials []trial) {
 	var running uint64 // the latest version that has played a machine
 	var exposed []string
@@ -96,7 +104,8 @@ func (r *rehearser) warnOfRules(k *core.Kind, ids []string, trials []trial) {
 	}
 }
 
-// examplesOf names a few of the machines with the given indexes, preferably with a field that differs.
+// examplesOf names a few of the machines with the given indexes, preferably with a field that
+// differs.
 func examplesOf(indexes []int, ids []string, trials []trial) string {
 	var described, others []string
 	for _, i := range indexes {
@@ -127,5 +136,6 @@ func (r *rehearser) reportExposed(k *core.Kind, ids []string, newRules bool) {
 		return
 	}
 	r.rep.Warnings = append(r.rep.Warnings, findings.Problem{Kind: k.Name, Err: err})
-	r.db.Log.Warn("the rehearsal cannot tell whether this release changes some machines", "kind", k.Name, "problem", err)
+	r.db.Log.Warn("the rehearsal cannot tell whether this release changes some machines",
+		"kind", k.Name, "problem", err)
 }

@@ -8,15 +8,13 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/history"
-	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
 )
 
-// rulesMet describes the records that a verifier has replayed since the last stored state.
+// rulesMet describes the records that a Verifier has replayed since the last stored state.
 type rulesMet struct {
 	declared bool   // one of them may follow other rules
 	other    uint64 // the latest version among them that declares other rules, or 0
@@ -44,8 +42,10 @@ func (v *Verifier) excuseDifference(ctx context.Context, seq uint64) bool {
 	storedAtClose := v.Trial != nil && v.Trial.Closing
 	stored := seq <= v.Head.Snapshot || v.Head.Deleted || storedAtClose
 	if !declared || !stored {
-		_, _ = history.HasAfter(ctx, v.DB.LogOf(v.Kind, v.Machine.ID), seq, func(e *record.Envelope) bool { // If that fails, the difference stands.
-			declared, stored = declared || e.HandsBack(), stored || e.Name == record.Replaced
+		// If that fails, the difference stands.
+		_, _ = history.HasAfter(ctx, v.DB.LogOf(v.Kind, v.Machine.ID), seq, func(e *record.Envelope) bool {
+			declared = declared || e.HandsBack()
+			stored = stored || e.Name == record.Replaced
 			return declared && stored
 		})
 	}
@@ -72,8 +72,8 @@ func (c *ruleChange) String() string {
 }
 
 // noteChange tells a rehearsal of a difference at record seq, if it is excused. how describes it,
-// and may be empty. The trial keeps the first one in the moves of the latest version, and prefers one
-// with a description.
+// and may be empty. The trial keeps the first one in the moves of the latest version, and prefers
+// one with a description.
 func (v *Verifier) noteChange(seq uint64, how ...string) {
 	if v.Trial == nil || !v.excused || v.other == 0 {
 		return
@@ -87,9 +87,9 @@ func (v *Verifier) noteChange(seq uint64, how ...string) {
 	}
 }
 
-// compareCopies also compares the states that undos and rollbacks have stored, if a test demands the
-// same rules for all versions. They may be the only trace of what was played. base is the seq at
-// which the log starts.
+// compareCopies also compares the states that undos and rollbacks have stored, if a test demands
+// the same rules for all versions. They may be the only trace of what was played. base is the seq
+// at which the log starts.
 func (v *Verifier) compareCopies(ctx context.Context, base uint64) error {
 	if !v.checksAllRules() || !v.Kind.ReplaysApply() || len(v.Report.Divergences) > 0 {
 		return nil
@@ -97,7 +97,11 @@ func (v *Verifier) compareCopies(ctx context.Context, base uint64) error {
 	for seq := base + 1; seq <= v.Report.Head; {
 		span, err := history.CheckPlayed(ctx, v.DB, v.Kind, v.Machine.ID, seq, v.Start)
 		if errors.Is(err, core.ErrOtherRules) && span.DiffersAt > 0 {
-			v.report(ctx, report.Divergence{Seq: span.DiffersAt, At: span.DiffersAt, What: "a replay differs from the state that an undo or a rollback has stored"})
+			v.report(ctx, report.Divergence{
+				Seq:  span.DiffersAt,
+				At:   span.DiffersAt,
+				What: "a replay differs from the state that an undo or a rollback has stored",
+			})
 			return nil
 		}
 		if err != nil && !errors.Is(err, core.ErrOtherRules) {
@@ -108,7 +112,7 @@ func (v *Verifier) compareCopies(ctx context.Context, base uint64) error {
 	return nil
 }
 
-// kindChecks is attached to a kind.
+// kindChecks is attached to a kind, and holds what its verifications share.
 type kindChecks struct {
 	allRules atomic.Bool // see CheckAllRules
 	doubted  sync.Once   // warns that the games of package keep may not fit their schemas
@@ -118,11 +122,3 @@ type kindChecks struct {
 func CheckAllRules(k *core.Kind) { core.Attached[kindChecks](k).allRules.Store(true) }
 
 func (v *Verifier) checksAllRules() bool { return core.Attached[kindChecks](v.Kind).allRules.Load() }
-
-// addedSince returns the fields that have a value in st, a *State[S], and that the stored shape
-// with the given number lacks. ReadsShape must accept that number.
-func addedSince(k *core.Kind, shape uint32, st any) []string {
-	old := k.Fields.OtherState(shape, k.Shape).Text
-	_, fields, _ := codec.NarrowToAny(k.EncodeOrNil(st), []string{kindnote.ShapeOf(k.StateType)}, []string{old})
-	return fields
-}

@@ -2,7 +2,7 @@
 // records after a machine's latest snapshot. The next release would have to replay them, so a changed
 // rule would change the machine.
 //
-// The root stores the tails of the machines in its cache itself. A [Keeper] finds the machines that
+// The core stores the tails of the machines in its cache itself. A [Keeper] finds the machines that
 // have left the cache, and the ones that earlier runs wrote.
 package tails
 

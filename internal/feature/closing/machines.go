@@ -15,10 +15,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// The next release may have other rules, so it must not have to replay the moves of this one. Close
-// therefore stores a snapshot of each machine that has records after its latest one. The rehearsal
-// relies on that, and asks judgeTail which machines get none.
-
 // Machines implements [tails.Machines], which documents the methods.
 type Machines struct {
 	DB   *core.DB
@@ -27,38 +23,38 @@ type Machines struct {
 
 // Writes is false until a release with a new schema has made a move. A snapshot would store that
 // schema, and could keep the previous release from starting again.
-func (c Machines) Writes() bool {
-	return c.DB.Writable() == nil && c.DB.Kinds.Unnoted.Encoded(c.Kind.Number) == nil
+func (m Machines) Writes() bool {
+	return m.DB.Writable() == nil && m.DB.Kinds.Unnoted.Encoded(m.Kind.Number) == nil
 }
 
 // MayStore selects a head that an outage has kept from being read, so that the search fails.
-func (c Machines) MayStore(h *heads.Stored) bool {
+func (m Machines) MayStore(h *heads.Stored) bool {
 	if h.Err != nil {
 		return core.IsOutage(h.Err)
 	}
-	return c.mayStore(&h.Raw, &h.Head)
+	return m.mayStore(&h.Raw, &h.Head)
 }
 
 // mayStore reports whether a machine's head allows a snapshot at Close. A finished machine gets one
 // only if its state can be confirmed.
-func (c Machines) mayStore(stored *engine.Head, h *record.Head) bool {
-	k := c.Kind
+func (m Machines) mayStore(stored *engine.Head, h *record.Head) bool {
+	k := m.Kind
 	if !tails.Has(h, stored.Seq) || !k.CanSnapshot(h) || k.DropsFieldsOf(h) {
 		return false
 	}
-	confirmable := h.StateSeq == stored.Seq || c.ownMove(stored)
+	confirmable := h.StateSeq == stored.Seq || m.ownMove(stored)
 	return confirmable || !k.Ended(h)
 }
 
 // ownMove reports whether this process has played or imported a machine's latest record.
-func (c Machines) ownMove(stored *engine.Head) bool { return stored.Pos > c.DB.PosAtOpen }
+func (m Machines) ownMove(stored *engine.Head) bool { return stored.Pos > m.DB.PosAtOpen }
 
-func (c Machines) OtherRules(version uint64) bool { return !c.Kind.SameRules(version) }
+func (m Machines) OtherRules(version uint64) bool { return !m.Kind.SameRules(version) }
 
-func (c Machines) Judge(ctx context.Context, ids []string) (verdicts []tails.Verdict, first error) {
+func (m Machines) Judge(ctx context.Context, ids []string) (verdicts []tails.Verdict, first error) {
 	verdicts = make([]tails.Verdict, len(ids))
 	for i := 0; i < len(ids) && ctx.Err() == nil; i++ {
-		v, err := c.judgeTail(ctx, ids[i])
+		v, err := m.judgeTail(ctx, ids[i])
 		verdicts[i] = v
 		first = cmp.Or(first, err)
 	}
@@ -67,16 +63,16 @@ func (c Machines) Judge(ctx context.Context, ids []string) (verdicts []tails.Ver
 
 // judgeTail decides whether a machine gets a snapshot. It reports a replay that differs from the
 // machine's digest, as a load does.
-func (c Machines) judgeTail(ctx context.Context, id string) (v tails.Verdict, err error) {
-	stored, h, err := c.DB.LogOf(c.Kind, id).ReadHead(ctx)
+func (m Machines) judgeTail(ctx context.Context, id string) (v tails.Verdict, err error) {
+	stored, h, err := m.DB.LogOf(m.Kind, id).ReadHead(ctx)
 	switch {
-	case err != nil, !c.mayStore(&stored, &h):
-	case c.ownMove(&stored):
+	case err != nil, !m.mayStore(&stored, &h):
+	case m.ownMove(&stored):
 		v = tails.Confirmed
 	default:
 		err = parallel.Contain(func() error {
-			return c.DB.Callbacks.Run(func() (err error) {
-				v, err = c.judgeReplay(ctx, id, stored.Seq)
+			return m.DB.Callbacks.Run(func() (err error) {
+				v, err = m.judgeReplay(ctx, id, stored.Seq)
 				return err
 			})
 		})
@@ -92,16 +88,16 @@ func (c Machines) judgeTail(ctx context.Context, id string) (v tails.Verdict, er
 }
 
 // judgeReplay is judgeTail for a machine that an earlier run has written up to seq.
-func (c Machines) judgeReplay(ctx context.Context, id string, seq uint64) (tails.Verdict, error) {
-	k := c.Kind
-	r, err := history.Reach(ctx, c.DB, k, id, history.Latest())
+func (m Machines) judgeReplay(ctx context.Context, id string, seq uint64) (tails.Verdict, error) {
+	k := m.Kind
+	r, err := history.Reach(ctx, m.DB, k, id, history.Latest())
 	if err != nil || r.Seq != seq || k.Undecodable(k.Value(r.State)) != nil {
 		return tails.Exempt, err // A later move has made the machine this run's own.
 	}
 	h := &r.Latest
 	match := core.SumUnknown
 	if h.StateSeq == seq {
-		match = c.DB.LogOf(k, id).MatchSum(ctx, seq, r.State, h.Version, h.State)
+		match = m.DB.LogOf(k, id).MatchSum(ctx, seq, r.State, h.Version, h.State)
 	}
 	switch {
 	case match == core.SumEqual || r.FirstApplied == 0:
@@ -115,10 +111,10 @@ func (c Machines) judgeReplay(ctx context.Context, id string, seq uint64) (tails
 }
 
 // Store leaves no machine in the cache that was not there before.
-func (c Machines) Store(ctx context.Context, ids []string) ([]tails.Verdict, error) {
-	db := c.DB
-	k := c.Kind
-	verdicts, unjudged := c.Judge(ctx, ids)
+func (m Machines) Store(ctx context.Context, ids []string) ([]tails.Verdict, error) {
+	db := m.DB
+	k := m.Kind
+	verdicts, unjudged := m.Judge(ctx, ids)
 	var due []*core.Machine
 	var uncached []string
 	for i, id := range ids {
@@ -131,19 +127,12 @@ func (c Machines) Store(ctx context.Context, ids []string) ([]tails.Verdict, err
 		}
 	}
 	defer db.Cache.EvictUnwritten(k, uncached)
-	err := db.WriteAll(ctx, due, true, func(m *core.Machine) (*core.Ack, error) {
-		ack := db.Write(ctx, k.At(m.ID), core.OpFlush, savepoint.DefaultWriteOptions, func(d *core.Draft) error {
-			if !tails.Has(&d.Head, d.Seq) || !d.CanSnapshot() {
-				return nil
-			}
-			if err := k.Undecodable(d.Value()); err != nil {
-				db.Log.Warn("a machine gets no snapshot, because its state could not be loaded from one: a changed rule would also apply to its last moves",
-					"kind", k.Name, "id", m.ID, "error", err)
-				return nil
-			}
-			return d.ClosingSnapshot(ctx)
+	err := db.WriteAll(ctx, due, true, func(machine *core.Machine) (*core.Ack, error) {
+		ack := db.Write(ctx, k.At(machine.ID), core.OpFlush, savepoint.DefaultWriteOptions, func(d *core.Draft) error {
+			return m.endTail(ctx, d)
 		})
-		if ack.Resolved() && core.IsUnreadable(ack.OwnError()) && !core.IsOutage(ack.OwnError()) { // The load has reported it.
+		if ack.Resolved() && core.IsUnreadable(ack.OwnError()) && !core.IsOutage(ack.OwnError()) {
+			// The load has reported it.
 			return nil, nil
 		}
 		return ack, nil
@@ -151,23 +140,37 @@ func (c Machines) Store(ctx context.Context, ids []string) ([]tails.Verdict, err
 	return verdicts, cmp.Or(unjudged, err)
 }
 
+// endTail adds a snapshot to the draft if its machine has a tail and can be loaded from a snapshot.
+func (m Machines) endTail(ctx context.Context, d *core.Draft) error {
+	db, k := m.DB, m.Kind
+	if !tails.Has(&d.Head, d.Seq) || !d.CanSnapshot() {
+		return nil
+	}
+	if err := k.Undecodable(d.Value()); err != nil {
+		db.Log.Warn("a machine gets no snapshot, because its state could not be loaded from one: a changed rule would also apply to its last moves",
+			"kind", k.Name, "id", d.Machine.ID, "error", err)
+		return nil
+	}
+	return d.ClosingSnapshot(ctx)
+}
+
 // EnsureNoTailAtClose reports whether a machine will have no tail once this server has closed, and
 // makes sure of that. stored and h are the machine's head.
-func (c Machines) EnsureNoTailAtClose(ctx context.Context, id string, stored *engine.Head, h *record.Head) (bool, error) {
+func (m Machines) EnsureNoTailAtClose(ctx context.Context, id string, stored *engine.Head, h *record.Head) (bool, error) {
 	switch {
-	case !tails.Has(h, stored.Seq), c.ownMove(stored) && c.mayStore(stored, h):
+	case !tails.Has(h, stored.Seq), m.ownMove(stored) && m.mayStore(stored, h):
 		return true, nil
-	case !c.Writes():
+	case !m.Writes():
 		return false, nil
 	}
-	v, err := c.judgeTail(ctx, id)
+	v, err := m.judgeTail(ctx, id)
 	if err != nil {
 		return false, err
 	}
 	if v.Stores() {
-		c.Kind.Tails.Add(id) // It may have been exempt in an earlier run.
+		m.Kind.Tails.Add(id) // It may have been exempt in an earlier run.
 		return true, nil
 	}
-	now, _, err := c.DB.LogOf(c.Kind, id).ReadHead(ctx)
+	now, _, err := m.DB.LogOf(m.Kind, id).ReadHead(ctx)
 	return now.Token != stored.Token, err // It has just been played, or got its snapshot.
 }

@@ -1,0 +1,45 @@
+package rehearsal
+
+import (
+	"context"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// IDs returns the sorted IDs of the machines in play. The result may include other
+// machines too. If load is set, it first builds the catalog's set of them if necessary, and a
+// writable database then stores that set. If reopened is set, the result includes the finished
+// machines that a migration may put back in play.
+func IDs(ctx context.Context, db *core.DB, k *core.Kind, load, reopened bool) (ids []string, err error) {
+	if ids, ok, err := k.Catalog.InPlayIDs(ctx, load, reopened); ok || err != nil {
+		return ids, err
+	}
+	// Reading the heads as they are stored needs no keys.
+	err = SealedEngine(db).Scan(ctx, k.KeyOf(""), "", 0, func(key string, stored engine.Head) error {
+		_, id, _ := core.SplitKey(key)
+		var h record.Head
+		if stored.Err == nil && h.Parse(stored.Bytes, key) == nil {
+			if phase, known := k.Catalog.Phase(id, &h); h.Deleted || (known && k.Final[phase]) {
+				return nil
+			}
+		} else if phase, deleted, ok := record.PeekPhase(stored.Bytes); ok && (deleted || k.Final[string(phase)]) {
+			return nil
+		}
+		ids = append(ids, id)
+		return nil
+	})
+	slices.Sort(ids)
+	return ids, err
+}
+
+// SealedEngine returns the engine below the layer that encrypts erasable machines. Reading from it
+// returns those machines still encrypted.
+func SealedEngine(db *core.DB) engine.Engine {
+	if db.Shredding != nil {
+		return db.Shredding.Inner()
+	}
+	return db.Engine
+}

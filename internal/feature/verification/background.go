@@ -1,0 +1,132 @@
+package verification
+
+import (
+	"context"
+	"errors"
+
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/feed"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/recovery"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
+	"github.com/liap-tui/savepoint/report"
+)
+
+// Machines implements [maintain.Machines], which documents the methods.
+type Machines struct {
+	DB   *core.DB
+	Kind *core.Kind
+}
+
+// verifyBytes is how many bytes of a machine's latest snapshots are compared.
+var verifyBytes = threshold.New("savepoint.verifyBytes", 16<<20, 256)
+
+// Verify locks the machine only to encode its live state.
+func (m Machines) Verify(ctx context.Context, id string, pause func() error) error {
+	k := m.Kind
+	findings := &m.DB.Maintainer.Findings
+	v := &Verifier{
+		DB:               m.DB,
+		Kind:             k,
+		Report:           &report.Verify{Kind: k.Name, ID: id},
+		maxSnapshotBytes: verifyBytes,
+		pause:            pause,
+	}
+	// An application function may exit the goroutine.
+	err := parallel.Contain(func() error { return v.Verify(ctx) })
+	if k.Catalog.DerivedIn(&v.Head) != nil || k.Catalog.TrustsOlder(&v.Head) {
+		m.CheckHead(ctx, id)
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	findings.Verified(v.Report)
+	switch {
+	case len(v.Report.Divergences) > 0:
+	case core.IsDamaged(err):
+		findings.Corrupt(k.Name, id, err)
+	case errors.Is(err, savepoint.ErrProgram):
+		findings.Unusable(k.Name, id, err)
+	}
+	return nil
+}
+
+func (m Machines) Rebuild(ctx context.Context, ids []string) (failed int, err error) {
+	machines := make([]recovery.MachineID, len(ids))
+	for i, id := range ids {
+		machines[i] = recovery.MachineID{Kind: m.Kind, ID: id}
+	}
+	partial := m.DB.Options.RecoverPartial
+	r := recovery.AllRecoverer{
+		DB:      m.DB,
+		Options: recovery.AllOptions{Workers: 1, Partial: partial, DryRun: !partial},
+	}
+	var rep report.RecoverAll
+	err = r.Rebuild(ctx, machines, &rep)
+	return len(rep.Failed), err
+}
+
+func (m Machines) MayBeStale(h *heads.Stored) bool {
+	return feed.CanBeStale(m.Kind, &h.Head) ||
+		m.Kind.Catalog.DerivedIn(&h.Head) != nil ||
+		m.Kind.Catalog.TrustsOlder(&h.Head)
+}
+
+// CheckHead ignores errors, which the calls that need the machine will report.
+func (m Machines) CheckHead(ctx context.Context, id string) {
+	_ = parallel.Contain(func() error {
+		r, err := history.Reach(ctx, m.DB, m.Kind, id, history.Latest())
+		if err == nil && m.Kind.Patched != nil { // For other kinds, the rebuild has already checked the head.
+			feed.CheckHead(m.DB, m.Kind, id, r.Seq, &r.Latest, &r.State)
+		}
+		return err
+	})
+}
+
+// RolledBack recognizes a machine by its head, which says that it was handed back, or lacks the
+// digest of the state because the newer build could not compute it. Correct adds the digest.
+func (m Machines) RolledBack(h *heads.Stored) bool {
+	k := m.Kind
+	if h.Err != nil || h.Head.Deleted {
+		return false
+	}
+	handedBackToThisVersion := h.Head.HandedBack && h.Head.Version == k.PackedVersion
+	if handedBackToThisVersion && feed.ListedByState(k) {
+		return true
+	}
+	return k.RolledBack && core.HeadNeedsSum(k, h.Raw.Seq, &h.Head)
+}
+
+func (m Machines) Correct(ctx context.Context, id string) error {
+	var phase string
+	var handedBack uint64                               // the machine's seq, if so
+	_, err := core.WaitForWrite(ctx, func() *core.Ack { // Loading the machine computes its phase.
+		return m.DB.Write(ctx, m.Kind.At(id), core.OpFlush, savepoint.DefaultWriteOptions, func(d *core.Draft) error {
+			if d.Head.HandedBack {
+				phase, handedBack = d.Head.Phase, d.Seq
+				return nil
+			}
+			if !d.Machine.Exists() || !d.Machine.SumAtClose() {
+				return nil
+			}
+			return d.EncodeState()
+		})
+	})
+	if err != nil || handedBack == 0 {
+		return err
+	}
+	held, ack, err := m.DB.AmendHead(ctx, m.Kind.At(id), func(h *record.Head, seq uint64) bool {
+		stale := seq == handedBack && (h.Phase != phase || h.Derived != nil)
+		h.Phase, h.Derived = phase, nil // A List in the newer release may have stored its labels.
+		return stale
+	})
+	if ack == nil {
+		return err
+	}
+	_, err = ack.Wait(ctx)
+	return errors.Join(err, m.DB.DropUnused(ctx, held))
+}
