@@ -252,7 +252,13 @@ func fullName(t reflect.Type) string {
 	if t.Name() == "" || t.PkgPath() == "" {
 		return t.String()
 	}
-	return t.PkgPath() + "." + t.Name()
+	return t.PkgPath() + "." + StableTypeArguments(t.Name())
+}
+
+// StableTypeArguments returns text, which contains names of types, with their type arguments
+// spelled as in Go 1.26. Since Go 1.27, json.RawMessage is an alias, and so has another name.
+func StableTypeArguments(text string) string {
+	return strings.ReplaceAll(text, "encoding/json/jsontext.Value", "encoding/json.RawMessage")
 }
 
 // A comparison compares the shape of old values with the shape of their new type.
@@ -460,6 +466,7 @@ func (s *shape) isDocument(open []*shape) bool {
 }
 
 func parseShape(text string) (*shape, error) {
+	text = StableTypeArguments(text) // Releases up to 0.7.0 stored either spelling.
 	p := shapeParser{text: text}
 	s, err := p.shape()
 	if err == nil && p.i != len(text) {

@@ -74,7 +74,12 @@ func (c *Codec) addConverted(conversions []Conversion) {
 			types[1] = conv.Type.Elem()
 		}
 		for _, t := range types {
-			c.addConcrete(t.String(), t, false)
+			name := stableName(t)
+			c.addConcrete(name, t, false)
+			// Releases up to 0.7.0 stored the name that their version of Go gave the type.
+			if ct := c.byName[name]; ct != nil && c.byName[t.String()] == nil {
+				c.byName[t.String()] = ct
+			}
 		}
 	}
 }

@@ -422,7 +422,11 @@ func (p *plan) plainKeys() bool {
 // implementations returns the concrete types that the interface type p may hold, sorted by name.
 func (c *Codec) implementations(p *plan) (types []*concreteType) {
 	for _, name := range slices.Sorted(maps.Keys(c.byName)) {
-		if ct := c.byName[name]; ct.plan.typ.Implements(p.typ) && !(ct.builtin && ct.plan.locks) {
+		ct := c.byName[name]
+		if ct.name != name { // an earlier name; see addConverted
+			continue
+		}
+		if ct.plan.typ.Implements(p.typ) && !(ct.builtin && ct.plan.locks) {
 			types = append(types, ct)
 		}
 	}

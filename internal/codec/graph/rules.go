@@ -43,10 +43,21 @@ var builtinTypes = func() (types []reflect.Type) {
 
 // builtinName returns the name under which a builtin type is stored.
 func builtinName(t reflect.Type) string {
-	if t == rawJSONType { // It is an alias in some versions of Go.
-		return "json.RawMessage"
+	return strings.ReplaceAll(stableName(t), "interface {}", "any")
+}
+
+// stableName is like t.String, but json.RawMessage keeps its name in the versions of Go in which it
+// is an alias.
+func stableName(t reflect.Type) string {
+	name := codec.StableTypeArguments(t.String())
+	containers := []reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map}
+	for t.Name() == "" && slices.Contains(containers, t.Kind()) {
+		t = t.Elem()
 	}
-	return strings.ReplaceAll(t.String(), "interface {}", "any")
+	if t == rawJSONType {
+		return strings.TrimSuffix(name, t.String()) + "json.RawMessage"
+	}
+	return name
 }
 
 // openPackages are the standard library packages whose types can be stored field by field, because

@@ -82,7 +82,7 @@ func (c *Codec) Shape() string {
 		t := shapeType{Kind: p.kind(), Len: p.len, Key: add(p.key), Elem: add(p.elem), Fields: map[string]int{}}
 		switch p.op {
 		case opLeaf:
-			t.Name, t.Messages = p.typ.String(), codec.MessagesOf(p.typ)
+			t.Name, t.Messages = stableName(p.typ), codec.MessagesOf(p.typ)
 		case opStruct:
 			for _, f := range p.fields {
 				t.Fields[f.name] = add(f.plan)
@@ -325,7 +325,7 @@ func (c *comparison) compareWritten(index int, p *plan, where string) {
 		c.compare(old.Elem, p.elem, where)
 	case kind == "pointer" && p.elem.op < opSlice:
 		c.compare(index, p.elem, where)
-	case old.Kind == "opaque" && kind == "opaque" && old.Name == p.typ.String():
+	case old.Kind == "opaque" && kind == "opaque" && codec.StableTypeArguments(old.Name) == stableName(p.typ):
 		for _, f := range codec.MessagesOf(p.typ).Lost(old.Messages) {
 			if !c.listed[f.Path] {
 				c.losses = append(c.losses, Loss{f.Path, f.Problem(), Fatal})
