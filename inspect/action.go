@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"mime"
 	"net/http"
@@ -145,7 +146,7 @@ func (h *handler) actionOf(w http.ResponseWriter, r *http.Request) (*action, err
 	if err := d.Decode(a); err != nil {
 		return nil, wrongf("cannot decode the action: %w; send a JSON object of at most %d bytes", err, mostActionBytes)
 	}
-	if d.More() {
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return nil, wrongf("unexpected data after the action: send one action per request")
 	}
 	return a, nil

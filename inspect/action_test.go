@@ -104,7 +104,10 @@ func TestAction_Refused(t *testing.T) {
 	}
 	for fields, want := range map[string]string{
 		`"action":"purge"`: "use one of", `"dryrun":true`: "unknown field", `"at":0`: "from 1 to 4", `"at":5`: "from 1 to 4", `"id":"b"`: "not found", `"at":1}{`: "one action per request",
-		`"action":"snapshot"`: "omit the parameter at", `"action":"revert"`: "head is missing", `"action":"revert","head":3`: "advanced to move 4",
+		`"at":1},"dry_run":true`:               "one action per request",
+		`"at":1}},"dry_run":true`:              "one action per request",
+		`"at":1}` + strings.Repeat(" ", 1<<15): "one action per request",
+		`"action":"snapshot"`:                  "omit the parameter at", `"action":"revert"`: "head is missing", `"action":"revert","head":3`: "advanced to move 4",
 		`"action":"fork"`: "the new id", `"action":"fork","new_id":"a"`: "choose another id",
 		`"reason":"` + strings.Repeat("x", 1001) + `"`: "at most 1000", `"id":"` + strings.Repeat("x", 1<<15) + `"`: "too large",
 	} {
