@@ -93,6 +93,8 @@ func TestParse_Refuses(t *testing.T) {
 		"null":                        `no "kind"`,
 		"{\n\"kind\": 3}":             "line 2",
 		"{\"kind\": \"k\"}\n\n{}":     "line 3",
+		"{\"kind\": \"\\u\"\n\n}":     "line 1",
+		"{\"kind\": \"k\n}":           "line 1",
 		`{"kind": "k", "rulez": []}`:  `unknown field "rulez"`,
 		"{\"kind\": \"\xff\"}":        "UTF-8",
 		strings.Repeat(" ", 4<<20+1):  "4 MiB",

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/liap-tui/savepoint/internal/text/jsonerr"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 	"github.com/liap-tui/savepoint/internal/text/textfile"
 )
@@ -86,15 +87,14 @@ func Parse(file []byte) (*Rules, error) {
 }
 
 func lineOf(file []byte, err error) string {
-	var offset int64
-	if e, ok := errors.AsType[*json.SyntaxError](err); ok {
-		offset = e.Offset
-	} else if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		offset = e.Offset
-	} else {
-		return ""
+	if !json.Valid(file) {
+		return fmt.Sprintf("line %d: ", jsonerr.Line(file))
 	}
-	return fmt.Sprintf("line %d: ", 1+bytes.Count(file[:min(int(offset), len(file))], []byte("\n")))
+	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		before := file[:min(int(e.Offset), len(file))]
+		return fmt.Sprintf("line %d: ", 1+bytes.Count(before, []byte("\n")))
+	}
+	return ""
 }
 
 // String returns a readable report: a summary, the warning and notes, and a line for each rule.

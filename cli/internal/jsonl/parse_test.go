@@ -32,6 +32,22 @@ func TestJSONReader_CountsLikeTheCodec(t *testing.T) {
 	}
 }
 
+func TestParseDocument_EveryTruncation(t *testing.T) {
+	const text = `{"a": [1, -2.5e3, true, null, {}], "b": {"$bytes": ""}, "c": "é\u00e9"}`
+	for n := range len(text) {
+		_, err := ParseDocument([]byte(text[:n]))
+		assert.ErrorIs(t, err, ErrIncomplete, text[:n])
+	}
+}
+
+func TestParseDocument_TyposAreNotTruncations(t *testing.T) {
+	for _, text := range []string{`{"a":1,}`, `{"a":}`, `{"a",`, `{1`, `[1:`, `[1,,`, `[1}`} {
+		_, err := ParseDocument([]byte(text))
+		require.Error(t, err, text)
+		assert.NotErrorIs(t, err, ErrIncomplete, text)
+	}
+}
+
 func TestJSONReader_LimitPerField(t *testing.T) {
 	list := func(n int) string { return "[" + strings.Repeat("{},", n-1) + "{}]" }
 	for text, fits := range map[string]bool{

@@ -21,6 +21,7 @@ import (
 	"github.com/liap-tui/savepoint/cli/internal/jsonl"
 	"github.com/liap-tui/savepoint/cli/internal/pgn"
 	"github.com/liap-tui/savepoint/cli/internal/term"
+	"github.com/liap-tui/savepoint/internal/text/jsonerr"
 	"github.com/liap-tui/savepoint/internal/text/textfile"
 	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
@@ -83,15 +84,10 @@ func ReadFile(path string) (*Mapping, error) {
 		err = textfile.Valid(text)
 	}
 	if err == nil {
-		d := json.NewDecoder(bytes.NewReader(text))
-		d.DisallowUnknownFields()
-		if err = d.Decode(&m); err != nil {
-			err = mappingError(text, err)
-		} else if rest := bytes.TrimSpace(text[d.InputOffset():]); len(rest) > 0 {
-			err = fmt.Errorf("line %d: unexpected text after the last }", lineOf(text, len(text)-len(rest)))
-		} else {
-			err = m.prepare()
-		}
+		err = m.decode(text)
+	}
+	if err == nil {
+		err = m.prepare()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("mapping file %s: %w", path, err)
@@ -99,15 +95,32 @@ func ReadFile(path string) (*Mapping, error) {
 	return &m, nil
 }
 
-// mappingError adds the line number to an error from encoding/json, and rewords it without Go type
-// names.
-func mappingError(text []byte, err error) error {
-	if e, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return fmt.Errorf("line %d: invalid JSON: %w", lineOf(text, int(e.Offset)-1), err)
+// decode sets the exported fields of m from the text of a mapping file.
+func (m *Mapping) decode(text []byte) error {
+	// The offset of a type error includes leading white space in Go 1.26, but not in Go 1.27.
+	value := bytes.TrimLeft(text, jsonerr.Space)
+	d := json.NewDecoder(bytes.NewReader(value))
+	d.DisallowUnknownFields()
+	if err := d.Decode(m); err != nil {
+		return mappingError(text, len(text)-len(value), err)
+	}
+	if rest := bytes.TrimSpace(value[d.InputOffset():]); len(rest) > 0 {
+		return fmt.Errorf("line %d: unexpected text after the last }", jsonerr.Line(text))
+	}
+	return nil
+}
+
+// mappingError adds the line number to an error from decoding text[start:], and rewords it without
+// Go type names.
+func mappingError(text []byte, start int, err error) error {
+	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return fmt.Errorf("line %d: invalid JSON: %w", jsonerr.Line(text), err)
 	}
 	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return fmt.Errorf("line %d: %s has the wrong type (%s)", lineOf(text, int(e.Offset)-1), strings.ToLower(e.Field), e.Value)
+		line := lineOf(text, start+int(e.Offset)-1)
+		return fmt.Errorf("line %d: %s has the wrong type (%s)", line, mistypedField(e), e.Value)
 	}
+	// This error has no type of its own. If its text changes, only the line number is lost.
 	if _, field, ok := strings.Cut(err.Error(), "json: unknown field "); ok {
 		where := regexp.MustCompile(regexp.QuoteMeta(field) + `\s*:`).FindIndex(text)
 		if where != nil {
@@ -118,6 +131,17 @@ func mappingError(text []byte, err error) error {
 		return jsonl.ErrIncomplete
 	}
 	return err
+}
+
+// mistypedField returns the name of the field that e is about, such as "events.actor". It omits the
+// list indexes and map keys that Go 1.27 includes.
+func mistypedField(e *json.UnmarshalTypeError) string {
+	field, inner, _ := strings.Cut(strings.ToLower(e.Field), ".")
+	inner = strings.TrimLeft(inner, "0123456789.")
+	if field == "events" && inner != "" {
+		return field + "." + inner
+	}
+	return cmp.Or(field, "the mapping")
 }
 
 func lineOf(text []byte, at int) int {
