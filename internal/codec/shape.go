@@ -453,6 +453,7 @@ func (s *shape) isDocument(open []*shape) bool {
 }
 
 func parseShape(text string) (*shape, error) {
+	text = AsInGo126(text)
 	p := shapeParser{text: text}
 	s, err := p.shape()
 	if err == nil && p.i != len(text) {

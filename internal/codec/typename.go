@@ -23,3 +23,21 @@ func withPublicPaths(name string) string {
 	const root = "github.com/liap-tui/savepoint"
 	return strings.ReplaceAll(name, root+"/internal/savepoint.", root+".")
 }
+
+// Since Go 1.27, json.RawMessage is an alias, so reflection gives it another name. A name is stored as
+// the running version of Go spells it, because that is what release 0.7.0 expects after a rollback.
+// Both spellings are read.
+const (
+	rawMessageInGo126 = "encoding/json.RawMessage"
+	rawMessageInGo127 = "encoding/json/jsontext.Value"
+)
+
+// AsInGo126 spells the type arguments in text as Go 1.26 does.
+func AsInGo126(text string) string {
+	return strings.ReplaceAll(text, rawMessageInGo127, rawMessageInGo126)
+}
+
+// AsInGo127 spells the type arguments in text as Go 1.27 does.
+func AsInGo127(text string) string {
+	return strings.ReplaceAll(text, rawMessageInGo126, rawMessageInGo127)
+}

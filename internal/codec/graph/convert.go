@@ -77,6 +77,7 @@ func (c *Codec) addConverted(conversions []Conversion) {
 		}
 		for _, t := range types {
 			c.addConcrete(codec.StoredName(t), t, false)
+			c.addSpellings(t)
 		}
 	}
 }

@@ -325,7 +325,7 @@ func (c *comparison) compareWritten(index int, p *plan, where string) {
 		c.compare(old.Elem, p.elem, where)
 	case kind == "pointer" && p.elem.op < opSlice:
 		c.compare(index, p.elem, where)
-	case old.Kind == "opaque" && kind == "opaque" && old.Name == codec.StoredName(p.typ):
+	case old.Kind == "opaque" && kind == "opaque" && sameName(old.Name, p.typ):
 		for _, f := range codec.MessagesOf(p.typ).Lost(old.Messages) {
 			if !c.listed[f.Path] {
 				c.losses = append(c.losses, Loss{f.Path, f.Problem(), Fatal})
