@@ -17,10 +17,10 @@ import (
 // kindSpec describes k without its type parameter.
 func kindSpec[S any](k *Kind[S]) *core.KindSpec {
 	return &core.KindSpec{
-		Given:   reflect.ValueOf(k).Elem(),
-		State:   reflect.TypeFor[S](),
-		Funcs:   kindFuncs(k),
-		Patched: bridge.PatchedOf(k.Events[record.Changed]),
+		Given:     reflect.ValueOf(k).Elem(),
+		StateType: reflect.TypeFor[S](),
+		Funcs:     kindFuncs(k),
+		Patched:   bridge.PatchedOf(k.Events[record.Changed]),
 
 		Name:          k.Name,
 		Version:       k.Version,

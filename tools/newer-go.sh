@@ -12,12 +12,12 @@ export GOTOOLCHAIN=$1
 shift
 
 # These parse JSON, and explain its errors or store its output.
-json=(./archive ./cli/internal/... ./internal/display ./internal/service/kindnote ./internal/storage/notes ./internal/text/settings)
+json=(./archive ./cli/internal/... ./internal/display ./internal/service/kindnote ./internal/storage/notes ./internal/text/... ./invariant)
 # These depend on the layout of values in memory, or on the names in a stack trace.
 runtime=(./internal/codec/... ./internal/run/... ./internal/service/unsaved)
 # In these large packages, only some tests concern either.
-large=(./cli ./inspect ./invariant)
-selection='JSON|Import_(EndsAt|Bad)|Mapping|Action|Picture|Rules'
+large=(./cli ./inspect ./tests/boundary)
+selection='JSON|Import_EndsAt|Mapping|Action|Nested'
 
 run() {
 	"$go" test -timeout "${TIMEOUT:-20m}" -json "$@" | bin/testlog

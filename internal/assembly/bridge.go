@@ -261,7 +261,7 @@ func (b Bridge) EvictAll() { b.DB.Cache.EvictAll() }
 func (b Bridge) AwaitBackupAtClose() { b.DB.Backup.BePatient() }
 
 func (b Bridge) ScrubOnce() {
-	store, _ := verification.Scrubbed(b.DB)
+	store, _ := verification.ScrubStore(b.DB)
 	store.Rest = func(_ context.Context, d time.Duration) error {
 		if d == store.Every {
 			return context.Canceled

@@ -20,7 +20,7 @@ func warnIgnoredOptions(ctx context.Context, db *core.DB, o *config.Options) {
 	if o == nil || o.Engine == nil || o.ReadOnly || bridge.IsScratch(ctx) {
 		return
 	}
-	_, scrubs := verification.Scrubbed(db)
+	_, scrubs := verification.ScrubStore(db)
 	_, vacuums := contract.As[engine.Vacuumer](db.Engine)
 	_, backsUp := contract.As[engine.Backuper](db.Engine)
 	_, reportsCrashes := contract.As[engine.Reporter](db.Engine)

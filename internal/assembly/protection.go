@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/config"
-	"github.com/liap-tui/savepoint/internal/feature/rehearsal"
 	"github.com/liap-tui/savepoint/internal/remote/protection"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -40,7 +39,7 @@ func (b Bridge) Protection(ctx context.Context, next *protection.Inventory) (*pr
 	running := &protection.Running{
 		Setup:       protectionSetup(&db.Options, db.Path, db.Backup.HoldsArchive()),
 		ID:          db.OpenReport.Identity.ID,
-		Engine:      rehearsal.SealedEngine(db),
+		Engine:      db.SealedEngine(),
 		File:        db.FileEngine(),
 		Notes:       db.Notes,
 		Backup:      db.Backup,

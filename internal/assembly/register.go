@@ -45,7 +45,7 @@ func Register(db *core.DB, spec *core.KindSpec, newStore func(*core.Kind) any) (
 			return nil, &savepoint.KindError{Kind: k.Name, Problems: p}
 		}
 		db.UnquarantineKind(old)
-		db.RegisteredPatched(k, old)
+		db.TellKeepRegistered(k, old)
 		return db.Kinds.StoreOf(k.Name), nil
 	}
 	if err := db.PrepareAudit(k); err != nil {
@@ -62,7 +62,7 @@ func Register(db *core.DB, spec *core.KindSpec, newStore func(*core.Kind) any) (
 	if k.Erasable && db.Shredding != nil {
 		db.Shredding.MakeErasable(k.StoredName)
 	}
-	db.RegisteredPatched(k, k)
+	db.TellKeepRegistered(k, k)
 	addToCatalog(db, k)
 	addToTails(db, k)
 	adoptPrepared(db, k)

@@ -154,7 +154,7 @@ func startServices(db *core.DB) {
 		Run:     func(ctx context.Context) error { return registration.WarnUnregistered(ctx, db) },
 		Failure: "the kinds in the database cannot be listed, so the check for machines of unregistered kinds was skipped",
 	})
-	if store, ok := verification.Scrubbed(db); ok && db.Options.ScrubEvery > 0 {
+	if store, ok := verification.ScrubStore(db); ok && db.Options.ScrubEvery > 0 {
 		db.Tasks.Go("scrub the file", func(ctx context.Context) { db.Scrub.Run(ctx, store) })
 	}
 	if db.Options.VacuumAtOpen > 0 {

@@ -187,7 +187,7 @@ func (a *Ack) wait(ctx context.Context) (savepoint.Head, error) {
 	if !w.Resolved() {
 		write := token(w.kind.KeyOf(w.head.ID), w.head.Seq, w.digest)
 		cause := fmt.Errorf("the caller stopped waiting: %w", context.Cause(ctx))
-		return savepoint.Head{}, savepoint.InDoubt(write, cause, true, a)
+		return savepoint.Head{}, savepoint.NewInDoubtError(write, cause, true, a)
 	}
 	return a.result()
 }

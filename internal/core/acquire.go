@@ -99,14 +99,14 @@ func (db *DB) acquireLive(a Address, now time.Time) *Machine {
 			a.last.Store(m)
 		}
 	}
-	if !m.tryAcquire() {
+	if !m.tryLock() {
 		return nil
 	}
 	used := db.Cache.at(now)
 	loaded := !m.gone && m.Live != nil && !m.failed.Load()
 	trusted := loaded && m.epoch == a.Kind.mutations.epoch.Load()
 	if !trusted || db.Cache.outlived(m, used) {
-		m.Release()
+		m.Unlock()
 		return nil
 	}
 	m.use(used)
@@ -201,7 +201,7 @@ const ownershipCheckInterval = 5 * time.Millisecond
 func (db *DB) lockMachine(ctx context.Context, a Address, who *callback.Waiter) (*Machine, error) {
 	for {
 		m := db.Cache.get(a.Kind, a.ID)
-		if err := m.Acquire(ctx, who); err != nil {
+		if err := m.Lock(ctx, who); err != nil {
 			return nil, err
 		}
 		if !m.gone {
@@ -210,7 +210,7 @@ func (db *DB) lockMachine(ctx context.Context, a Address, who *callback.Waiter) 
 			}
 			return m, nil
 		}
-		m.Release() // It was evicted while we waited for the lock.
+		m.Unlock() // It was evicted while we waited for the lock.
 	}
 }
 
@@ -379,7 +379,7 @@ func (db *DB) Release(m *Machine) {
 	foundEnded := m.foundEnded
 	m.justEnded = false
 	m.foundEnded = false
-	m.Release()
+	m.Unlock()
 	switch {
 	case drop:
 		db.Cache.remove(m)
@@ -393,7 +393,7 @@ func (db *DB) Release(m *Machine) {
 
 // DropUnused removes a machine from memory if it is neither loaded nor in use.
 func (db *DB) DropUnused(ctx context.Context, m *Machine) error {
-	if err := m.Acquire(ctx, callback.Library); err != nil {
+	if err := m.Lock(ctx, callback.Library); err != nil {
 		return err
 	}
 	db.Release(m)

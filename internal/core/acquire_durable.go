@@ -24,7 +24,7 @@ func (db *DB) AwaitDurable(ctx context.Context, k *Kind, id string) (*Machine, e
 			return NewMachine(k, id), nil
 		}
 		start := db.Timeout.Now()
-		if err := m.Acquire(ctx, callback.Call); err != nil {
+		if err := m.Lock(ctx, callback.Call); err != nil {
 			return nil, err
 		}
 		err := db.Timeout.since(start)
@@ -36,7 +36,7 @@ func (db *DB) AwaitDurable(ctx context.Context, k *Kind, id string) (*Machine, e
 			err = db.compareHead(ctx, m)
 		}
 		if err != nil {
-			m.Release()
+			m.Unlock()
 			return nil, err
 		}
 		err = db.releaseWhenDurable(ctx, m)

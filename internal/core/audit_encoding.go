@@ -210,7 +210,7 @@ func (d *Draft) auditResult() error {
 	}
 	if m.Exists() {
 		before, replayErr := m.Replayed()
-		if replayErr != nil || k.Undecodable(k.Value(before.State)) != nil {
+		if replayErr != nil || k.CheckDecodable(k.Value(before.State)) != nil {
 			return nil
 		}
 	}
@@ -240,8 +240,8 @@ func (k *Kind) roundTrips(value any) (intact bool) {
 	return !k.SelfCoded() || len(k.audit.state.Audit(value, codec.Methods)) == 0
 }
 
-// Undecodable returns the reason why a state, a *S, cannot be decoded, or nil.
-func (k *Kind) Undecodable(value any) (err error) {
+// CheckDecodable returns the reason why a state, a *S, cannot be decoded, or nil.
+func (k *Kind) CheckDecodable(value any) (err error) {
 	if !k.SelfCoded() {
 		return nil
 	}

@@ -35,7 +35,7 @@ const maxOutcomeBytes = 64 << 20
 // cannot be stored, the event is stored without it. before is the result of stateBefore.
 func (d *Draft) storeOutcome(before []byte) {
 	k := d.Machine.Kind
-	if k.Undecodable(d.Value()) != nil {
+	if k.CheckDecodable(d.Value()) != nil {
 		return
 	}
 	d.Machine.CheckSkipped() // Later replays start from the encoding.
@@ -137,7 +137,7 @@ func (m *Machine) rescue() {
 		return
 	}
 	m.rescued = known
-	if !m.written || m.Seq == m.Head.Snapshot || k.Undecodable(k.Value(m.Live)) != nil {
+	if !m.written || m.Seq == m.Head.Snapshot || k.CheckDecodable(k.Value(m.Live)) != nil {
 		return
 	}
 	if enc := k.EncodeOrNil(m.Live); enc != nil {

@@ -401,10 +401,10 @@ func (s *eventSharing) probeOther(k *Kind, id string, end uintptr) bool {
 	if m == nil {
 		return true
 	}
-	if !m.tryAcquire() {
+	if !m.tryLock() {
 		return true
 	}
-	defer m.Release()
+	defer m.Unlock()
 	if m.Live == nil {
 		return true
 	}

@@ -331,11 +331,11 @@ func (c *Cache) EvictUnwritten(k *Kind, ids []string) {
 		if m == nil {
 			continue
 		}
-		if m.tryAcquire() {
+		if m.tryLock() {
 			if !m.written && m.slot.level != nil {
 				c.evictLocked(m)
 			}
-			m.Release()
+			m.Unlock()
 		}
 	}
 }
@@ -361,10 +361,10 @@ func (c *Cache) shrink(l *level, remove func(*Machine) bool, done func() bool) {
 
 // evict removes a machine if it is not in use and all its writes are durable. c.mu is held.
 func (c *Cache) evict(m *Machine) bool {
-	if !m.tryAcquire() {
+	if !m.tryLock() {
 		return false
 	}
-	defer m.Release()
+	defer m.Unlock()
 	return c.evictLocked(m)
 }
 
@@ -387,10 +387,10 @@ func (c *Cache) evictLocked(m *Machine) bool {
 
 // demote drops the decoded state of a machine that is not in use. c.mu is held.
 func (c *Cache) demote(m *Machine) bool {
-	if !m.tryAcquire() {
+	if !m.tryLock() {
 		return false
 	}
-	defer m.Release()
+	defer m.Unlock()
 	if m.failed.Load() || m.encoded.state == nil {
 		return false
 	}

@@ -111,20 +111,20 @@ func (c *Cache) sweepEnded() {
 // Bounding their memory matters more than its snapshot at Close. If m is busy, displaceEnded does
 // nothing and returns false. c.mu is held.
 func (c *Cache) displaceEnded(m *Machine) bool {
-	if !m.tryAcquire() {
+	if !m.tryLock() {
 		return false
 	}
-	defer m.Release()
+	defer m.Unlock()
 	return c.removeEnded(m)
 }
 
 // expireEnded removes a machine that has outlived endedTTL from c.ended, and evicts it unless it
 // has a reason to stay. If m is busy, it does nothing. c.mu is held.
 func (c *Cache) expireEnded(m *Machine) {
-	if !m.tryAcquire() {
+	if !m.tryLock() {
 		return
 	}
-	defer m.Release()
+	defer m.Unlock()
 	needsClose := m.Kind.Tails == nil && m.Exists() && m.snapshotAtClose()
 	if needsClose { // Close would not find it again.
 		c.ended.remove(m)

@@ -14,10 +14,10 @@ import (
 // have writes that are not durable, or lack their closing snapshot or digest.
 func (db *DB) MachinesWithWork() []*Machine {
 	return slices.DeleteFunc(db.Cache.Machines(), func(m *Machine) bool {
-		if !m.tryAcquire() {
+		if !m.tryLock() {
 			return false
 		}
-		defer m.Release()
+		defer m.Unlock()
 		return m.idle() && m.durable.Load() == m.Seq && !m.dueAtClose()
 	})
 }
@@ -36,7 +36,7 @@ func (m *Machine) dueAtClose() bool {
 // snapshotAtClose reports whether Close has to store a snapshot of the machine.
 func (m *Machine) snapshotAtClose() bool {
 	k := m.Kind
-	wanted := savepoint.ByPolicy(k.Strategy) && k.policy.OnClose == savepoint.On
+	wanted := savepoint.SnapshotsByPolicy(k.Strategy) && k.policy.OnClose == savepoint.On
 	hasNewRecords := m.written && m.Seq > m.Head.Snapshot
 	// An import writes records of other versions too.
 	return wanted && hasNewRecords && k.CanSnapshot(&m.Head)
@@ -55,13 +55,13 @@ func (m *Machine) SumAtClose() bool {
 // fn runs with the machine's lock held.
 func (db *DB) EachDueAtClose(fn func(m *Machine, unsaved bool, size int)) {
 	for _, m := range db.Cache.Machines() {
-		if !m.tryAcquire() {
+		if !m.tryLock() {
 			continue
 		}
 		if unsaved := m.unsaved != nil; unsaved || m.dueAtClose() {
 			fn(m, unsaved, len(m.encoded.state))
 		}
-		m.Release()
+		m.Unlock()
 	}
 }
 
@@ -70,11 +70,11 @@ func (db *DB) EachDueAtClose(fn func(m *Machine, unsaved bool, size int)) {
 // process has only read is left to package tails: this process may be an older or faulty release.
 func (db *DB) StoreAtClose(ctx context.Context, machines []*Machine) error {
 	return db.WriteAll(ctx, machines, true, func(m *Machine) (*Ack, error) {
-		if !m.tryAcquire() { // the machine is in use
+		if !m.tryLock() { // the machine is in use
 			return nil, nil
 		}
 		due := m.dueAtClose()
-		m.Release()
+		m.Unlock()
 		if !due {
 			return nil, nil
 		}

@@ -298,7 +298,7 @@ func (c *committer) fail(s *step, err error, doubt bool) {
 	}
 	if doubt && len(s.writes) > 0 {
 		write := token(s.writes[0].Machine, s.writes[0].Seq, s.ack.digest)
-		err = savepoint.InDoubt(write, err, c.stopped.Load() == nil, nil)
+		err = savepoint.NewInDoubtError(write, err, c.stopped.Load() == nil, nil)
 	}
 	var conflict *engine.Conflict
 	var raced bool // The step lost to another process, or follows one that did.

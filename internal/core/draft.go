@@ -256,7 +256,7 @@ func (d *Draft) Replace(reason string, enc []byte) error {
 // checkLegal returns a *RefusedError if Kind.Legal does not allow the transition between the phases
 // from and to.
 func (d *Draft) checkLegal(event, from, to string) error {
-	if d.Machine.Kind.Allowed(from, to) {
+	if d.Machine.Kind.AllowsTransition(from, to) {
 		return nil
 	}
 	illegal := fmt.Errorf("%w: %q changes the phase from %q to %q, which Legal does not list",

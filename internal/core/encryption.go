@@ -7,6 +7,7 @@ import (
 	"io/fs"
 
 	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/keystore"
 )
@@ -101,10 +102,21 @@ func (db *DB) OpenSegment(ctx context.Context, s *archive.Segment) (err error) {
 	return nil
 }
 
-// KeyMissing reports whether err means that the key store has no key for a machine.
-func KeyMissing(err error) bool {
+// IsKeyMissing reports whether err means that the key store has no key for a machine.
+func IsKeyMissing(err error) bool {
 	return errors.Is(err, keystore.ErrNoKey) && errors.Is(err, fs.ErrNotExist)
 }
 
-// KeyStoreFailed reports whether err means that a key that may exist could not be read.
-func KeyStoreFailed(err error) bool { return errors.Is(err, keystore.ErrNoKey) && !KeyMissing(err) }
+// IsKeyStoreFailure reports whether err means that a key that may exist could not be read.
+func IsKeyStoreFailure(err error) bool {
+	return errors.Is(err, keystore.ErrNoKey) && !IsKeyMissing(err)
+}
+
+// SealedEngine returns the engine below the layer that encrypts erasable machines. Reading from it
+// returns those machines still encrypted.
+func (db *DB) SealedEngine() engine.Engine {
+	if db.Shredding != nil {
+		return db.Shredding.Inner()
+	}
+	return db.Engine
+}

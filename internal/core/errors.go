@@ -20,14 +20,14 @@ func (f ProgramFault) Unwrap() error { return f.error }
 func isProgramFault(err error) bool {
 	var f ProgramFault
 	var p *savepoint.PanicError
-	_, shape := savepoint.ShapeError(err)
+	_, shape := savepoint.ShapeErrorPath(err)
 	return shape || errors.As(err, &f) || errors.As(err, &p)
 }
 
 // IsProgramError reports whether err means that the stored data is intact, but this application
 // cannot read it.
 func IsProgramError(err error) bool {
-	return UnknownVersion(err) || errors.Is(err, savepoint.ErrProgram)
+	return IsUnknownVersion(err) || errors.Is(err, savepoint.ErrProgram)
 }
 
 // WrapEngineError converts an engine error about a machine to the library's error type. It returns
@@ -53,14 +53,14 @@ func NotFoundError(m *Machine) error {
 	return fmt.Errorf("%w: %s %q", savepoint.ErrNotFound, m.Kind.Name, m.ID)
 }
 
-// UnknownVersion reports whether err means that this build does not know the version of the stored
+// IsUnknownVersion reports whether err means that this build does not know the version of the stored
 // data.
-func UnknownVersion(err error) bool {
+func IsUnknownVersion(err error) bool {
 	return errors.Is(err, savepoint.ErrNewer) || errors.Is(err, savepoint.ErrNoMigration)
 }
 
-// DamagedHead reports whether err says that a machine's head is corrupt.
-func DamagedHead(err error) bool {
+// IsDamagedHead reports whether err says that a machine's head is corrupt.
+func IsDamagedHead(err error) bool {
 	var c *savepoint.CorruptError
 	return errors.As(err, &c) && c.Part == "head"
 }

@@ -40,7 +40,7 @@ func (db *DB) FlushMachines(ctx context.Context, machines []*Machine) error {
 // goFlush queues the unsaved writes of m, if it has any. It returns the Ack that a flush must wait
 // for, or nil if there is none.
 func (db *DB) goFlush(ctx context.Context, m *Machine) (*Ack, error) {
-	if err := m.Acquire(ctx, callback.Library); err != nil {
+	if err := m.Lock(ctx, callback.Library); err != nil {
 		return nil, err
 	}
 	ack := m.awaited()
@@ -49,7 +49,7 @@ func (db *DB) goFlush(ctx context.Context, m *Machine) (*Ack, error) {
 	if ack.Resolved() {
 		flushed = ack.err == nil || db.failureReported(m, ack)
 	}
-	m.Release()
+	m.Unlock()
 	switch {
 	case unsaved:
 		return db.goSave(ctx, m.Kind, m.ID), nil
@@ -142,14 +142,14 @@ func (db *DB) saveAtInterval(m *Machine) {
 	}
 	db.Log.Warn("an interval snapshot failed: the machine's latest writes are only in memory, and are lost if the process ends before a retry succeeds",
 		"kind", m.Kind.Name, "id", m.ID, "error", err)
-	if err := m.Acquire(ctx, callback.Library); err != nil {
+	if err := m.Lock(ctx, callback.Library); err != nil {
 		return
 	}
 	if m.unsaved != nil {
 		m.unsaved.saver = nil
 		db.saveLater(m)
 	}
-	m.Release()
+	m.Unlock()
 }
 
 // save stores the unsaved writes of a machine and waits until they are durable. If last is not nil,
@@ -182,14 +182,14 @@ func (db *DB) abandon(ctx context.Context, k *Kind, id string, why error) {
 	if m == nil {
 		return
 	}
-	if err := m.Acquire(ctx, callback.Library); err != nil {
+	if err := m.Lock(ctx, callback.Library); err != nil {
 		return
 	}
 	hadUnsaved := db.failUnsaved(m, why)
 	if hadUnsaved {
 		m.failed.Store(true)
 	}
-	m.Release()
+	m.Unlock()
 }
 
 // failUnsaved resolves the acks of a locked machine's unsaved writes with why,

@@ -163,9 +163,9 @@ const UnknownGraph = "?"
 // Tolerant reports whether the doubts about a kind of package keep are only warnings.
 func (k *Kind) Tolerant() bool { return k.Patched.Repairs || !k.IsNew }
 
-// RegisteredPatched tells package keep that its kind u has been accepted, and reports the warnings
+// TellKeepRegistered tells package keep that its kind u has been accepted, and reports the warnings
 // about it. first is u, or the earlier registration of the same kind.
-func (db *DB) RegisteredPatched(u, first *Kind) {
+func (db *DB) TellKeepRegistered(u, first *Kind) {
 	if u.Patched == nil || u.Patched.Untyped || first.Patched == nil {
 		return
 	}

@@ -142,9 +142,9 @@ func (d *Draft) OnlyMaintainedSince(ctx context.Context, then bridge.Stamp) (boo
 	return digest == now.Digest, WrapEngineError(m.Kind, m.ID, err)
 }
 
-// ChangedOutsideKeep tells package keep that something other than its own writes may have changed a
+// TellKeepChanged tells package keep that something other than its own writes may have changed a
 // locked machine. repair means that it was not maintenance or a deletion.
-func (k *Kind) ChangedOutsideKeep(id string, repair bool) {
+func (k *Kind) TellKeepChanged(id string, repair bool) {
 	if k.Patched != nil && k.Patched.Changed != nil {
 		k.Patched.Changed(id)
 		if repair {

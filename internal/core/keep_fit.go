@@ -102,15 +102,15 @@ func (d *Draft) ChangeIfFits(change func() error) error {
 	for _, m := range misfits {
 		if !known[m] {
 			return fmt.Errorf("the result does not fit the game's type: %s: correct the record%s",
-				m.Problem, k.IfTypesDiffer(m))
+				m.Problem, k.MisfitAdvice(m))
 		}
 	}
 	return nil
 }
 
-// IfTypesDiffer returns the end of the advice on a misfit that the application's types may allow,
+// MisfitAdvice returns the end of the advice on a misfit that the application's types may allow,
 // or "" for any other misfit.
-func (k *Kind) IfTypesDiffer(m graph.Misfit) string {
+func (k *Kind) MisfitAdvice(m graph.Misfit) string {
 	if m.Certain || !k.Untyped() {
 		return ""
 	}

@@ -123,5 +123,5 @@ func (k *Kind) Cached(id string) *Machine { return k.machines.find(id) }
 // ReplaysApply reports whether loading a machine may run the application's Apply methods.
 func (k *Kind) ReplaysApply() bool { return k.Patched == nil && savepoint.KeepsEvents(k.Strategy) }
 
-// InOrder returns the keys of counts, which are packed versions of a kind, oldest first.
-func InOrder(counts map[uint64]int64) []uint64 { return slices.Sorted(maps.Keys(counts)) }
+// SortedVersions returns the keys of counts, which are packed versions of a kind, oldest first.
+func SortedVersions(counts map[uint64]int64) []uint64 { return slices.Sorted(maps.Keys(counts)) }

@@ -17,10 +17,10 @@ import (
 // A KindSpec is the declaration from which [NewKind] creates a kind: a Kind of the root package,
 // without its type parameter.
 type KindSpec struct {
-	Given   reflect.Value // the public Kind itself
-	State   reflect.Type  // S
-	Funcs   KindFuncs
-	Patched *bridge.Patched // nil unless the kind belongs to package keep
+	Given     reflect.Value // the public Kind itself
+	StateType reflect.Type  // S
+	Funcs     KindFuncs
+	Patched   *bridge.Patched // nil unless the kind belongs to package keep
 
 	// The fields of the public Kind with the same names.
 	Name          string
@@ -54,7 +54,7 @@ func NewKind(spec *KindSpec) (k *Kind, problems []string) {
 		Erasable:      spec.Erasable,
 		Final:         setOf(spec.Final),
 		FinalAsStored: spec.FinalAsStored,
-		StateType:     spec.State,
+		StateType:     spec.StateType,
 		KindFuncs:     spec.Funcs,
 		Patched:       spec.Patched,
 	}

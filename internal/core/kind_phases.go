@@ -43,8 +43,8 @@ func (k *Kind) firstPhase() (phase string, err error) {
 	return phase, err
 }
 
-// Allowed reports whether Legal allows a phase transition.
-func (k *Kind) Allowed(from, to string) bool {
+// AllowsTransition reports whether Legal allows a phase transition.
+func (k *Kind) AllowsTransition(from, to string) bool {
 	return from == to || k.Legal == nil || k.Legal[from][to] || k.leavesNewerPhase(from, to)
 }
 
@@ -92,9 +92,9 @@ func (k *Kind) checkUpcastPhase(value any) error {
 	return fmt.Errorf("the migrated state is in phase %q, which Legal does not list, so the machine could never leave that phase: list the phase, or rename it in the state migration", phase)
 }
 
-// RenamePhase recomputes the phase in h if the state was upcast, because migrations may rename
+// RecomputePhase recomputes the phase in h if the state was upcast, because migrations may rename
 // phases.
-func (db *DB) RenamePhase(k *Kind, h *savepoint.Head, st *any) {
+func (db *DB) RecomputePhase(k *Kind, h *savepoint.Head, st *any) {
 	if !h.Upcast {
 		return
 	}

@@ -56,13 +56,13 @@ type RebuiltState struct {
 	damaged []uint64 // the snapshots that the next write to the machine repairs
 }
 
-// Version returns the version of the log that the state was rebuilt from. It is zero if the head
+// LogVersion returns the version of the log that the state was rebuilt from. It is zero if the head
 // could not be read.
-func (r *RebuiltState) Version() LogVersion {
+func (r *RebuiltState) LogVersion() LogVersion {
 	if r.Stored.Err != nil || !record.IsHeadToken(r.Stored.Token, r.Latest.Digest) {
 		return LogVersion{}
 	}
-	return VersionOf(&r.Stored, &r.Latest)
+	return LogVersionOf(&r.Stored, &r.Latest)
 }
 
 // ExternalSource returns the name of the external source that the state was rebuilt from, or "" if
@@ -205,7 +205,7 @@ func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResul
 		}
 		if first == nil {
 			first = err
-			res.start = a.out.Version()
+			res.start = a.out.LogVersion()
 		}
 		if a.out.From == 0 { // there is no older snapshot
 			break
@@ -224,7 +224,7 @@ func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResul
 	if IsOutage(err) {
 		return res, err
 	}
-	if ctx.Err() == nil && savepoint.KeepsEvents(t.kind.Strategy) && !DamagedHead(first) {
+	if ctx.Err() == nil && savepoint.KeepsEvents(t.kind.Strategy) && !IsDamagedHead(first) {
 		state, err := a.fromNew(ctx)
 		if err == nil {
 			return res.withState(state), nil

@@ -201,7 +201,7 @@ func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToFullState bool) (stopR
 	a.out.enc = append([]byte(nil), a.snap.State...)
 	a.snap.State = nil
 	a.out.Seq = e.Seq
-	a.out.Head = HeadOf(&a.snap)
+	a.out.Head = HeadAtSnapshot(&a.snap)
 	a.out.newer = a.snap.Newer
 	a.out.shape = a.snap.Shape
 	a.out.TailEnd = record.StateTailEnd(a.out.enc)
@@ -220,8 +220,8 @@ func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToFullState bool) (stopR
 	return stopEnd, nil
 }
 
-// HeadOf returns the head that a machine had at a snapshot.
-func HeadOf(s *record.Snapshot) record.Head {
+// HeadAtSnapshot returns the head that a machine had at a snapshot.
+func HeadAtSnapshot(s *record.Snapshot) record.Head {
 	h := record.Head{
 		Deleted:      s.Deleted,
 		Version:      s.Version,
@@ -368,7 +368,7 @@ func (a *attempt) shortenTail() error {
 	if a.out.unwalked {
 		normalized = a.kind.checkDeclaration(a.id, nil, value)
 	}
-	if !normalized || a.kind.Undecodable(value) != nil {
+	if !normalized || a.kind.CheckDecodable(value) != nil {
 		return nil
 	}
 	enc, err := a.kind.Encode(value)
@@ -421,7 +421,7 @@ func (a *attempt) deletedByNewer(failed error) bool {
 	if !h.Deleted || a.lastSeq() != a.stored.Seq {
 		return false
 	}
-	_, err := a.kind.Path(savepoint.UnpackVersion(h.Version))
+	_, err := a.kind.MigrationPath(savepoint.UnpackVersion(h.Version))
 	if newerVersion := errors.Is(err, savepoint.ErrNewer); newerVersion {
 		return true
 	}
@@ -452,7 +452,7 @@ func (a *attempt) deletedState(ctx context.Context) (*RebuiltState, error) {
 // applying the records. It replaces those that an incomplete replay has collected.
 func (a *attempt) readKeys(ctx context.Context) error {
 	out := a.out
-	out.Head = HeadOf(&a.snap)
+	out.Head = HeadAtSnapshot(&a.snap)
 	out.Keys = nil
 	for _, key := range a.snap.Keys {
 		out.Keys = append(out.Keys, KnownKey{Key: key})
@@ -514,7 +514,7 @@ func (a *attempt) replayRest(ctx context.Context, log StoredLog, o attemptOption
 	if err != nil {
 		return err
 	}
-	seen := a.out.Version()
+	seen := a.out.LogVersion()
 	if seen.Number == 0 { // A corrupt head has no version.
 		return got.err
 	}

@@ -29,7 +29,7 @@ func (p preparedState) size(k *Kind) int64 {
 // canStartLoad reports whether a load may start at p. now holds the machine's stored head.
 func (p preparedState) canStartLoad(k *Kind, now *RebuiltState) bool {
 	h := &now.Latest
-	rewritten := p.Version().Rewrites != now.Version().Rewrites
+	rewritten := p.LogVersion().Rewrites != now.LogVersion().Rewrites
 	otherMachine := p.Latest.Created != h.Created || p.Seq > now.Stored.Seq // with the same ID
 	hasLaterRecords := p.Seq < now.Stored.Seq
 	otherVersion := h.Version != k.PackedVersion || p.Head.Version != k.PackedVersion

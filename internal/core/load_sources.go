@@ -32,7 +32,7 @@ type Source interface {
 func (db *DB) fromSources(
 	ctx context.Context, t rebuildTarget, res *rebuildResult, err error,
 ) (*RebuiltState, error) {
-	sourceMayHelp := len(db.Sources) > 0 && IsDamaged(err) && !DamagedHead(err)
+	sourceMayHelp := len(db.Sources) > 0 && IsDamaged(err) && !IsDamagedHead(err)
 	if !sourceMayHelp || ctx.Err() != nil {
 		return nil, err
 	}

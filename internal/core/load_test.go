@@ -63,9 +63,9 @@ type earn struct{ Coins int }
 // purseKind returns a kind with only the functions that a replay needs.
 func purseKind(t *testing.T) *Kind {
 	kind, problems := NewKind(&KindSpec{
-		Name:  "purse",
-		Given: reflect.ValueOf(struct{ Events map[string]any }{map[string]any{"earn": earn{}}}),
-		State: reflect.TypeFor[purse](),
+		Name:      "purse",
+		Given:     reflect.ValueOf(struct{ Events map[string]any }{map[string]any{"earn": earn{}}}),
+		StateType: reflect.TypeFor[purse](),
 		Funcs: KindFuncs{
 			NewState: func() any { return new(purse) },
 			ValueOf:  func(st any) any { return st },

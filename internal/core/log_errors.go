@@ -20,7 +20,7 @@ func Corrupt(k *Kind, id, part string, seq uint64, why error) error {
 		return why
 	}
 	if isProgramFault(why) {
-		path, _ := savepoint.ShapeError(why)
+		path, _ := savepoint.ShapeErrorPath(why)
 		return &savepoint.ProgramError{Kind: k.Name, ID: id, Part: part, Seq: seq, Path: path, Why: why}
 	}
 	return &savepoint.CorruptError{Kind: k.Name, ID: id, Part: part, Seq: seq, Why: why}
@@ -50,6 +50,6 @@ func IsUnreadable(err error) bool {
 // IsOutage reports whether err means that the engine or the key store did not respond. That says
 // nothing about the machine that was being read.
 func IsOutage(err error) bool {
-	noResponse := errors.Is(err, savepoint.ErrUnavailable) || KeyStoreFailed(err)
+	noResponse := errors.Is(err, savepoint.ErrUnavailable) || IsKeyStoreFailure(err)
 	return noResponse && !IsRebuildable(err)
 }

@@ -143,7 +143,7 @@ func (p *LogPages) page(ctx context.Context) (out []LogEntry, more bool, err err
 	case head.Number != p.Version.Number:
 		return nil, false, ErrPurged
 	case h.Parse(head.Bytes, p.Key) == nil:
-		p.Version = VersionOf(&head, &h)
+		p.Version = LogVersionOf(&head, &h)
 		out = p.dropCompacted(h.Base, out)
 	}
 	if err == nil && !more && !p.full() {
@@ -174,7 +174,7 @@ func (p *LogPages) begin(ctx context.Context) error {
 			savepoint.ErrUnsupported, p.Kind.Strategy)
 	}
 	p.boundsSet = true
-	p.Version = VersionOf(&head, &p.ParsedHead)
+	p.Version = LogVersionOf(&head, &p.ParsedHead)
 	p.Top = p.want.To
 	if p.Top == 0 {
 		p.Top = engine.All

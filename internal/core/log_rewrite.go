@@ -103,7 +103,7 @@ func (db *DB) acquireIfSaved(ctx context.Context, k *Kind, id string) (*Machine,
 		return nil, err
 	}
 	if m.unsaved != nil && !m.failed.Load() {
-		m.Release()
+		m.Unlock()
 		return nil, nil
 	}
 	err = m.AwaitQueued(ctx)

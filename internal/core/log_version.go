@@ -22,8 +22,8 @@ type LogVersion struct {
 	Rewrites uint32 // see record.HeadToken
 }
 
-// VersionOf returns the version of a log, given its head as stored and as parsed.
-func VersionOf(head *engine.Head, h *record.Head) LogVersion {
+// LogVersionOf returns the version of a log, given its head as stored and as parsed.
+func LogVersionOf(head *engine.Head, h *record.Head) LogVersion {
 	var t record.HeadToken
 	t.Set(head.Token, h.Digest)
 	return LogVersion{head.Number, t.Rewrites()}
@@ -31,7 +31,7 @@ func VersionOf(head *engine.Head, h *record.Head) LogVersion {
 
 // Check returns ErrRewritten unless the head belongs to version v of the log.
 func (v LogVersion) Check(head *engine.Head, h *record.Head) error {
-	if VersionOf(head, h) != v {
+	if LogVersionOf(head, h) != v {
 		return ErrRewritten
 	}
 	return nil

@@ -118,9 +118,9 @@ func NewMachine(k *Kind, id string) *Machine {
 	return &Machine{Kind: k, ID: key[len(key)-len(id):], Key: key}
 }
 
-// Acquire takes the lock, or returns an error as [callback.Lock.Acquire] does.
-func (m *Machine) Acquire(ctx context.Context, who *callback.Waiter) error {
-	if m.tryAcquire() {
+// Lock takes the lock, or returns an error as [callback.Lock.Acquire] does.
+func (m *Machine) Lock(ctx context.Context, who *callback.Waiter) error {
+	if m.tryLock() {
 		return nil
 	}
 	if err := m.lock.Acquire(ctx, m.Kind.callbacks, who); err != nil {
@@ -129,10 +129,10 @@ func (m *Machine) Acquire(ctx context.Context, who *callback.Waiter) error {
 	return nil
 }
 
-func (m *Machine) tryAcquire() bool { return m.lock.TryAcquire() }
+func (m *Machine) tryLock() bool { return m.lock.TryAcquire() }
 
-// Release releases only the lock. Unlike [DB.Release], it does not update the cache.
-func (m *Machine) Release() { m.lock.Release() }
+// Unlock releases only the lock. Unlike [DB.Release], it does not update the cache.
+func (m *Machine) Unlock() { m.lock.Release() }
 
 // use marks the machine as used at a time on the cache's clock.
 func (m *Machine) use(now int64) {
@@ -369,7 +369,7 @@ func (m *Machine) trim(db *DB) {
 // depend on what encoding changes, or if the encoding cannot be decoded, as is allowed in the
 // middle of a write.
 func (m *Machine) resumable() bool {
-	return m.CheckSkipped() && m.Kind.Undecodable(m.Kind.Value(m.Live)) == nil
+	return m.CheckSkipped() && m.Kind.CheckDecodable(m.Kind.Value(m.Live)) == nil
 }
 
 // longestTail returns how many bytes of records are worth keeping in memory after an encoded state.

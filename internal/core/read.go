@@ -65,7 +65,7 @@ func (db *DB) ReadDurable(
 	if err == nil {
 		err = use(head)
 	}
-	db.Metrics.Read(opLoad, start, err)
+	db.Metrics.CountRead(opLoad, start, err)
 	if err != nil {
 		return savepoint.Outwardf("load %s %.60q: %w", at.Kind.Name, at.ID, err)
 	}

@@ -43,12 +43,12 @@ type Replay struct {
 type OlderBranch struct {
 	// Converted is what Up makes of that record. It replaces the state if the older release has
 	// continued from there.
-	Converted any
-	Newer     uint64 // the version of the newer state
+	Converted    any
+	NewerVersion uint64 // the version of the newer state
 }
 
-// Replay returns a replay of a machine. Start gives it its first state.
-func (k *Kind) Replay(id string) Replay { return Replay{kind: k, id: id} }
+// NewReplay returns a replay of a machine. Start gives it its first state.
+func (k *Kind) NewReplay(id string) Replay { return Replay{kind: k, id: id} }
 
 // Begin starts the replay from enc, the encoded state after record seq.
 func (r *Replay) Begin(seq uint64, enc []byte) error {
@@ -91,7 +91,7 @@ func (r *Replay) preferNewer(seq uint64, n *record.Newer) error {
 	}
 	enc, st, err := r.Upcaster().Live(seq, n.Version, n.State)
 	rolledBack := savepoint.UnpackVersion(n.Version)
-	skipsThatVersion := UnknownVersion(err) || k.readsAs(rolledBack) != rolledBack
+	skipsThatVersion := IsUnknownVersion(err) || k.readsAs(rolledBack) != rolledBack
 	if skipsThatVersion {
 		return nil
 	}
@@ -101,14 +101,14 @@ func (r *Replay) preferNewer(seq uint64, n *record.Newer) error {
 	if n.Differs || k.HasValues(r.State, enc) {
 		r.Converted = r.State
 		r.State = st
-		r.Newer = n.Version
+		r.NewerVersion = n.Version
 	}
 	return nil
 }
 
 // ContinueAs makes r.State the state from which a release with the given version has continued.
 func (r *Replay) ContinueAs(version uint64) {
-	if r.Converted != nil && version < r.Newer {
+	if r.Converted != nil && version < r.NewerVersion {
 		r.State = r.Converted
 	}
 	r.Converted = nil

@@ -23,7 +23,7 @@ func (k *Kind) SameRules(version uint64) bool {
 	}
 	at := savepoint.UnpackVersion(version)
 	same := func(v savepoint.Version) bool { return v.Major == at.Major && v.Minor == at.Minor }
-	path, _ := k.Path(at) // A version without a path fails the last comparison.
+	path, _ := k.MigrationPath(at) // A version without a path fails the last comparison.
 	for _, h := range path {
 		if !same(h.From) {
 			return false

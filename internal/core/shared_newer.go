@@ -64,7 +64,7 @@ func (db *DB) hasNewerVersion(ctx context.Context, k *Kind, id string) (bool, er
 	}
 	// A rollback leaves deleted machines as they are.
 	counts, err := engine.Versions(ctx, db.Engine, k.Number, k.PackedVersion)
-	inUse := slices.ContainsFunc(InOrder(counts), func(v uint64) bool { return v > k.PackedVersion })
+	inUse := slices.ContainsFunc(SortedVersions(counts), func(v uint64) bool { return v > k.PackedVersion })
 	if inUse || err != nil {
 		return inUse, err
 	}
@@ -80,7 +80,7 @@ func (db *DB) hasNewerVersion(ctx context.Context, k *Kind, id string) (bool, er
 func (db *DB) hasNewerTypes(ctx context.Context, k *Kind) (bool, error) {
 	n, _, err := kindnote.Read(ctx, db.Engine, k.StoredName)
 	readable := func(version uint64) bool {
-		_, err := k.Path(savepoint.UnpackVersion(version))
+		_, err := k.MigrationPath(savepoint.UnpackVersion(version))
 		return err == nil
 	}
 	added := func(s kindnote.Shape) bool {

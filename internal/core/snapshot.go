@@ -78,7 +78,7 @@ func (d *Draft) Snapshot(reason string, tags []string) error {
 		d.StateSnapshot(d.Head.Version, d.snaps.asStored, reason, tags)
 		return nil
 	}
-	if k := d.Machine.Kind; savepoint.KeepsEvents(k.Strategy) && k.Undecodable(d.Value()) != nil {
+	if k := d.Machine.Kind; savepoint.KeepsEvents(k.Strategy) && k.CheckDecodable(d.Value()) != nil {
 		return nil
 	}
 	if err := d.EncodeState(); err != nil {
@@ -349,7 +349,7 @@ func (d *Draft) repairSnapshots(ctx context.Context) {
 	m.damaged = nil
 	for _, seq := range damaged {
 		r, _, _, err := d.DB.Rebuild(ctx, k, m.ID, seq, 0)
-		if err != nil || k.Upcasts(r.Head.Version) || k.Undecodable(k.Value(r.State)) != nil {
+		if err != nil || k.Upcasts(r.Head.Version) || k.CheckDecodable(k.Value(r.State)) != nil {
 			continue
 		}
 		enc, err := k.Encode(k.Value(r.State))

@@ -36,7 +36,7 @@ func (d *Draft) snapshotByHand(
 	if err := d.prepareSnapshot(ctx); err != nil {
 		return err
 	}
-	if err := k.Undecodable(d.Value()); err != nil {
+	if err := k.CheckDecodable(d.Value()); err != nil {
 		return fmt.Errorf("no snapshot was stored, because this state could not be loaded back from it: %w",
 			err)
 	}

@@ -18,7 +18,7 @@ func (d *Draft) snapshotDue() (reason string, due bool) {
 		return record.SnapshotRevision, true
 	case d.Machine.dependsOn != "":
 		return d.Machine.dependsOn, true
-	case !savepoint.ByPolicy(k.Strategy) || d.Seq == d.Machine.Seq:
+	case !savepoint.SnapshotsByPolicy(k.Strategy) || d.Seq == d.Machine.Seq:
 		return "", false
 	}
 	switch reason := d.eventsSnapshotReason(); {
@@ -58,7 +58,7 @@ func (d *Draft) addsMark() bool {
 // result does not depend on a later Apply.
 func (k *Kind) StoresResults() bool {
 	p := &k.policy
-	if !k.ReplaysApply() || !savepoint.ByPolicy(k.Strategy) {
+	if !k.ReplaysApply() || !savepoint.SnapshotsByPolicy(k.Strategy) {
 		return false
 	}
 	periodic := p.Events > 0 || p.Every > 0

@@ -145,10 +145,10 @@ func (db *DB) storeSumsTask(ctx context.Context) error {
 
 // lateSumOf returns the digest of an evicted machine's state.
 func (db *DB) lateSumOf(m *Machine) (l lateSum, err error) {
-	if err := m.Acquire(db.Background, callback.Library); err != nil {
+	if err := m.Lock(db.Background, callback.Library); err != nil {
 		return l, err
 	}
-	defer m.Release()
+	defer m.Unlock()
 	err = db.Callbacks.Run(func() error {
 		var err error
 		enc := m.encoded.state

@@ -137,10 +137,10 @@ func (db *DB) MachineStats(
 	if m == nil {
 		return st, false, nil
 	}
-	if err := m.Acquire(ctx, callback.Call); err != nil {
+	if err := m.Lock(ctx, callback.Call); err != nil {
 		return st, false, savepoint.Outward(err)
 	}
-	defer m.Release()
+	defer m.Unlock()
 	if m.gone || !m.Known {
 		return st, false, nil
 	}

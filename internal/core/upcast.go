@@ -33,7 +33,7 @@ func (u *Upcaster) Hops(from uint64) ([]*upcast.Hop, error) {
 		return nil, nil
 	}
 	if from != u.from || u.from == 0 {
-		path, err := u.Kind.Path(savepoint.UnpackVersion(from))
+		path, err := u.Kind.MigrationPath(savepoint.UnpackVersion(from))
 		if err != nil {
 			return nil, err
 		}
@@ -213,7 +213,7 @@ func (u *Upcaster) run(seq uint64, c course, b []byte, to string) ([]byte, error
 	if len(c.list) == 0 {
 		return b, nil
 	}
-	d, err := Document(b, c.from...)
+	d, err := DecodeDoc(b, c.from...)
 	for i, m := range c.list {
 		if err == nil {
 			d, err = c.convert(m, d)
@@ -224,7 +224,7 @@ func (u *Upcaster) run(seq uint64, c course, b []byte, to string) ([]byte, error
 			b, err = EncodeDoc(d, to)
 		default: // Re-encode, so that the next migration sees only the documented types.
 			if b, err = codec.Marshal(d); err == nil {
-				d, err = Document(b)
+				d, err = DecodeDoc(b)
 			}
 		}
 		if err != nil {
@@ -246,9 +246,9 @@ func (u *Upcaster) run(seq uint64, c course, b []byte, to string) ([]byte, error
 // such as a number or a slice. No struct field can have this name.
 const ValueField = ""
 
-// Document decodes b as a Doc. shapes lists the shapes that the value may have. They supply the
+// DecodeDoc decodes b as a Doc. shapes lists the shapes that the value may have. They supply the
 // field names if the value was encoded as a list without names.
-func Document(b []byte, shapes ...string) (savepoint.Doc, error) {
+func DecodeDoc(b []byte, shapes ...string) (savepoint.Doc, error) {
 	v, err := codec.Document(b)
 	if err != nil {
 		return nil, err
@@ -302,7 +302,7 @@ func (u *Upcaster) Check(it *machinelog.Entry) (err error) {
 	if _, named := errors.AsType[*savepoint.MigrationError](err); err == nil || named {
 		return err
 	}
-	if UnknownVersion(err) {
+	if IsUnknownVersion(err) {
 		return nil
 	}
 	return u.Failed(it.Seq, version, name, err)
@@ -354,9 +354,9 @@ func (k *Kind) readsAs(v savepoint.Version) savepoint.Version {
 	return v
 }
 
-// Path returns the hops from the given version to the kind's version. Any error matches ErrNewer or
+// MigrationPath returns the hops from the given version to the kind's version. Any error matches ErrNewer or
 // ErrNoMigration.
-func (k *Kind) Path(from savepoint.Version) ([]*upcast.Hop, error) {
+func (k *Kind) MigrationPath(from savepoint.Version) ([]*upcast.Hop, error) {
 	switch c := cmp.Compare(savepoint.PackVersion(from), k.PackedVersion); {
 	case c == 0:
 		return nil, nil
@@ -389,14 +389,14 @@ func (k *Kind) Upcasts(version uint64) bool {
 	if len(k.Migrations.Starts) == 0 && !k.Untyped() {
 		return false
 	}
-	path, err := k.Path(savepoint.UnpackVersion(version))
+	path, err := k.MigrationPath(savepoint.UnpackVersion(version))
 	return err == nil && len(path) > 0
 }
 
-// Takes reports whether the kind can handle an event stored by the given version: after migrations,
+// AcceptsEvent reports whether the kind can handle an event stored by the given version: after migrations,
 // the event is either listed in the kind or dropped.
-func (k *Kind) Takes(version uint64, event string) bool {
-	path, err := k.Path(savepoint.UnpackVersion(version))
+func (k *Kind) AcceptsEvent(version uint64, event string) bool {
+	path, err := k.MigrationPath(savepoint.UnpackVersion(version))
 	if err != nil {
 		// The machine was rolled back; the newer release can read its history.
 		return errors.Is(err, savepoint.ErrNewer)

@@ -42,7 +42,7 @@ func (db *DB) Update(
 	_, err := WaitForWrite(ctx, func() *Ack {
 		ack, err := db.updateAcross(ctx, given, fn, opts)
 		if err != nil {
-			db.Metrics.Refuse(opAcross, err)
+			db.Metrics.CountRefused(opAcross, err)
 			return RefusedAck(fmt.Errorf("update: %w", err))
 		}
 		return ack

@@ -41,8 +41,8 @@ func (b *Borrowed) Run(isNil bool, callback func() error) (err error) {
 
 func (b *Borrowed) end() { b.Draft = nil }
 
-// MachineID returns the machine's ID, even after the callback has returned.
-func (b *Borrowed) MachineID() string { return b.id }
+// ID returns the machine's ID, even after the callback has returned.
+func (b *Borrowed) ID() string { return b.id }
 
 // Head returns the machine's head, including the draft's records, or the zero Head once the
 // callback has returned.

@@ -36,7 +36,7 @@ func (db *DB) Write(
 ) *Ack {
 	ack, err := db.DraftAndQueue(ctx, at, op, opt, fn)
 	if err != nil {
-		db.Metrics.Refuse(op, err)
+		db.Metrics.CountRefused(op, err)
 		return RefusedAck(err)
 	}
 	return ack
@@ -549,7 +549,7 @@ func (d *Draft) publish(ack *Ack) {
 	if m.Kind.Patched != nil && !d.byKeep && addsRecords {
 		updateOrRecover := ack != nil && (ack.op == OpUpdate || ack.op == OpRecover)
 		repair := updateOrRecover && !d.Head.Deleted
-		m.Kind.ChangedOutsideKeep(m.ID, repair)
+		m.Kind.TellKeepChanged(m.ID, repair)
 	}
 	m.justEnded = m.justEnded || d.ends()
 	m.Seq = d.Seq

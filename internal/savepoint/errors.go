@@ -230,9 +230,9 @@ type InDoubtError struct {
 	ack  any  // the *core.Ack of the write, if the caller stopped waiting for it
 }
 
-// InDoubt returns an InDoubtError. open reports whether the database is still writable. ack is the
+// NewInDoubtError returns an InDoubtError. open reports whether the database is still writable. ack is the
 // *core.Ack of the write if its caller has stopped waiting for it, and otherwise nil.
-func InDoubt(token string, cause error, open bool, ack any) *InDoubtError {
+func NewInDoubtError(token string, cause error, open bool, ack any) *InDoubtError {
 	return &InDoubtError{Token: token, Cause: cause, open: open, ack: ack}
 }
 
@@ -298,15 +298,15 @@ func (e *ProgramError) Error() string {
 // Unwrap returns ErrProgram or ErrShape, and the reason.
 func (e *ProgramError) Unwrap() []error {
 	why := WithoutRefusal(e.Why)
-	if _, shape := ShapeError(e.Why); shape {
+	if _, shape := ShapeErrorPath(e.Why); shape {
 		return []error{ErrShape, why}
 	}
 	return []error{ErrProgram, why}
 }
 
-// ShapeError reports whether err is a mismatch between a value and a type, and if so, returns the
+// ShapeErrorPath reports whether err is a mismatch between a value and a type, and if so, returns the
 // path of the field.
-func ShapeError(err error) (path string, ok bool) {
+func ShapeErrorPath(err error) (path string, ok bool) {
 	if s, ok := errors.AsType[*codec.ShapeError](err); ok {
 		return s.Path, true
 	}
@@ -321,4 +321,14 @@ func reasonOf(err error) error {
 		return d.Why
 	}
 	return err
+}
+
+// ReportProgress calls the caller's Progress function, if any, and converts a panic into an error.
+func ReportProgress(progress func(done, total int), done, total int) (err error) {
+	if progress == nil {
+		return nil
+	}
+	defer Guard("Progress", &err)
+	progress(done, total)
+	return nil
 }

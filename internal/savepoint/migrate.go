@@ -120,6 +120,6 @@ func (e *MigrationError) Unwrap() error { return e.Err }
 // Is reports whether target is ErrProgram. It also matches ErrShape if the result of Up does not
 // fit the application's type.
 func (e *MigrationError) Is(target error) bool {
-	_, shape := ShapeError(e.Err)
+	_, shape := ShapeErrorPath(e.Err)
 	return target == ErrProgram || (target == ErrShape && shape)
 }

@@ -34,6 +34,6 @@ func ValidateStrategy(s Strategy) error {
 // KeepsEvents reports whether records are stored.
 func KeepsEvents(s Strategy) bool { return s != SnapshotOnly }
 
-// ByPolicy reports whether the strategy takes automatic snapshots in addition to records, as the
+// SnapshotsByPolicy reports whether the strategy takes automatic snapshots in addition to records, as the
 // SnapshotPolicy specifies.
-func ByPolicy(s Strategy) bool { return s == Hybrid || s == Versioned }
+func SnapshotsByPolicy(s Strategy) bool { return s == Hybrid || s == Versioned }

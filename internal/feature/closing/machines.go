@@ -91,7 +91,7 @@ func (m Machines) judgeTail(ctx context.Context, id string) (v tails.Verdict, er
 func (m Machines) judgeReplay(ctx context.Context, id string, seq uint64) (tails.Verdict, error) {
 	k := m.Kind
 	r, err := history.Reach(ctx, m.DB, k, id, history.Latest())
-	if err != nil || r.Seq != seq || k.Undecodable(k.Value(r.State)) != nil {
+	if err != nil || r.Seq != seq || k.CheckDecodable(k.Value(r.State)) != nil {
 		return tails.Exempt, err // A later move has made the machine this run's own.
 	}
 	h := &r.Latest
@@ -146,7 +146,7 @@ func (m Machines) endTail(ctx context.Context, d *core.Draft) error {
 	if !tails.Has(&d.Head, d.Seq) || !d.CanSnapshot() {
 		return nil
 	}
-	if err := k.Undecodable(d.Value()); err != nil {
+	if err := k.CheckDecodable(d.Value()); err != nil {
 		db.Log.Warn("a machine gets no snapshot, because its state could not be loaded from one: a changed rule would also apply to its last moves",
 			"kind", k.Name, "id", d.Machine.ID, "error", err)
 		return nil

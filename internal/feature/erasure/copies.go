@@ -40,7 +40,7 @@ func (r *redactor) followCopies(ctx context.Context) error {
 	k := r.Kind
 	h := r.head
 	base := r.snaps[r.head.Base]
-	c := redactedReplay{redactor: r, was: k.Replay(r.ID), now: k.Replay(r.ID), sources: map[uint64][2][]byte{}}
+	c := redactedReplay{redactor: r, was: k.NewReplay(r.ID), now: k.NewReplay(r.ID), sources: map[uint64][2][]byte{}}
 	for i := range r.records {
 		if seq, _, ok := r.sourceOf(&r.records[i]); ok {
 			c.sources[seq] = [2][]byte{}
@@ -200,7 +200,7 @@ func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 
 // adviseOnRejection adds the remedy to err, the failure of e, unless the redaction has caused it.
 func (r *redactedReplay) adviseOnRejection(e *redactedRecord, err error) error {
-	if !r.broken || e.was.Name == record.Replaced || core.UnknownVersion(err) {
+	if !r.broken || e.was.Name == record.Replaced || core.IsUnknownVersion(err) {
 		return err
 	}
 	return fmt.Errorf("%w: nothing was changed, because this release rejects a move that was played: %w; keep the old rule in a branch on Meta.Version, or else Purge the machine",
@@ -316,7 +316,7 @@ func (r *redactor) canEdit(n *record.Newer) bool {
 // followSnapshot reports whether s holds a state that a replay does not reproduce, or one that must
 // stay; see isResult. If so, it redacts that state, and both replays continue from it.
 func (r *redactedReplay) followSnapshot(s *record.Snapshot) bool {
-	stored := r.Kind.Replay(r.ID)
+	stored := r.Kind.NewReplay(r.ID)
 	if r.Kind.Patched != nil {
 		return false
 	}
@@ -449,8 +449,8 @@ func (r *redactedReplay) carryInto(part string, seq uint64, env record.Envelope,
 	if err == nil && differsFrom(before) && differsFrom(after) {
 		if k.Upcasts(env.Version) { // A rollback has not copied the values that it drops.
 			version := savepoint.UnpackVersion(env.Version)
-			was, err1 := migration.RollBack(&r.Upcaster, seq, version, before)
-			now, err2 := migration.RollBack(&r.Upcaster, seq, version, after)
+			was, err1 := migration.ConvertBack(&r.Upcaster, seq, version, before)
+			now, err2 := migration.ConvertBack(&r.Upcaster, seq, version, after)
 			if err1 == nil && err2 == nil && k.HasValues(was.State, stored) {
 				before, after = stored, k.EncodeOrNil(now.State)
 			}

@@ -12,9 +12,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/feature/history"
-	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/distinct"
 )
 
 // edit calls the application's callback, and puts its changes into r.records.
@@ -185,14 +185,14 @@ func (r *redactor) setMeta(e *redactedRecord, m *savepoint.Meta) (err error) {
 		if m.Actor != "" {
 			return errors.New("the actor can be removed but not replaced: the query index is not updated, so a query for the new actor would miss the record")
 		}
-		r.actors = migration.AppendNew(r.actors, env.Actor)
+		r.actors = distinct.Append(r.actors, env.Actor)
 	}
 	byMigration := env.Reason == record.Migrated || (env.Name == record.Deleted && !env.IsActivity())
 	if !byMigration { // Undo and timers read a migration's cause.
 		env.Cause = m.Cause
 	}
 	if r.Kind.Patched != nil && slices.Contains(env.Tags, record.TagNewGame) {
-		m.Tags = migration.AppendNew(slices.Clip(m.Tags), record.TagNewGame)
+		m.Tags = distinct.Append(slices.Clip(m.Tags), record.TagNewGame)
 	}
 	env.Actor = m.Actor
 	env.Because = m.Because

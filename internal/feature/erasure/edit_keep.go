@@ -180,7 +180,7 @@ func (r *redactedReplay) checkFit() error {
 	for _, m := range k.Misfits(after) {
 		if !slices.Contains(k.Misfits(before), m) {
 			return fmt.Errorf("the result does not fit the game's type: %s: clear only the fields that hold the data%s",
-				m.Problem, k.IfTypesDiffer(m))
+				m.Problem, k.MisfitAdvice(m))
 		}
 	}
 	return nil

@@ -159,7 +159,7 @@ func VacuumPurged(ctx context.Context, db *core.DB) error {
 
 // ForgetDamagesOf removes the copies of a machine's corrupt bytes that the scrub has saved.
 func ForgetDamagesOf(ctx context.Context, db *core.DB, k *core.Kind, id string) error {
-	store, ok := verification.Scrubbed(db)
+	store, ok := verification.ScrubStore(db)
 	if !ok || store.ReadOnly {
 		return nil
 	}

@@ -93,7 +93,7 @@ func checkArchiveReachable(ctx context.Context, db *core.DB, k *core.Kind, id st
 	if moved && base.Removed == record.Unmarked { // The base does not say where the records went.
 		archived = true
 	}
-	if !archived && core.VersionOf(&stored, &h).Rewrites > 0 {
+	if !archived && core.LogVersionOf(&stored, &h).Rewrites > 0 {
 		archived, err = ownership.MayBeArchived(ctx, db.Notes, h.Created)
 	}
 	if archived && !moved {

@@ -154,7 +154,7 @@ func (r *redactor) run(ctx context.Context) error {
 			return nil, err
 		}
 		m.Forget()
-		k.ChangedOutsideKeep(r.ID, !r.head.Deleted)
+		k.TellKeepChanged(r.ID, !r.head.Deleted)
 		return db.PushHead(m, r.head, w, ack), nil
 	}
 	if err := db.Rewrite(ctx, k.At(r.ID), core.Rewriting{Queue: queue}); err != nil {
@@ -184,7 +184,7 @@ func (r *redactor) buildWrite(ctx context.Context, log core.StoredLog) (w engine
 	handedBackWithLoss := h.HandedBack && r.Kind.Fields.Waiver.LacksFields()
 	r.dropsNewer = r.Kind.DropsFieldsOf(h) || handedBackWithLoss
 	if err := r.readRecords(ctx, log, stored.Seq); err != nil {
-		return w, log.ExplainHeld(ctx, core.VersionOf(&stored, h), err)
+		return w, log.ExplainHeld(ctx, core.LogVersionOf(&stored, h), err)
 	}
 	if err = r.edit(); err == nil {
 		r.clearKeys()
@@ -266,7 +266,7 @@ func (r *redactor) readHeadAndSnapshots(ctx context.Context, log core.StoredLog)
 			savepoint.ErrCompacted, h.Base)
 	}
 	r.base = new(*base)
-	return stored, new(r.Kind.Replay(r.ID)).Start(base)
+	return stored, new(r.Kind.NewReplay(r.ID)).Start(base)
 }
 
 // readRecords reads the log, whose latest record is top.
@@ -297,7 +297,7 @@ func (r *redactor) readRecords(ctx context.Context, log core.StoredLog, top uint
 // knowsAllOf reports whether the kind has the event and all fields of env, a newer version's
 // record.
 func knowsAllOf(k *core.Kind, env *record.Envelope) bool {
-	_, err := k.Path(savepoint.UnpackVersion(env.Version))
+	_, err := k.MigrationPath(savepoint.UnpackVersion(env.Version))
 	lacksFields := k.Untyped() || k.Fields.Lossy || k.Fields.Waiver.LacksFields()
 	lacksEvent := env.Name[0] != '_' && k.Events[env.Name] == nil
 	return err == nil && !lacksFields && !lacksEvent

@@ -98,7 +98,7 @@ func (m Machines) StoreDerived(ctx context.Context, ids []string, values func(st
 // it returns the error together with a result that has only the phase.
 func deriveFrom(db *core.DB, k *core.Kind, id string, h *record.Head, st *any) (d *record.Derived, err error) {
 	named := core.PublicHead(k, id, 0, h)
-	db.RenamePhase(k, &named, st)
+	db.RecomputePhase(k, &named, st)
 	d = &record.Derived{Version: k.PackedVersion, Phase: named.Phase}
 	if k.Labels != nil {
 		err = db.Callbacks.Run(func() (err error) {

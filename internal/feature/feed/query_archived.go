@@ -29,7 +29,7 @@ func SearchWithArchived(ctx context.Context, db *core.DB, q Query) (page savepoi
 		if err != nil {
 			return err
 		}
-		seen := core.VersionOf(&head, &h)
+		seen := core.LogVersionOf(&head, &h)
 		if err = c.collect(ctx); err == nil {
 			err = c.prependArchived(ctx, log, &h)
 		}

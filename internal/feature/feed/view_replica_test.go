@@ -14,9 +14,9 @@ import (
 // announced number gets none.
 func TestReplica_LastWatcherTakesTheOriginal(t *testing.T) {
 	kind, problems := core.NewKind(&core.KindSpec{
-		Name:  "room",
-		Given: reflect.ValueOf(struct{ Events map[string]any }{}),
-		State: reflect.TypeFor[[]int](),
+		Name:      "room",
+		Given:     reflect.ValueOf(struct{ Events map[string]any }{}),
+		StateType: reflect.TypeFor[[]int](),
 		Funcs: core.KindFuncs{
 			NewState: func() any { return new([]int) },
 			ValueOf:  func(st any) any { return st },

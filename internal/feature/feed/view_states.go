@@ -19,7 +19,7 @@ import (
 func StatesForView(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point, yield func(savepoint.Head, []byte) bool) error {
 	start := time.Now()
 	head, first, err := rebuiltInLife(ctx, db, k, id, p)
-	db.Metrics.Read(core.OpAt, start, err)
+	db.Metrics.CountRead(core.OpAt, start, err)
 	if err == nil {
 		w := writeEnds{kind: k, yield: yield, life: first.Head.Life, log: first.Head}
 		if err = history.StatesFrom(ctx, db, k, head, first, w.before, w.hold); err == nil {
@@ -35,7 +35,7 @@ func StatesForView(ctx context.Context, db *core.DB, k *core.Kind, id string, p 
 	return nil
 }
 
-// rebuiltInLife is like [history.RebuiltAt], but never returns a state of a deleted game. A point
+// rebuiltInLife is like [history.PlayedAt], but never returns a state of a deleted game. A point
 // before the start of a fork, or before the ID was used again, stands for the start of the current
 // life.
 func rebuiltInLife(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (savepoint.Head, *core.RebuiltState, error) {
@@ -60,9 +60,9 @@ func rebuiltInLife(ctx context.Context, db *core.DB, k *core.Kind, id string, p 
 		}
 		p = history.AtSeq(max(seq, begin))
 	}
-	head, first, err := history.RebuiltAt(ctx, db, k, id, p)
+	head, first, err := history.PlayedAt(ctx, db, k, id, p)
 	for errors.Is(err, history.ErrDeletedAtPoint) && head.Seq < top.Seq { // The deletion was undone.
-		head, first, err = history.RebuiltAt(ctx, db, k, id, history.AtSeq(head.Seq+1))
+		head, first, err = history.PlayedAt(ctx, db, k, id, history.AtSeq(head.Seq+1))
 	}
 	if err == nil && first.Head.Life != first.Latest.Life {
 		return savepoint.Head{}, nil, fmt.Errorf("%w: the point belongs to a machine that has been deleted since",

@@ -11,9 +11,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
 
-// FollowMachine implements Store.Watch of the root package. It yields a machine's records whose
+// Watch implements Store.Watch of the root package. It yields a machine's records whose
 // seqs are greater than after, and waits for more until yield returns false or a read fails.
-func FollowMachine(ctx context.Context, db *core.DB, k *core.Kind, id string, after uint64, yield func(savepoint.AnyRecord, error) bool) {
+func Watch(ctx context.Context, db *core.DB, k *core.Kind, id string, after uint64, yield func(savepoint.AnyRecord, error) bool) {
 	if err := watch(ctx, db, k, id, after, yield); !errors.Is(err, engine.Stop) {
 		err = core.WrapEngineError(k, id, err)
 		yield(savepoint.AnyRecord{}, savepoint.Outwardf("watch %s %.60q from %d: %w", k.Name, id, after, err))
@@ -74,7 +74,7 @@ func (w *watcher) read(ctx context.Context, yield func(savepoint.AnyRecord, erro
 		case otherMachine && headKnown:
 			return core.ErrPurged
 		case log.Version.Number != 0 && w.after < log.KnownBase():
-			return history.Compacted(ctx, log.StoredLog, log.ParsedHead.Base)
+			return history.CompactedError(ctx, log.StoredLog, log.ParsedHead.Base)
 		}
 		return nil
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// Compacted returns the error for a read of records at or before base, where the log starts.
-func Compacted(ctx context.Context, l core.StoredLog, base uint64) error {
+// CompactedError returns the error for a read of records at or before base, where the log starts.
+func CompactedError(ctx context.Context, l core.StoredLog, base uint64) error {
 	return fmt.Errorf("%w: the log starts after record %d%s",
 		savepoint.ErrCompacted, base, UnarchiveAdvice(ctx, l, base))
 }

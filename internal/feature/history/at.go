@@ -21,7 +21,7 @@ var ErrDeletedAtPoint = fmt.Errorf("%w: the machine was deleted at or before the
 func ReadAt(ctx context.Context, db *core.DB, a core.Address, p Point) (savepoint.Head, any, error) {
 	start := time.Now()
 	head, st, err := At(ctx, db, a.Kind, a.ID, p)
-	db.Metrics.Read(core.OpAt, start, err)
+	db.Metrics.CountRead(core.OpAt, start, err)
 	if err != nil {
 		err = savepoint.Outwardf("%s %.60q at %s: %w", a.Kind.Name, a.ID, p, err)
 	}
@@ -31,15 +31,15 @@ func ReadAt(ctx context.Context, db *core.DB, a core.Address, p Point) (savepoin
 // At returns the head and the state of a machine at a point. The state is a *State[S] whose Head
 // field is not set.
 func At(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point) (savepoint.Head, any, error) {
-	h, r, err := RebuiltAt(ctx, db, k, id, p)
+	h, r, err := PlayedAt(ctx, db, k, id, p)
 	if err != nil {
 		return h, nil, err
 	}
 	return h, r.State, nil
 }
 
-// RebuiltAt is like [At], but returns all that is known about the rebuilt state.
-func RebuiltAt(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point) (h savepoint.Head, r *core.RebuiltState, err error) {
+// PlayedAt is like [At], but returns all that is known about the rebuilt state.
+func PlayedAt(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point) (h savepoint.Head, r *core.RebuiltState, err error) {
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
 		return h, nil, err
 	}
@@ -47,7 +47,7 @@ func RebuiltAt(ctx context.Context, db *core.DB, k *core.Kind, id string, p Poin
 		return h, nil, err
 	}
 	h = core.PublicHead(k, id, r.Seq, &r.Head)
-	db.RenamePhase(k, &h, &r.State)
+	db.RecomputePhase(k, &h, &r.State)
 	h.Pos = r.Pos
 	if h.Pos == 0 && r.Seq > 0 { // A snapshot does not store its position.
 		env, pos, err := db.LogOf(k, id).Record(ctx, r.Seq)
@@ -117,7 +117,7 @@ func (r *pointReader) rebuild(ctx context.Context, limit int) (state, best *core
 	if notKept := r.notKept(ctx, seq, err); notKept != nil {
 		return nil, nil, nil, notKept
 	}
-	if err == nil && state.Version() != r.version {
+	if err == nil && state.LogVersion() != r.version {
 		return nil, nil, nil, core.ErrRewritten
 	}
 	return state, best, tried, err

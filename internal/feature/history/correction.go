@@ -87,7 +87,7 @@ func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.
 	}
 	c.States[s.Seq] = nil
 	if err := c.ReplayTo(ctx, log, rebuilt); err != nil {
-		return log.ExplainHeld(ctx, s.Version(), core.WrapEngineError(k, id, err))
+		return log.ExplainHeld(ctx, s.LogVersion(), core.WrapEngineError(k, id, err))
 	}
 	// A compaction may have removed the records from which the Rebuild computed this state.
 	if c.States[s.Seq] == nil || (c.Head.Base > 0 && c.Stale) {
@@ -155,7 +155,7 @@ func (c *Correction) ReadLog(ctx context.Context, log core.StoredLog) error {
 
 // ReplayTo replays the records from the base up to the given one.
 func (c *Correction) ReplayTo(ctx context.Context, log core.StoredLog, to uint64) error {
-	c.Replay = c.Kind.Replay(c.ID)
+	c.Replay = c.Kind.NewReplay(c.ID)
 	c.version = c.base.Version
 	c.deleted = c.base.Deleted
 	if err := c.Replay.Start(&c.base); err != nil {
@@ -273,7 +273,7 @@ func (c *Correction) compare(seq, version uint64, state []byte) {
 // differs reports whether a stored state differs from st. It ignores a stored state that cannot be
 // decoded, because no undo or recovery can return to such a state.
 func (c *Correction) differs(st any, seq, version uint64, state []byte) bool {
-	stored := c.Kind.Replay(c.ID)
+	stored := c.Kind.NewReplay(c.ID)
 	if c.Kind.Patched != nil || stored.Start(&record.Snapshot{Seq: seq, Version: version, State: state}) != nil {
 		return false
 	}
@@ -300,7 +300,7 @@ func (c *Correction) keep(seq uint64) error {
 		c.handed = map[uint64]handedState{}
 	}
 	enc, err = c.Kind.Encode(c.Kind.Value(c.Replay.Converted))
-	c.handed[seq] = handedState{enc, c.Replay.Newer}
+	c.handed[seq] = handedState{enc, c.Replay.NewerVersion}
 	return err
 }
 

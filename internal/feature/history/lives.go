@@ -29,7 +29,7 @@ func livesOf(ctx context.Context, l core.StoredLog, from uint64) (bridge.Lives, 
 	if err != nil {
 		return bridge.Lives{}, err
 	}
-	seen := core.VersionOf(&top, &h)
+	seen := core.LogVersionOf(&top, &h)
 	w := lifeWalk{kind: l.Kind}
 	hidesLives := false
 	if h.Base > 0 && from <= h.Base {
@@ -73,7 +73,7 @@ func (w *lifeWalk) startAt(base *record.Snapshot) (earlier uint64) {
 		return base.Life
 	}
 	w.current.Deletion = base.Seq
-	return core.HeadOf(base).Life - 1
+	return core.HeadAtSnapshot(base).Life - 1
 }
 
 func (w *lifeWalk) follow(e *machinelog.Entry) {

@@ -50,7 +50,7 @@ func Outcome(ctx context.Context, db *core.DB, token string) (stored bool, err e
 	var h record.Head
 	if h.Parse(head.Bytes, key) == nil && seq < h.Base {
 		return false, savepoint.Outwardf("outcome: record %d of %s %q: %w",
-			seq, kindName, id, Compacted(ctx, db.LogOf(kinds[0], id), h.Base))
+			seq, kindName, id, CompactedError(ctx, db.LogOf(kinds[0], id), h.Base))
 	}
 	r, _, _, err := db.Rebuild(ctx, kinds[0], id, seq, 0)
 	if err != nil {

@@ -56,9 +56,9 @@ func CheckPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *cor
 	if err != nil || (first == nil && !fromEvents) {
 		return err
 	}
-	_, err = CheckPlayed(ctx, db, k, id, s.Seq, s.Version())
+	_, err = CheckPlayed(ctx, db, k, id, s.Seq, s.LogVersion())
 	if err == nil && fromEvents && s.TailEnd < s.Seq { // A rollback has copied those events.
-		_, err = CheckPlayed(ctx, db, k, id, s.TailEnd, s.Version())
+		_, err = CheckPlayed(ctx, db, k, id, s.TailEnd, s.LogVersion())
 	}
 	return err
 }
@@ -83,7 +83,7 @@ func LogUnconfirmed(ctx context.Context, db *core.DB, k *core.Kind, id string, s
 	if first == nil {
 		return
 	}
-	span, err := CheckPlayed(ctx, db, k, id, s.Seq, s.Version())
+	span, err := CheckPlayed(ctx, db, k, id, s.Seq, s.LogVersion())
 	if errors.Is(err, core.ErrOtherRules) || (!span.confirmed && k.OtherRules(first)) {
 		db.WarnUnconfirmed(k, id, s)
 	}
@@ -180,7 +180,7 @@ func (c *playedCheck) replaySpan(ctx context.Context) error {
 	k := c.log.Kind
 	log := c.log
 	r := &c.replay
-	if err := c.start(ctx); core.UnknownVersion(err) { // The state in question has come from a later one.
+	if err := c.start(ctx); core.IsUnknownVersion(err) { // The state in question has come from a later one.
 		c.end = nil
 		return nil
 	} else if err != nil {
@@ -205,7 +205,7 @@ func (c *playedCheck) replaySpan(ctx context.Context) error {
 	if errors.Is(err, engine.Stop) {
 		return nil
 	}
-	stored := k.Replay(log.ID)
+	stored := k.NewReplay(log.ID)
 	if err == nil && c.end != nil && r.FirstApplied > 0 && stored.Start(c.end) == nil {
 		c.compareStates(c.Until, r.State, stored.State, c.end.Shape)
 	}
@@ -215,7 +215,7 @@ func (c *playedCheck) replaySpan(ctx context.Context) error {
 // contradicts reports whether the failure to apply e speaks against the state in question. A faulty
 // record after that state does not, because the states before it are needed to repair it.
 func (c *playedCheck) contradicts(ctx context.Context, e *machinelog.Entry, failure error) (bool, error) {
-	if core.UnknownVersion(failure) && (e.Seq <= c.seq || e.Whole()) { // That state was not computed from it.
+	if core.IsUnknownVersion(failure) && (e.Seq <= c.seq || e.Whole()) { // That state was not computed from it.
 		return false, nil
 	}
 	k := c.log.Kind
@@ -228,7 +228,7 @@ func (c *playedCheck) contradicts(ctx context.Context, e *machinelog.Entry, fail
 	}
 	// After the clock was set back, only the order of the records shows that e precedes a rollback.
 	// A later rollback than the kind's has been abandoned, and declares nothing.
-	return HasAfter(ctx, c.log, e.Seq, func(later *record.Envelope) bool {
+	return HasRecordAfter(ctx, c.log, e.Seq, func(later *record.Envelope) bool {
 		return later.HandsBack() && later.Time <= k.RollbackTime
 	})
 }
@@ -236,7 +236,7 @@ func (c *playedCheck) contradicts(ctx context.Context, e *machinelog.Entry, fail
 // start starts the replay where a rebuild of the record in question does, and notes which states
 // the later records were made from.
 func (c *playedCheck) start(ctx context.Context) error {
-	c.replay, c.sources = c.log.Kind.Replay(c.log.ID), map[uint64][]byte{}
+	c.replay, c.sources = c.log.Kind.NewReplay(c.log.ID), map[uint64][]byte{}
 	whole, err := c.log.Last(ctx, machinelog.Records(c.from.Seq, c.Until), func(e *machinelog.Entry) bool {
 		if source, _, ok := CopiedFrom(e.Seq, e.Record); ok {
 			c.sources[source] = nil
@@ -361,8 +361,8 @@ func isEvent(e *record.Envelope) bool {
 	return e.Name != record.Replaced && e.Name != record.Deleted && e.Name != record.Marked
 }
 
-// HasAfter reports whether a record after seq matches.
-func HasAfter(ctx context.Context, l core.StoredLog, seq uint64, matches func(*record.Envelope) bool) (bool, error) {
+// HasRecordAfter reports whether a record after seq matches.
+func HasRecordAfter(ctx context.Context, l core.StoredLog, seq uint64, matches func(*record.Envelope) bool) (bool, error) {
 	later, err := l.Last(ctx, machinelog.Records(seq, engine.All), func(e *machinelog.Entry) bool {
 		return matches(e.Record)
 	})

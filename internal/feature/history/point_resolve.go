@@ -80,7 +80,7 @@ func (r *pointReader) loadHead(ctx context.Context) error {
 	head, h, err := r.ReadHead(ctx)
 	r.top, r.head = head.Seq, h
 	if err == nil && r.version.Number == 0 {
-		r.version = core.VersionOf(&head, &h)
+		r.version = core.LogVersionOf(&head, &h)
 	}
 	return err
 }
@@ -157,7 +157,7 @@ func (r *pointReader) baseAtTime(ctx context.Context) (uint64, error) {
 	case core.Micros(r.point.At) < r.head.Created:
 		return 0, r.noPoint("the machine was created after that time")
 	}
-	return 0, Compacted(ctx, r.StoredLog, r.head.Base)
+	return 0, CompactedError(ctx, r.StoredLog, r.head.Base)
 }
 
 // snapshotAtTime is seqAtTime for a machine that stores only snapshots. The latest write that is
@@ -250,7 +250,7 @@ func (r *pointReader) seqOfRevision(ctx context.Context) (uint64, error) {
 	case err != nil:
 		return 0, core.WrapEngineError(r.Kind, r.ID, err)
 	case seq == 0 && r.head.Base > 0:
-		return 0, Compacted(ctx, r.StoredLog, r.head.Base)
+		return 0, CompactedError(ctx, r.StoredLog, r.head.Base)
 	case seq == 0:
 		return 0, r.noPoint("no record of that revision exists")
 	}
@@ -273,7 +273,7 @@ func (r *pointReader) notKept(ctx context.Context, seq uint64, err error) error 
 	if !savepoint.KeepsEvents(r.Kind.Strategy) {
 		return r.noPoint("the SnapshotOnly strategy keeps only snapshots, and there is none at this point")
 	}
-	return Compacted(ctx, r.StoredLog, r.head.Base)
+	return CompactedError(ctx, r.StoredLog, r.head.Base)
 }
 
 // discarded returns an error if a recovery has discarded record seq.

@@ -38,7 +38,7 @@ func States(
 	}
 	give := func(head *savepoint.Head, enc []byte) error {
 		enc = k.WithoutOrigin(enc)
-		doc, err := core.Document(enc, shape)
+		doc, err := core.DecodeDoc(enc, shape)
 		if err != nil {
 			return core.Corrupt(k, id, "state", head.Seq, err)
 		}
@@ -64,8 +64,8 @@ func States(
 		return storedStates(ctx, db, k, id, p, give)
 	}
 	start := time.Now()
-	head, first, err := RebuiltAt(ctx, db, k, id, p)
-	db.Metrics.Read(core.OpAt, start, err)
+	head, first, err := PlayedAt(ctx, db, k, id, p)
+	db.Metrics.CountRead(core.OpAt, start, err)
 	if err != nil {
 		return head, err
 	}
@@ -150,8 +150,8 @@ func statesAfter(
 		case log.Version.Number != from.Stored.Number:
 			return core.ErrPurged
 		case log.ParsedHead.Base > head.Seq:
-			return Compacted(ctx, log.StoredLog, log.ParsedHead.Base)
-		case log.Version != from.Version():
+			return CompactedError(ctx, log.StoredLog, log.ParsedHead.Base)
+		case log.Version != from.LogVersion():
 			return core.ErrRewritten
 		}
 		return nil
@@ -165,14 +165,14 @@ func statesAfter(
 		}
 		unchecked := e.Seq > checked.Until && isEvent(&e.Envelope) && k.Patched == nil
 		if unchecked && !playedHere(db, k, e.Pos, e.Envelope.Version) {
-			if checked, err = CheckPlayed(ctx, db, k, head.ID, e.Seq, from.Version()); err != nil {
+			if checked, err = CheckPlayed(ctx, db, k, head.ID, e.Seq, from.LogVersion()); err != nil {
 				return err
 			}
 		}
 		copied := record.StateTailEnd(e.Envelope.Payload)
 		if e.Envelope.Name == record.Replaced && copied > 0 && k.Patched == nil {
 			// See CheckPast.
-			if _, err = CheckPlayed(ctx, db, k, head.ID, copied, from.Version()); err != nil {
+			if _, err = CheckPlayed(ctx, db, k, head.ID, copied, from.LogVersion()); err != nil {
 				return err
 			}
 		}
@@ -185,7 +185,7 @@ func statesAfter(
 			return err
 		}
 		advanceHead(head, k, e)
-		db.RenamePhase(k, head, &r.State)
+		db.RecomputePhase(k, head, &r.State)
 		return give(head, r.State)
 	})
 }

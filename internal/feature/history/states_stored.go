@@ -31,7 +31,7 @@ func storedStates(
 	r.head, r.enc, r.lost = storedUpTo(ctx, db, k, id, to)
 	switch {
 	case errors.Is(r.lost, savepoint.ErrNoPoint) && to < point.head.Base:
-		return savepoint.Head{}, Compacted(ctx, point.StoredLog, point.head.Base)
+		return savepoint.Head{}, CompactedError(ctx, point.StoredLog, point.head.Base)
 	case r.lost != nil && !errors.Is(r.lost, savepoint.ErrCorrupt) && !errors.Is(r.lost, savepoint.ErrNoPoint):
 		return savepoint.Head{}, r.lost
 	}
@@ -188,7 +188,7 @@ func storedUpTo(ctx context.Context, db *core.DB, k *core.Kind, id string, to ui
 
 // stateOfSnapshot returns the state that a snapshot holds, and its head.
 func stateOfSnapshot(ctx context.Context, db *core.DB, k *core.Kind, id string, s *record.Snapshot) (savepoint.Head, []byte, error) {
-	h := core.HeadOf(s)
+	h := core.HeadAtSnapshot(s)
 	seq := s.Seq
 	enc := s.State
 	var tail record.StateTail // a state of an older version, and the records that follow it

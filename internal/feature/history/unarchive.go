@@ -101,7 +101,7 @@ func (u *Unarchiver) Base(ctx context.Context) (seen core.LogVersion, base *reco
 	if err != nil {
 		return seen, nil, err
 	}
-	seen = core.VersionOf(&head, &h)
+	seen = core.LogVersionOf(&head, &h)
 	u.Report.Base = h.Base
 	if h.Base == 0 {
 		return seen, nil, nil

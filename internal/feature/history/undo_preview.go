@@ -65,7 +65,7 @@ func preview(
 			*later = seq
 			continue
 		case seq <= r.head.Base:
-			return h, nil, Compacted(ctx, r.StoredLog, r.head.Base)
+			return h, nil, CompactedError(ctx, r.StoredLog, r.head.Base)
 		case !env.IsActivity(): // A migration has repeated a deletion.
 			*later--
 			continue
@@ -78,7 +78,7 @@ func preview(
 		*later--
 	}
 	h = core.PublicHead(k, d.Machine.ID, s.Seq, &s.Head)
-	d.DB.RenamePhase(k, &h, &s.State)
+	d.DB.RecomputePhase(k, &h, &s.State)
 	return h, s.State, nil
 }
 

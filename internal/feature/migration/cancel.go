@@ -175,7 +175,7 @@ func takeSetAside(ctx context.Context, d *core.Draft, r *kindnote.Rollback) (n *
 	}
 	next := m.Seq
 	for _, s := range slices.Backward(aside) {
-		then := core.HeadOf(s)
+		then := core.HeadAtSnapshot(s)
 		deleted := m.Head.Deleted && m.Head.Life == s.Life+1 && slices.Contains(s.Tags, record.TagRollback) // by TakeBack
 		unplayed := next == s.Seq+1 || deleted
 		if !unplayed {

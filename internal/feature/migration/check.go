@@ -45,7 +45,7 @@ func Check(m upcast.Migration, d savepoint.Doc) error {
 // twice calls Up or Down two times and returns the result, or an error if the two results differ.
 func twice(m *upcast.Migration, b []byte, way func(*upcast.Migration, savepoint.Doc) (savepoint.Doc, error)) (out []byte, err error) {
 	for range 2 {
-		d, err := core.Document(b)
+		d, err := core.DecodeDoc(b)
 		if err == nil {
 			d, err = way(m, d)
 		}

@@ -26,7 +26,7 @@ func (m *Migrator) try(ctx context.Context, id string) (c *savepoint.MachineChan
 			return err
 		}
 		c, err = m.tryFrom(ctx, id, r)
-		return m.DB.LogOf(m.Kind, id).Explain(ctx, r.Version(), err)
+		return m.DB.LogOf(m.Kind, id).Explain(ctx, r.LogVersion(), err)
 	})
 	return c, err
 }
@@ -131,7 +131,7 @@ func fieldDifferences(u *core.Upcaster, version uint64, now []byte) (lines []str
 	if err != nil {
 		return nil, err
 	}
-	doc, err := core.Document(now, shape)
+	doc, err := core.DecodeDoc(now, shape)
 	for _, c := range changes[:min(len(changes), compare.MaxDifferences)] {
 		path := strings.Split(c.Path, ".")
 		name := path[len(path)-1]

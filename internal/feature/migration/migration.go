@@ -143,7 +143,7 @@ func (m *Migrator) checkTarget() error {
 		return fmt.Errorf("%w: cannot migrate to version %s: choose the current version, or the From version of an entry in Kind.Migrations %v",
 			savepoint.ErrNoMigration, to, m.Kind.Migrations.Starts)
 	}
-	_, err := m.Kind.Path(to)
+	_, err := m.Kind.MigrationPath(to)
 	return err
 }
 
@@ -217,7 +217,7 @@ func (m *Migrator) migrateAll(ctx context.Context, ids []string) error {
 		if m.Options.DryRun {
 			return m.try(ctx, ids[i])
 		}
-		return m.Migrate(ctx, ids[i])
+		return m.MigrateMachine(ctx, ids[i])
 	}, func(i int, change *savepoint.MachineChange, err error) error {
 		done++
 		if i < len(changes) {
@@ -234,7 +234,7 @@ func (m *Migrator) migrateAll(ctx context.Context, ids []string) error {
 		default:
 			rep.Failed = append(rep.Failed, savepoint.Outward(err))
 		}
-		return ReportProgress(m.Options.Progress, done, len(ids))
+		return savepoint.ReportProgress(m.Options.Progress, done, len(ids))
 	})
 	for _, c := range changes {
 		if c != nil {
@@ -254,9 +254,9 @@ func stopsMigration(ctx context.Context, err error) bool {
 		errors.Is(err, savepoint.ErrUnavailable)
 }
 
-// Migrate migrates one machine in its own step. With Options.Restore, change describes the
+// MigrateMachine migrates one machine in its own step. With Options.Restore, change describes the
 // earlier state to which the machine was returned.
-func (m *Migrator) Migrate(ctx context.Context, id string) (change *savepoint.MachineChange, err error) {
+func (m *Migrator) MigrateMachine(ctx context.Context, id string) (change *savepoint.MachineChange, err error) {
 	if err := m.checkHistory(ctx, id); err != nil {
 		return nil, err
 	}
@@ -308,14 +308,4 @@ func (m *Migrator) checkHistory(ctx context.Context, id string) error {
 		_, err := log.Walk(ctx, log.All().DespiteHead(), u.Check) // The caller checks the head.
 		return log.Explain(ctx, core.LogVersion{}, err)
 	})
-}
-
-// ReportProgress calls the caller's Progress function, if any, and converts a panic into an error.
-func ReportProgress(progress func(done, total int), done, total int) (err error) {
-	if progress == nil {
-		return nil
-	}
-	defer savepoint.Guard("Progress", &err)
-	progress(done, total)
-	return nil
 }

@@ -112,7 +112,7 @@ func planHandbacks(ctx context.Context, db *core.DB, q *repair.Request) (all []*
 // planServed plans the conversion of a kind that the running release has registered.
 func (h *handback) planServed(db *core.DB, k *core.Kind, info *savepoint.KindInfo, q *repair.Request) error {
 	to := savepoint.UnpackVersion(h.previous.Lacks.Version)
-	switch path, err := k.Path(to); {
+	switch path, err := k.MigrationPath(to); {
 	case err == nil && hasDown(path):
 	case to.Major == k.Version.Major: // The previous release can read a newer minor version.
 		to = k.Version
@@ -144,7 +144,7 @@ func planUnserved(ctx context.Context, db *core.DB, h *handback, k *core.Kind) e
 	}
 	own := savepoint.UnpackVersion(h.previous.Lacks.Version)
 	counts, err := engine.Versions(ctx, db.Engine, n.Number, savepoint.PackVersion(own))
-	for _, v := range core.InOrder(counts) {
+	for _, v := range core.SortedVersions(counts) {
 		if savepoint.UnpackVersion(v).Major > own.Major {
 			return fmt.Errorf(`%w: kind %q has machines of version %s, and only that release can convert them: start it and repeat this command, or run "migrate <file.db> -kind %[2]s -to %[4]s" with its binary first`,
 				savepoint.ErrNewer, h.Kind, savepoint.UnpackVersion(v), own)

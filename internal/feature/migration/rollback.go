@@ -39,7 +39,7 @@ func (m *Migrator) rollBack(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	path, _ := k.Path(m.Options.To) // checkTarget has reported an error.
+	path, _ := k.MigrationPath(m.Options.To) // checkTarget has reported an error.
 	r := &rollback{
 		to:         m.Options.To,
 		storedNote: begun,
@@ -226,7 +226,7 @@ func newerState(d *core.Draft, r *rollback, now []byte, up any, takesBack bool) 
 // then sets c.Restored to the seq of that state, or sets c.Deleted if there is no such state.
 func (m *Migrator) olderState(ctx context.Context, u *core.Upcaster, c *savepoint.MachineChange, h *record.Head, now []byte) (p olderPoint, err error) {
 	if !m.Options.Restore {
-		converted, err := RollBack(u, c.Seq, m.Options.To, now)
+		converted, err := ConvertBack(u, c.Seq, m.Options.To, now)
 		if err != nil {
 			return p, err
 		}

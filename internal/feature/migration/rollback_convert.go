@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/text/distinct"
 	"github.com/liap-tui/savepoint/internal/upcast"
 )
 
@@ -20,8 +21,8 @@ type Conversion struct {
 	lost  []string // the fields whose values it lacks although no Down has dropped them
 }
 
-// RollBack converts the encoded state now for an older version to load.
-func RollBack(u *core.Upcaster, seq uint64, to savepoint.Version, now []byte) (c Conversion, err error) {
+// ConvertBack converts the encoded state now for an older version to load.
+func ConvertBack(u *core.Upcaster, seq uint64, to savepoint.Version, now []byte) (c Conversion, err error) {
 	if c.old, err = u.Downcast(seq, to, now); err == nil {
 		c.old, c.lost, err = omitAdded(u.Kind, to, c.old)
 	}
@@ -42,7 +43,7 @@ func hasDown(path []*upcast.Hop) bool {
 // downTo returns the oldest version that a Down function produces on the way to version to, or the
 // kind's version if only events are migrated.
 func downTo(k *core.Kind, to savepoint.Version) savepoint.Version {
-	path, _ := k.Path(to) // checkTarget has reported an error.
+	path, _ := k.MigrationPath(to) // checkTarget has reported an error.
 	if i := slices.IndexFunc(path, func(h *upcast.Hop) bool { return h.State != nil }); i >= 0 {
 		return path[i].From
 	}
@@ -131,18 +132,10 @@ func (m *Migrator) warnOfExtraField(id string, state []byte) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		for _, path := range extra[:min(len(extra), max(0, compare.MaxDifferences-len(m.passed)))] {
-			m.passed = AppendNew(m.passed, path)
+			m.passed = distinct.Append(m.passed, path)
 		}
 	} else if extra != nil && !m.warned.Swap(true) {
 		m.DB.Log.Warn("the result of Down has a field that the older version has never stored, so the older release may fail to load it: cancel the rollback and correct Down",
 			"kind", m.Kind.Name, "id", id, "field", extra[0])
 	}
-}
-
-// AppendNew appends name to names, unless it is already there.
-func AppendNew(names []string, name string) []string {
-	if slices.Contains(names, name) {
-		return names
-	}
-	return append(names, strings.Clone(name))
 }

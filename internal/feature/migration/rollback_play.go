@@ -134,7 +134,7 @@ func (r *rollback) GoBack(ctx context.Context, d *core.Draft) error {
 		return err
 	}
 	u := &core.Upcaster{Kind: k, ID: d.Machine.ID}
-	c, err := RollBack(u, d.Seq, r.to, enc)
+	c, err := ConvertBack(u, d.Seq, r.to, enc)
 	if err != nil {
 		return err
 	}

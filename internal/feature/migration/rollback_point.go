@@ -54,7 +54,7 @@ func lastOfVersion(ctx context.Context, db *core.DB, k *core.Kind, id string, ve
 			p.seq = e.Seq
 			p.version = snap.Version
 			p.state = bytes.Clone(snap.State)
-			p.head = core.HeadOf(snap)
+			p.head = core.HeadAtSnapshot(snap)
 			p.uncertain = snap.Newer != nil || snap.OwnReason() == record.Migrated
 			p.phase = snap.Phase
 			p.byMigration = snap.OwnReason() == record.Migrated || snap.OwnReason() == record.SnapshotBeforeMigration
@@ -146,7 +146,7 @@ func (m *Migrator) olderPhase(ctx context.Context, u *core.Upcaster, old *olderP
 	if env.Reason == record.Migrated || onlyMigrationSnapshot {
 		return ""
 	}
-	then := k.Replay(u.ID)
+	then := k.NewReplay(u.ID)
 	if then.Start(&record.Snapshot{Seq: last.seq, Version: last.version, State: last.state}) != nil {
 		return ""
 	}

@@ -19,9 +19,9 @@ func Status(ctx context.Context, db *core.DB, k *core.Kind) (savepoint.Migration
 	if err != nil {
 		return st, savepoint.Outwardf("count the machines of kind %s by version: %w", k.Name, err)
 	}
-	for _, v := range core.InOrder(counts) {
+	for _, v := range core.SortedVersions(counts) {
 		vs := savepoint.VersionStatus{Version: savepoint.UnpackVersion(v), Machines: counts[v]}
-		path, err := k.Path(vs.Version)
+		path, err := k.MigrationPath(vs.Version)
 		vs.Err = err
 		if len(path) > 0 {
 			vs.Back = hasDown(path)

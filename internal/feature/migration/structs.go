@@ -35,5 +35,5 @@ func (s Structs) Convert(doc map[string]any, old any, change func() (any, error)
 	if b, err = codec.Marshal(changed); err != nil {
 		return nil, err
 	}
-	return core.Document(b, s.after)
+	return core.DecodeDoc(b, s.after)
 }

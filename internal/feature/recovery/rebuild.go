@@ -80,7 +80,7 @@ func (r *rebuilder) rebuildHeld(ctx context.Context, m *core.Machine) (*core.Ack
 	err = r.ReplayTo(ctx, log, r.Top)
 	r.rep.Replayed = r.Replayed
 	if err != nil {
-		return nil, log.ExplainHeld(ctx, latest.Version(), core.WrapEngineError(r.Kind, r.ID, err))
+		return nil, log.ExplainHeld(ctx, latest.LogVersion(), core.WrapEngineError(r.Kind, r.ID, err))
 	}
 	served := latest.State
 	if m.Live != nil { // what callers see now

@@ -52,9 +52,9 @@ func Recover(ctx context.Context, db *core.DB, k *core.Kind, id string, o Option
 		switch {
 		case o.DryRun:
 		case declined(err):
-			db.Metrics.Refuse(core.OpRecover, err)
+			db.Metrics.CountRefused(core.OpRecover, err)
 		default:
-			db.Metrics.Fail(core.OpRecover)
+			db.Metrics.CountFailed(core.OpRecover)
 		}
 		db.Hooks.Recovered(r.rep)
 		return r.rep, savepoint.Outwardf("recover %s %.60q to %s: %w", k.Name, id, o.To, err)
@@ -129,7 +129,7 @@ func (r *recoverer) recoverHeld(ctx context.Context, m *core.Machine) (ack *core
 		r.db.Unquarantine(r.kind, r.id)
 		m.Forget()
 		m.SetRebuilt(r.db, found)
-		r.db.Metrics.Succeed(core.OpRecover, r.rep.Took)
+		r.db.Metrics.CountSucceeded(core.OpRecover, r.rep.Took)
 		return nil, nil
 	}
 	if r.opt.DryRun {
@@ -157,10 +157,10 @@ func (r *recoverer) noteViolations(s *core.RebuiltState) error {
 			continue
 		}
 		state := savepoint.State[savepoint.Doc]{Head: core.PublicHead(r.kind, r.id, s.Seq, &s.Head)}
-		r.db.RenamePhase(r.kind, &state.Head, &s.State)
+		r.db.RecomputePhase(r.kind, &state.Head, &s.State)
 		enc, err := r.kind.Encode(r.kind.Value(s.State))
 		if err == nil {
-			state.Value, err = core.Document(r.kind.WithoutOrigin(enc), kindnote.ShapeOf(r.kind.StateType))
+			state.Value, err = core.DecodeDoc(r.kind.WithoutOrigin(enc), kindnote.ShapeOf(r.kind.StateType))
 		}
 		if err != nil {
 			return err

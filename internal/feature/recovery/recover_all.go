@@ -8,7 +8,6 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -110,7 +109,7 @@ func (r *AllRecoverer) Rebuild(ctx context.Context, machines []MachineID, rep *r
 			return err
 		}
 		rep.Machines++
-		db.Metrics.Check(one != nil && one.Status == report.Failed)
+		db.Metrics.CountChecked(one != nil && one.Status == report.Failed)
 		switch {
 		case one == nil || one.Status == report.Healthy:
 			rep.Healthy++
@@ -119,7 +118,7 @@ func (r *AllRecoverer) Rebuild(ctx context.Context, machines []MachineID, rep *r
 		default:
 			rep.Recovered++
 		}
-		return migration.ReportProgress(o.Progress, rep.Machines, len(machines))
+		return savepoint.ReportProgress(o.Progress, rep.Machines, len(machines))
 	}
 	return parallel.Do(ctx, workers, len(machines), check, count)
 }

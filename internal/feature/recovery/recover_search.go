@@ -44,7 +44,7 @@ func (r *recoverer) search(ctx context.Context) (*core.RebuiltState, error) {
 		}
 	}
 	var err error
-	if best == nil && core.DamagedHead(first) {
+	if best == nil && core.IsDamagedHead(first) {
 		best, err = r.rebuildWithoutHead(ctx)
 	} else {
 		best, err = r.db.LongestValid(ctx, r.kind, r.id, r.opt.MaxReplay, best)

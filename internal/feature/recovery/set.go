@@ -152,11 +152,11 @@ func assign(ctx context.Context, k *core.Kind, before []byte, q *repair.Request,
 	if r.To, err = k.PhaseOf(k.Value(now)); err != nil {
 		return nil, err
 	}
-	if !k.Allowed(r.From, r.To) {
+	if !k.AllowsTransition(r.From, r.To) {
 		return nil, fmt.Errorf("%w: Legal does not allow the phase to change from %q to %q: use recover to return to an earlier phase",
 			savepoint.ErrIllegal, r.From, r.To)
 	}
-	r.OneWay = !k.Allowed(r.To, r.From)
+	r.OneWay = !k.AllowsTransition(r.To, r.From)
 	return after, ctx.Err() // Nothing is stored for an operator who has interrupted the command.
 }
 

@@ -147,8 +147,8 @@ func ownShapes(k *core.Kind) *kindnote.Note {
 // version from which there is no migration path.
 func (c *checker) checkVersions(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
 	counts, err := engine.Versions(ctx, c.db.Kinds.Engine, k.Number, k.PackedVersion)
-	for _, v := range core.InOrder(counts) {
-		_, err := k.Path(savepoint.UnpackVersion(v))
+	for _, v := range core.SortedVersions(counts) {
+		_, err := k.MigrationPath(savepoint.UnpackVersion(v))
 		if errors.Is(err, savepoint.ErrNewer) && k.Fields.Waiver.Probes() {
 			// The running release will convert them.
 			continue
@@ -226,7 +226,7 @@ func (c *checker) checkEvents(ctx context.Context, k *core.Kind, n *kindnote.Not
 			if env := e.Record; env != nil {
 				if _, lost := counts[env.Name]; lost {
 					there[env.Name] = true
-					if !k.Takes(env.Version, env.Name) {
+					if !k.AcceptsEvent(env.Version, env.Name) {
 						counts[env.Name]++
 					}
 				}

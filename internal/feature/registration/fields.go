@@ -10,10 +10,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/graph"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/distinct"
 )
 
 // This file checks which stored fields a kind would lose, or would take for fields of its own.
@@ -45,7 +45,7 @@ const ifRollback = "; if this is a rollback, " + kindnote.RollbackAdvice
 // acceptLoss records that a kind lacks a stored field, and reports whether the operator has
 // accepted that. If so, it lets the kind drop the field, and logs the consequences with attrs.
 func (c *checker) acceptLoss(k *core.Kind, field string, attrs ...any) bool {
-	k.Fields.Lost = migration.AppendNew(k.Fields.Lost, field)
+	k.Fields.Lost = distinct.Append(k.Fields.Lost, field)
 	waived := k.Fields.Waiver.Field(field)
 	why := "AcceptLossOf is set"
 	switch {
@@ -103,7 +103,7 @@ func (c *checker) checkSuccession(ctx context.Context, k *core.Kind, n *kindnote
 	for _, s := range n.Successions(ownShapes(k), readerOf(k).readsUnchanged) {
 		if c.accepted.Blanket(k.Name) {
 			for _, field := range slices.DeleteFunc(goneSince(k, s.Previous), s.Accepted) {
-				k.Fields.Hidden = migration.AppendNew(k.Fields.Hidden, field)
+				k.Fields.Hidden = distinct.Append(k.Fields.Hidden, field)
 			}
 		}
 		what := "the state"
@@ -134,7 +134,7 @@ func reusedIn(k *core.Kind, s *kindnote.Succession) (fields []string) {
 			paths, _ = codec.ReusedFields(earlier.Text, s.Previous.Text, s.Now.Text)
 		}
 		for _, path := range paths {
-			fields = migration.AppendNew(fields, s.Field(path))
+			fields = distinct.Append(fields, s.Field(path))
 		}
 	}
 	return fields
@@ -225,7 +225,7 @@ func graphLosses(k *core.Kind, version uint64, shapes []string) ([]graph.Loss, e
 		}
 		return k.Patched.Losses(rolledBack, 0, 0)
 	}
-	path, err := k.Path(savepoint.UnpackVersion(version))
+	path, err := k.MigrationPath(savepoint.UnpackVersion(version))
 	if err != nil {
 		return nil, nil // checkVersions reports the machines that have this version.
 	}

@@ -8,11 +8,11 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/distinct"
 )
 
 // This file tells the command rollback what the previous release lacks.
@@ -82,7 +82,7 @@ func LackedUnused(ctx context.Context, db *core.DB, notes map[string][]byte) map
 					continue
 				}
 				for _, field := range goneSince(k, s) {
-					lacked = migration.AppendNew(lacked, cmp.Or(field, "a type"))
+					lacked = distinct.Append(lacked, cmp.Or(field, "a type"))
 				}
 			}
 		}

@@ -19,7 +19,7 @@ func readerOf(k *core.Kind) reader { return reader{k} }
 // nil if a migration transforms or drops the value, or if this build cannot read it.
 func (r reader) readsUnchanged(event string, version uint64) (string, reflect.Type) {
 	k := r.kind
-	path, err := k.Path(savepoint.UnpackVersion(version))
+	path, err := k.MigrationPath(savepoint.UnpackVersion(version))
 	if err != nil {
 		return "", nil
 	}
@@ -61,9 +61,9 @@ func (r reader) readsMessages(event string, version uint64) (string, reflect.Typ
 // event, for last and for every earlier version.
 func hasOutgrown(k *core.Kind, event string, last uint64) bool {
 	for _, v := range k.Migrations.Starts {
-		if savepoint.PackVersion(v) < last && !k.Takes(savepoint.PackVersion(v), event) {
+		if savepoint.PackVersion(v) < last && !k.AcceptsEvent(savepoint.PackVersion(v), event) {
 			return false
 		}
 	}
-	return k.Takes(last, event)
+	return k.AcceptsEvent(last, event)
 }

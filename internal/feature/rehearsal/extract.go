@@ -55,7 +55,7 @@ func Extract(ctx context.Context, db *core.DB, path string) error {
 	if err != nil {
 		return savepoint.Outwardf("extract: %w", err)
 	}
-	x := extractor{db: db, out: extract.NewWriter(SealedEngine(db), file)}
+	x := extractor{db: db, out: extract.NewWriter(db.SealedEngine(), file)}
 	if err := errors.Join(x.run(ctx), file.Close()); err != nil {
 		return savepoint.Outwardf("extract: %w", errors.Join(err, os.Remove(path)))
 	}
@@ -159,7 +159,7 @@ func (x *extractor) machine(ctx context.Context, k *core.Kind, id string) error 
 	if err == nil && k.Tails != nil {
 		err = x.noteClosing(ctx, k, id, &stored, &h)
 	}
-	if err != nil && !core.KeyStoreFailed(err) { // The next release may be able to reach the key store.
+	if err != nil && !core.IsKeyStoreFailure(err) { // The next release may be able to reach the key store.
 		return err
 	}
 	for n := 1; ; n++ {
@@ -194,7 +194,7 @@ func latestSnapshot(ctx context.Context, db *core.DB, k *core.Kind, id string, s
 		if !hasTail || h.Version != k.PackedVersion || k.DropsFieldsOf(h) {
 			return
 		}
-		if k.Undecodable(k.Value(state)) == nil {
+		if k.CheckDecodable(k.Value(state)) == nil {
 			enc = k.EncodeOrNil(state)
 		}
 	})
@@ -240,10 +240,10 @@ func withStateAt(ctx context.Context, db *core.DB, k *core.Kind, id string, seq 
 // withLiveState calls fn with the live state of m if that is the state after record seq, and
 // reports whether it was.
 func withLiveState(ctx context.Context, db *core.DB, m *core.Machine, seq uint64, digest record.Digest, fn func(state any)) (bool, error) {
-	if err := m.Acquire(ctx, callback.Library); err != nil {
+	if err := m.Lock(ctx, callback.Library); err != nil {
 		return false, err
 	}
-	defer m.Release()
+	defer m.Unlock()
 	if !m.HasLiveState() || m.Seq != seq || m.Head.Digest != digest {
 		return false, nil
 	}

@@ -18,7 +18,7 @@ func IDs(ctx context.Context, db *core.DB, k *core.Kind, load, reopened bool) (i
 		return ids, err
 	}
 	// Reading the heads as they are stored needs no keys.
-	err = SealedEngine(db).Scan(ctx, k.KeyOf(""), "", 0, func(key string, stored engine.Head) error {
+	err = db.SealedEngine().Scan(ctx, k.KeyOf(""), "", 0, func(key string, stored engine.Head) error {
 		_, id, _ := core.SplitKey(key)
 		var h record.Head
 		if stored.Err == nil && h.Parse(stored.Bytes, key) == nil {
@@ -33,13 +33,4 @@ func IDs(ctx context.Context, db *core.DB, k *core.Kind, load, reopened bool) (i
 	})
 	slices.Sort(ids)
 	return ids, err
-}
-
-// SealedEngine returns the engine below the layer that encrypts erasable machines. Reading from it
-// returns those machines still encrypted.
-func SealedEngine(db *core.DB) engine.Engine {
-	if db.Shredding != nil {
-		return db.Shredding.Inner()
-	}
-	return db.Engine
 }

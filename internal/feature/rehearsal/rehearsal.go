@@ -123,7 +123,7 @@ func (r *rehearser) registered(ctx context.Context, k *core.Kind) error {
 		if err != nil && !core.IsUnreadable(err) && !errors.Is(err, savepoint.ErrNotFound) {
 			return err
 		}
-		if core.KeyStoreFailed(err) {
+		if core.IsKeyStoreFailure(err) {
 			keyFailures++
 			if keyFailures > 1 { // A single failure may be one corrupt key.
 				return err
@@ -211,7 +211,7 @@ func (r *rehearser) judge(k *core.Kind, ids []string, trials []trial, unsteady m
 // remedy says what to do about err, the result of verdict. It returns "" if err already says so.
 func (r *rehearser) remedy(k *core.Kind, t *trial, err error) string {
 	switch {
-	case t.stale || t.cause.Moved || core.UnknownVersion(err):
+	case t.stale || t.cause.Moved || core.IsUnknownVersion(err):
 		return ""
 	case t.cause.Declared && t.version <= k.PackedVersion:
 		return r.unstoredRemedy(k)

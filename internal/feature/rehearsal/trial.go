@@ -46,9 +46,9 @@ func (t *trial) run(ctx context.Context, r *rehearser, k *core.Kind, id string) 
 		return err
 	}
 	// The phase of an erasable machine is readable without its key.
-	stored, _ := machinelog.Log{Source: SealedEngine(db), Key: k.KeyOf(id)}.Head(ctx) // replay has reported any error.
+	stored, _ := machinelog.Log{Source: db.SealedEngine(), Key: k.KeyOf(id)}.Head(ctx) // replay has reported any error.
 	t.sealed = record.Encrypted(stored.Bytes)
-	if phase, deleted, _ := record.PeekPhase(stored.Bytes); core.KeyMissing(err) && (deleted || k.Final[string(phase)]) {
+	if phase, deleted, _ := record.PeekPhase(stored.Bytes); core.IsKeyMissing(err) && (deleted || k.Final[string(phase)]) {
 		return savepoint.ErrNotFound
 	}
 	return err
@@ -74,7 +74,7 @@ func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id strin
 		return err
 	}
 	head := core.PublicHead(k, id, s.Seq, &s.Head)
-	db.RenamePhase(k, &head, &s.State)
+	db.RecomputePhase(k, &head, &s.State)
 	if head.Deleted || k.Final[head.Phase] {
 		return savepoint.ErrNotFound
 	}

@@ -143,7 +143,7 @@ func (r retained) ExpireSegments(ctx context.Context, id string, old retainer.Cu
 	if err != nil {
 		return res, err
 	}
-	seen := core.VersionOf(&head, &h)
+	seen := core.LogVersionOf(&head, &h)
 	all, err := r.segmentsOf(ctx, id, erasure.OwnershipProofOf(ctx, r.db, r.kind, id))
 	if err != nil {
 		return res, err

@@ -271,7 +271,7 @@ func (c *compaction) readRecords(ctx context.Context, gaps record.Gaps, maxBytes
 func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) error {
 	k := c.kind
 	endsOther := func(e *record.Envelope) bool { return k.Fields.Lossy && e.Reason == record.Migrated }
-	if byOther, err := history.HasAfter(ctx, c.db.LogOf(k, c.id), c.to, endsOther); err != nil {
+	if byOther, err := history.HasRecordAfter(ctx, c.db.LogOf(k, c.id), c.to, endsOther); err != nil {
 		return core.WrapEngineError(k, c.id, err)
 	} else if byOther {
 		c.useSnapshot(snaps)
@@ -282,7 +282,7 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 		err = history.CheckPast(ctx, c.db, k, c.id, r)
 	}
 	if core.IsProgramError(err) || errors.Is(err, core.ErrOtherRules) {
-		c.contradicted = !core.UnknownVersion(err)
+		c.contradicted = !core.IsUnknownVersion(err)
 		c.useSnapshot(snaps)
 		return nil
 	}
@@ -299,7 +299,7 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 		c.useSnapshot(snaps)
 		return nil
 	}
-	if err := k.Undecodable(k.Value(r.State)); err != nil {
+	if err := k.CheckDecodable(k.Value(r.State)); err != nil {
 		return fmt.Errorf("nothing was removed: a snapshot of the state after record %d could not be loaded again: %w", c.to, err)
 	}
 	enc, err := k.Encode(k.Value(r.State))
@@ -514,7 +514,7 @@ func (c *compaction) engineWrite(ctx context.Context) (w engine.Write, _ *record
 		h.SnapshotTime = c.base.Time
 	}
 	w = core.WriteRewritten(&head, h.Digest, h.Digest)
-	c.written = core.VersionOf(&engine.Head{Number: head.Number, Token: w.Token}, &h)
+	c.written = core.LogVersionOf(&engine.Head{Number: head.Number, Token: w.Token}, &h)
 	w.Drop = drop
 	w.TrimTo = c.to
 	w.Snapshots = []engine.Snapshot{{Seq: c.to, Bytes: c.base.Append(nil, c.m.Key)}}
@@ -550,7 +550,7 @@ func (c *compaction) countRemoved(ctx context.Context) error {
 	var h record.Head
 	rewritten := errors.Is(err, engine.ErrChanged)
 	if err == nil && h.Parse(head.Bytes, c.m.Key) == nil {
-		rewritten = core.VersionOf(&head, &h) != c.written
+		rewritten = core.LogVersionOf(&head, &h) != c.written
 	}
 	switch {
 	case rewritten: // A later Unarchive, or a new machine with this ID, has stored them.

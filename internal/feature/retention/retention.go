@@ -72,7 +72,7 @@ func (r retained) MayMigrate() bool {
 
 func (r retained) Migrate(ctx context.Context, id string) error {
 	m := migration.Migrator{DB: r.db, Kind: r.kind, Options: migration.Options{To: r.kind.Version, Reason: "retention"}}
-	_, err := m.Migrate(ctx, id)
+	_, err := m.MigrateMachine(ctx, id)
 	return err
 }
 

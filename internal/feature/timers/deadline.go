@@ -89,7 +89,7 @@ func extendedByOutages(db *core.DB, k *core.Kind, st *any, h savepoint.Head, at,
 
 func timerOfRebuilt(db *core.DB, k *core.Kind, id string, s *core.RebuiltState) (time.Time, error) {
 	h := core.PublicHead(k, id, s.Seq, &s.Head)
-	db.RenamePhase(k, &h, &s.State)
+	db.RecomputePhase(k, &h, &s.State)
 	due, _, err := TimerOf(db, k, &s.State, h, s.Head.Timing)
 	return due, err
 }

@@ -16,7 +16,7 @@ import (
 // Damages implements DB.Damages of the root package. It returns the corrupt values that scrubs have
 // recorded.
 func Damages(ctx context.Context, db *core.DB) ([]report.Damage, error) {
-	store, _ := Scrubbed(db)
+	store, _ := ScrubStore(db)
 	all, err := db.Scrub.Damages(ctx, store)
 	if err != nil {
 		return nil, savepoint.Outwardf("list the corrupt values: %w", err)
@@ -27,7 +27,7 @@ func Damages(ctx context.Context, db *core.DB) ([]report.Damage, error) {
 // ForgetDamages implements DB.ForgetDamages of the root package. It clears the list of corrupt
 // values, and fails if the database is not writable.
 func ForgetDamages(ctx context.Context, db *core.DB) error {
-	store, _ := Scrubbed(db)
+	store, _ := ScrubStore(db)
 	if err := db.Writable(); err != nil {
 		return savepoint.Outwardf("clear the list of corrupt values: %w", err)
 	}
@@ -37,9 +37,9 @@ func ForgetDamages(ctx context.Context, db *core.DB) error {
 	return nil
 }
 
-// Scrubbed returns the scrub.Store through which package scrub accesses this database. ok is false
+// ScrubStore returns the scrub.Store through which package scrub accesses this database. ok is false
 // if the engine does not support scrubbing.
-func Scrubbed(db *core.DB) (store scrub.Store, ok bool) {
+func ScrubStore(db *core.DB) (store scrub.Store, ok bool) {
 	e, ok := contract.As[engine.Scrubber](db.Engine)
 	store = scrub.Store{
 		Engine:   e,

@@ -30,9 +30,9 @@ func (v *Verifier) addDivergence(ctx context.Context, to uint64, stored string, 
 	if len(how) > 0 {
 		d.What += ": " + firstOf(how)
 	}
-	a, b := new(v.Kind.Replay(v.Machine.ID)), new(v.Kind.Replay(v.Machine.ID))
+	a, b := new(v.Kind.NewReplay(v.Machine.ID)), new(v.Kind.NewReplay(v.Machine.ID))
 	err := errors.Join(a.Start(v.from), b.Start(v.from))
-	if err != nil && !core.UnknownVersion(err) {
+	if err != nil && !core.IsUnknownVersion(err) {
 		return err
 	}
 	for seq := v.from.Seq + 1; seq <= to && err == nil; seq++ {

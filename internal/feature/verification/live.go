@@ -9,9 +9,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// liveState is a copy of a machine's in-memory state, taken when its verification began. The
+// LiveState is a copy of a machine's in-memory state, taken when its verification began. The
 // machine may be written to while the verification runs.
-type liveState struct {
+type LiveState struct {
 	seq    uint64
 	loaded uint64        // see core.Machine.LoadedAt
 	digest record.Digest // of the records up to seq; it differs if the machine is purged and recreated
@@ -23,7 +23,7 @@ type liveState struct {
 // durable. The machine's lock is held while it is encoded, not while it is compared.
 func (v *Verifier) EncodeLive(ctx context.Context) error {
 	m := v.Machine
-	if err := m.Acquire(ctx, callback.Call); err != nil {
+	if err := m.Lock(ctx, callback.Call); err != nil {
 		return err
 	}
 	if v.encodeHeld() {
@@ -37,7 +37,7 @@ func (v *Verifier) EncodeLive(ctx context.Context) error {
 // reports whether that state is durable.
 func (v *Verifier) encodeHeld() (durable bool) {
 	m := v.Machine
-	defer m.Release() // deferred because an application function may call runtime.Goexit
+	defer m.Unlock() // deferred because an application function may call runtime.Goexit
 	if !m.HasLiveState() || !m.Exists() || v.Kind.Upcasts(m.Head.Version) {
 		return true
 	}

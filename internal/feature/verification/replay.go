@@ -7,10 +7,10 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/core/compare"
-	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/distinct"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -31,7 +31,7 @@ func (v *Verifier) CompareAll(ctx context.Context, snaps []record.Snapshot) erro
 // startAt starts the replay at a snapshot. It is not an error if only another version can read the
 // snapshot; records are then skipped up to the next full state.
 func (v *Verifier) startAt(ctx context.Context, s *record.Snapshot) error {
-	v.replay = v.Kind.Replay(v.Machine.ID)
+	v.replay = v.Kind.NewReplay(v.Machine.ID)
 	v.replay.ChainFrom(s.Seq, s.Digest)
 	v.from = s
 	v.Agreed = s.Seq
@@ -42,7 +42,7 @@ func (v *Verifier) startAt(ctx context.Context, s *record.Snapshot) error {
 		v.Trial.Replayed = nil
 	}
 	err := v.replay.Start(s)
-	v.unreadable = core.UnknownVersion(err)
+	v.unreadable = core.IsUnknownVersion(err)
 	if v.unreadable {
 		v.upcast, err = true, nil
 	}
@@ -80,7 +80,7 @@ func (v *Verifier) replayTo(ctx context.Context, s *record.Snapshot) error {
 		return v.startAt(ctx, s)
 	}
 	enc, err := v.replay.Upcaster().State(s.Seq, s.Version, s.State)
-	if core.UnknownVersion(err) && v.triesMigrations() {
+	if core.IsUnknownVersion(err) && v.triesMigrations() {
 		return v.startAt(ctx, s)
 	}
 	if err != nil {
@@ -142,7 +142,7 @@ func (v *Verifier) skipTo(ctx context.Context, s *record.Snapshot) error {
 		return v.wrongDigest("snapshot", s.Seq, s.Digest)
 	}
 	if t := v.Trial; t != nil {
-		t.Outcomes = migration.AppendNew(t.Outcomes, r.Name)
+		t.Outcomes = distinct.Append(t.Outcomes, r.Name)
 		t.Uncompared = t.Uncompared || v.Agreed+1 < s.Seq
 	}
 	return v.startAt(ctx, s)
@@ -179,7 +179,7 @@ func (v *Verifier) next(ctx context.Context, r *core.Replay, e *machinelog.Entry
 	v.meet(v.Kind, e.Record)
 	if !v.unreadable || e.Whole() {
 		err := r.Next(e)
-		v.unreadable = core.UnknownVersion(err)
+		v.unreadable = core.IsUnknownVersion(err)
 		if !v.unreadable && core.IsProgramError(err) {
 			v.unreadable = v.excuseDifference(ctx, e.Seq)
 			v.noteChange(e.Seq, "Apply rejects the move")
@@ -195,7 +195,7 @@ func (v *Verifier) next(ctx context.Context, r *core.Replay, e *machinelog.Entry
 func (v *Verifier) compareRecord(ctx context.Context, seq uint64, e *record.Envelope) error {
 	v.Report.Events++
 	if t := v.Trial; t != nil {
-		t.Replayed = migration.AppendNew(t.Replayed, e.Name)
+		t.Replayed = distinct.Append(t.Replayed, e.Name)
 	}
 	older := v.Kind.Upcasts(e.Version)
 	if e.Name == record.Replaced || v.unreadable {

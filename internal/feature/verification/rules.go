@@ -43,7 +43,7 @@ func (v *Verifier) excuseDifference(ctx context.Context, seq uint64) bool {
 	stored := seq <= v.Head.Snapshot || v.Head.Deleted || storedAtClose
 	if !declared || !stored {
 		// If that fails, the difference stands.
-		_, _ = history.HasAfter(ctx, v.DB.LogOf(v.Kind, v.Machine.ID), seq, func(e *record.Envelope) bool {
+		_, _ = history.HasRecordAfter(ctx, v.DB.LogOf(v.Kind, v.Machine.ID), seq, func(e *record.Envelope) bool {
 			declared = declared || e.HandsBack()
 			stored = stored || e.Name == record.Replaced
 			return declared && stored
@@ -57,14 +57,14 @@ func (v *Verifier) excuseDifference(ctx context.Context, seq uint64) bool {
 	return true
 }
 
-// A ruleChange is a difference that a version has declared.
-type ruleChange struct {
+// A RuleChange is a difference that a version has declared.
+type RuleChange struct {
 	Version uint64 // that has played the moves
 	seq     uint64
 	What    string // the first field that differs, if that is known
 }
 
-func (c *ruleChange) String() string {
+func (c *RuleChange) String() string {
 	if c.What == "" {
 		return fmt.Sprintf("record %d", c.seq)
 	}
@@ -83,7 +83,7 @@ func (v *Verifier) noteChange(seq uint64, how ...string) {
 	firstOfVersion := c == nil || c.Version < v.other
 	lacksDescription := c != nil && c.Version == v.other && c.What == ""
 	if firstOfVersion || lacksDescription {
-		v.Trial.Change = &ruleChange{Version: v.other, seq: seq, What: what}
+		v.Trial.Change = &RuleChange{Version: v.other, seq: seq, What: what}
 	}
 }
 

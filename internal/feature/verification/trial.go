@@ -4,16 +4,16 @@ import (
 	"context"
 	"errors"
 
-	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/text/distinct"
 	"github.com/liap-tui/savepoint/report"
 )
 
 // TrialFindings holds what a Verifier finds during a rehearsal.
 type TrialFindings struct {
 	Closing     bool        // the running release will store the latest state before this one starts
-	Change      *ruleChange // nil if the moves of all other versions replay as they were played
+	Change      *RuleChange // nil if the moves of all other versions replay as they were played
 	Uncompared  bool        // some moves have no stored state to compare with
 	Differences []SuspectDivergence
 	Outcomes    []string // events after which the state was stored because they are nondeterministic
@@ -37,7 +37,7 @@ type SuspectDivergence struct {
 func (v *Verifier) rehearseOutcome(ctx context.Context, s *record.Snapshot) error {
 	t := v.Trial
 	for _, name := range s.Outcome.Events {
-		t.Outcomes = migration.AppendNew(t.Outcomes, name)
+		t.Outcomes = distinct.Append(t.Outcomes, name)
 	}
 	compare := v.compareBefore
 	if s.Outcome.Before == (record.StateSum{}) {
@@ -47,7 +47,7 @@ func (v *Verifier) rehearseOutcome(ctx context.Context, s *record.Snapshot) erro
 	if failed := v.replay.EventType; failed != nil && errors.Is(err, savepoint.ErrProgram) {
 		t.Differences = append(t.Differences, SuspectDivergence{
 			Err:    err,
-			Events: migration.AppendNew(t.Replayed, failed.Name),
+			Events: distinct.Append(t.Replayed, failed.Name),
 		})
 		return v.startAt(ctx, s)
 	}

@@ -55,7 +55,7 @@ type Verifier struct {
 
 	Start core.LogVersion // of the log when Snapshots read it
 	Head  record.Head     // set by Snapshots
-	Live  liveState       // set by EncodeLive
+	Live  LiveState       // set by EncodeLive
 
 	replay     core.Replay
 	from       *record.Snapshot // where the replay started; the stored one may since have been pruned
@@ -124,7 +124,7 @@ func (v *Verifier) Snapshots(ctx context.Context) (out []record.Snapshot, err er
 	}
 	v.Report.Head, v.Head = head.Seq, h
 	v.DB.AddLateSum(&v.Head, v.Machine.Key, head.Seq)
-	v.Start = core.VersionOf(&head, &h)
+	v.Start = core.LogVersionOf(&head, &h)
 	out = slices.DeleteFunc(out, func(s record.Snapshot) bool { return s.Seq < v.Head.Base })
 	if len(out) == 0 {
 		return nil, core.Corrupt(k, id, "snapshot", v.Head.Base, errors.New("the base of the log is missing (the snapshot that a replay starts from)"))

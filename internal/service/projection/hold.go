@@ -17,7 +17,7 @@ type Hold struct {
 
 // BeginHold determines which records the projections still need. It ignores a projection that has
 // held up retention for longer than Env.RetainUnread. Such a projection counts again once its
-// position changes. now is the reading of a retention.Clock.
+// position changes. now is the reading of a retainer.Clock.
 func (r *Registry) BeginHold(ctx context.Context, now time.Duration) (h Hold, err error) {
 	h.ReadUpTo = engine.All
 	if r.env.RetainUnread < 0 {

@@ -55,7 +55,7 @@ type enrolled struct {
 	Timeline int64  // the Time of the latest timelineStart that it has been told about
 
 	Goal    uint64        // retention is waiting for the projection to get here; 0 if it is not
-	Since   time.Duration // when the wait began, on a retention.Clock
+	Since   time.Duration // when the wait began, on a retainer.Clock
 	Expired bool          // the wait has exceeded Env.RetainUnread
 	At      uint64        // the position of the projection when the wait expired
 }
