@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/edit"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/feature/erasure"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
@@ -52,7 +53,7 @@ func (b Bridge) Repair(ctx context.Context, q repair.Request) (r repair.Result, 
 		r.Labeled, err = lookUpLabel(ctx, b.DB, k, q.Label)
 		return r, err
 	case repair.Unarchive: // The state stays the same, so a game in memory is no obstacle.
-		r.Unarchived, err = history.Unarchive(ctx, b.DB, k, q.ID)
+		r.Unarchived, err = archiving.Unarchive(ctx, b.DB, k, q.ID)
 		return r, err
 	}
 	r, err = repairMachine(ctx, b.DB, k, &q)

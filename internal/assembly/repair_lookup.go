@@ -6,8 +6,8 @@ import (
 
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
-	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -19,7 +19,7 @@ func lookUpSegment(ctx context.Context, db *core.DB, q *repair.Request) (*archiv
 	if db.Options.Archive == nil {
 		return nil, fmt.Errorf("%w: the server has no archive", savepoint.ErrNotFound)
 	}
-	u := history.Unarchiver{DB: db, Kind: db.Kinds.FindOrStub(q.Kind), ID: q.ID}
+	u := archiving.Unarchiver{DB: db, Kind: db.Kinds.FindOrStub(q.Kind), ID: q.ID}
 	return u.Get(ctx, &record.Snapshot{Seq: q.Point.Seq, Digest: q.Digest})
 }
 

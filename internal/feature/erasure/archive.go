@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -50,7 +50,7 @@ func checkRedactable(ctx context.Context, db *core.DB, k *core.Kind, id string, 
 	if err != nil || first <= h.Base { // The redaction itself reports a compacted record.
 		return err
 	}
-	u := history.Unarchiver{DB: db, Kind: k, ID: id}
+	u := archiving.Unarchiver{DB: db, Kind: k, ID: id}
 	for i := range ends {
 		switch s, err := u.Get(ctx, &ends[i]); {
 		case err == nil:
@@ -77,7 +77,7 @@ func redactArchive(ctx context.Context, db *core.DB, k *core.Kind, id string, fi
 			err = fmt.Errorf("the records are redacted, but the archive still has the old ones; call Redact again: %w", err)
 		}
 	}()
-	all, err := history.ListSegments(ctx, l, k.StoredName, id)
+	all, err := archiving.ListSegments(ctx, l, k.StoredName, id)
 	if err == nil && len(all) > 0 { // Until the backup has the redaction, a restore needs the old segments.
 		err = db.Backup.AwaitChanges(ctx)
 	}
@@ -100,7 +100,7 @@ func redactArchive(ctx context.Context, db *core.DB, k *core.Kind, id string, fi
 		}
 		stale, err := isStale(ctx, db, k, s)
 		if stale && own {
-			err = history.DeleteSegment(ctx, l, s)
+			err = archiving.DeleteSegment(ctx, l, s)
 		} else if stale {
 			foreign = db.Claim.MayBelongToOthers()
 		}
@@ -126,7 +126,7 @@ type archivedRun struct{ after, to uint64 }
 // cleared, because a repeated Redact no longer knows that.
 func dropArchivedKeys(ctx context.Context, db *core.DB, k *core.Kind, listed *archive.Segment, run *archivedRun) (err error) {
 	defer savepoint.Guard("Archive.Get", &err)
-	u := history.Unarchiver{DB: db, Kind: k, ID: listed.ID, Report: &report.Compact{}}
+	u := archiving.Unarchiver{DB: db, Kind: k, ID: listed.ID, Report: &report.Compact{}}
 	var live *record.Snapshot
 	err = core.RetryRewritten(ctx, func() error {
 		seen, base, err := u.Base(ctx)
@@ -168,7 +168,7 @@ func dropArchivedKeys(ctx context.Context, db *core.DB, k *core.Kind, listed *ar
 		s.Base = base.Append(nil, k.KeyOf(u.ID))
 		s.Owner = listed.Owner
 		if s, err = db.SealSegment(ctx, s); err == nil {
-			err = history.PutSegment(ctx, db.Options.Archive, s)
+			err = archiving.PutSegment(ctx, db.Options.Archive, s)
 		}
 		if err == nil { // The Put must not undo another Redact, or a Purge.
 			err = DeleteIfStale(context.WithoutCancel(ctx), db, k, listed)
@@ -185,11 +185,11 @@ func DeleteIfStale(ctx context.Context, db *core.DB, k *core.Kind, s *archive.Se
 		return err
 	}
 	if l, ok := db.Options.Archive.(archive.Lister); ok {
-		return history.DeleteSegment(ctx, l, s)
+		return archiving.DeleteSegment(ctx, l, s)
 	}
 	if d, ok := db.Options.Archive.(archive.Deleter); ok {
 		if _, _, err := db.LogOf(k, s.ID).ReadHead(ctx); errors.Is(err, savepoint.ErrNotFound) {
-			return history.DeleteSegments(ctx, d, s.Kind, s.ID)
+			return archiving.DeleteSegments(ctx, d, s.Kind, s.ID)
 		}
 	}
 	db.Log.Warn("the archive still holds a segment (a range of records) with data that Redact or Purge removed from the database: delete the segment yourself, because the library can do so only if the archive implements archive.Lister",
@@ -199,7 +199,7 @@ func DeleteIfStale(ctx context.Context, db *core.DB, k *core.Kind, s *archive.Se
 
 // isStale reports whether a segment is no longer part of the machine's history.
 func isStale(ctx context.Context, db *core.DB, k *core.Kind, s *archive.Segment) (stale bool, err error) {
-	u := history.Unarchiver{DB: db, Kind: k, ID: s.ID, Report: &report.Compact{}}
+	u := archiving.Unarchiver{DB: db, Kind: k, ID: s.ID, Report: &report.Compact{}}
 	log := db.LogOf(k, s.ID)
 	err = core.RetryRewritten(ctx, func() error {
 		seen, base, err := u.Base(ctx)
@@ -228,7 +228,7 @@ func isStale(ctx context.Context, db *core.DB, k *core.Kind, s *archive.Segment)
 // digestAt returns the digest of the machine's records up to seq in hex, or "" if the machine has
 // fewer records. base is the base of the log, or nil if the log is complete. Earlier records are
 // read from the archive.
-func digestAt(ctx context.Context, u *history.Unarchiver, base *record.Snapshot, seq uint64) (string, error) {
+func digestAt(ctx context.Context, u *archiving.Unarchiver, base *record.Snapshot, seq uint64) (string, error) {
 	log := u.DB.LogOf(u.Kind, u.ID)
 	if base == nil {
 		base = new(record.Snapshot)
@@ -275,7 +275,7 @@ func (r *redactor) unarchive(ctx context.Context) error {
 	if err != nil || h.Base == 0 || allInLog {
 		return err
 	}
-	u := history.Unarchiver{DB: r.db, Kind: r.Kind, ID: r.ID, Report: &report.Compact{}}
+	u := archiving.Unarchiver{DB: r.db, Kind: r.Kind, ID: r.ID, Report: &report.Compact{}}
 	if _, lists := r.db.Options.Archive.(archive.Lister); !lists && r.Game != nil {
 		// Its segments cannot be deleted, which only matters if they contain the data.
 		if affected, err := r.affectsArchive(ctx, &u); err != nil || !affected {
@@ -291,7 +291,7 @@ func (r *redactor) unarchive(ctx context.Context) error {
 
 // affectsArchive reports whether the callback would change the archived records of a game of
 // package keep.
-func (r *redactor) affectsArchive(ctx context.Context, u *history.Unarchiver) (bool, error) {
+func (r *redactor) affectsArchive(ctx context.Context, u *archiving.Unarchiver) (bool, error) {
 	_, base, err := u.Base(ctx)
 	var segments []*archive.Segment
 	var bases []*record.Snapshot

@@ -9,7 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/remote/mirrors"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -42,7 +42,7 @@ func OwnershipProofOf(ctx context.Context, db *core.DB, k *core.Kind, id string)
 	}
 	if l, ok := db.Options.Archive.(archive.Lister); ok {
 		// After an error, fewer segments are proven to be ours.
-		all, _ := history.ListSegments(ctx, l, k.StoredName, id)
+		all, _ := archiving.ListSegments(ctx, l, k.StoredName, id)
 		for i := range all {
 			if all[i].Owner == "" {
 				proof.digests[all[i].To] = ""
@@ -57,7 +57,7 @@ func OwnershipProofOf(ctx context.Context, db *core.DB, k *core.Kind, id string)
 			proof.digests[seq] = fmt.Sprintf("%x", d)
 		}
 	}
-	u := history.Unarchiver{DB: db, Kind: k, ID: id, Report: &report.Compact{}}
+	u := archiving.Unarchiver{DB: db, Kind: k, ID: id, Report: &report.Compact{}}
 	_, base, err := u.Base(ctx)
 	if err != nil {
 		return proof

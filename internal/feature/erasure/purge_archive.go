@@ -7,7 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/remote/ownership"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -23,13 +23,13 @@ func purgeArchive(ctx context.Context, db *core.DB, k *core.Kind, id string, pro
 	l, ok := db.Options.Archive.(archive.Lister)
 	if !ok {
 		if a, ok := db.Options.Archive.(archive.Deleter); ok {
-			if err := history.DeleteSegments(ctx, a, k.StoredName, id); err != nil {
+			if err := archiving.DeleteSegments(ctx, a, k.StoredName, id); err != nil {
 				return again(err)
 			}
 		}
 		return nil
 	}
-	all, err := history.ListSegments(ctx, l, k.StoredName, id)
+	all, err := archiving.ListSegments(ctx, l, k.StoredName, id)
 	if err != nil {
 		return again(err)
 	}
@@ -38,7 +38,7 @@ func purgeArchive(ctx context.Context, db *core.DB, k *core.Kind, id string, pro
 		s := &all[i]
 		switch {
 		case db.Claim.Owns(s.Owner, proof.Matches(s.To, s.Digest)):
-			if err := history.DeleteSegment(ctx, l, s); err != nil {
+			if err := archiving.DeleteSegment(ctx, l, s); err != nil {
 				return again(err)
 			}
 		case db.Claim.MayOwn(s.Owner):
@@ -83,7 +83,7 @@ func checkArchiveReachable(ctx context.Context, db *core.DB, k *core.Kind, id st
 	archived := base.Removed == record.Archived
 	if db.Options.Archive != nil {
 		if archived {
-			u := history.Unarchiver{DB: db, Kind: k, ID: id}
+			u := archiving.Unarchiver{DB: db, Kind: k, ID: id}
 			if _, err := u.Get(ctx, base); errors.Is(err, archive.ErrNotFound) {
 				left = errors.New("the machine was removed, but its archived records are not in Options.Archive: if the file's archive still exists, call Purge again with that one")
 			}

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec/carry"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -145,7 +145,7 @@ func (r *redactor) run(ctx context.Context) error {
 	queue := func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
 		w, err := r.buildWrite(ctx, db.LogOf(k, r.ID))
 		if err == nil {
-			err = history.FitsRestore(db, &w)
+			err = archiving.FitsRestore(db, &w)
 		}
 		if err == nil { // Only the engine can reject the write now.
 			err = db.Mirrors.Forget(ctx, db.CommitContext, m.Key)

@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -89,7 +89,7 @@ func checkedSegment(ctx context.Context, db *core.DB, log core.StoredLog, base *
 		return nil, fmt.Errorf("%w: the records up to %d are archived, but no archive is configured",
 			savepoint.ErrCompacted, base.Seq)
 	}
-	u := history.Unarchiver{DB: db, Kind: log.Kind, ID: log.ID}
+	u := archiving.Unarchiver{DB: db, Kind: log.Kind, ID: log.ID}
 	s, err := u.Get(ctx, base)
 	if optional && errors.Is(err, savepoint.ErrNotFound) {
 		return nil, nil
@@ -97,7 +97,7 @@ func checkedSegment(ctx context.Context, db *core.DB, log core.StoredLog, base *
 	if err != nil {
 		return nil, fmt.Errorf("read the archived records up to %d: %w", base.Seq, err)
 	}
-	if err := history.CheckSegment(ctx, log, s, base, gaps); err != nil {
+	if err := archiving.CheckSegment(ctx, log, s, base, gaps); err != nil {
 		return nil, fmt.Errorf("%w: archive segment %d to %d: %w", savepoint.ErrCorrupt, s.After, s.To, err)
 	}
 	return s, nil

@@ -7,7 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
 
@@ -74,7 +74,7 @@ func (w *watcher) read(ctx context.Context, yield func(savepoint.AnyRecord, erro
 		case otherMachine && headKnown:
 			return core.ErrPurged
 		case log.Version.Number != 0 && w.after < log.KnownBase():
-			return history.CompactedError(ctx, log.StoredLog, log.ParsedHead.Base)
+			return archiving.CompactedError(ctx, log.StoredLog, log.ParsedHead.Base)
 		}
 		return nil
 	}

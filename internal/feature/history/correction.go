@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/core/compare"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -92,7 +93,7 @@ func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.
 	// A compaction may have removed the records from which the Rebuild computed this state.
 	if c.States[s.Seq] == nil || (c.Head.Base > 0 && c.Stale) {
 		return fmt.Errorf("%w: the state after record %d predates the Rebuild in record %d, so it may contain mistakes that Store.Rebuild corrected, and the records needed to recompute it have been removed%s",
-			savepoint.ErrCompacted, s.Seq, rebuilt, UnarchiveAdvice(ctx, log, c.Head.Base))
+			savepoint.ErrCompacted, s.Seq, rebuilt, archiving.UnarchiveAdvice(ctx, log, c.Head.Base))
 	}
 	st, err := k.Decode(c.States[s.Seq])
 	if err == nil {

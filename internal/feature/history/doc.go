@@ -7,7 +7,6 @@
 //   - [Revisions] and [LivesFrom] list what a log contains, and [Outcome] looks for one write.
 //   - [RevertTo] and [Preview] implement undo and redo.
 //   - [Fork] starts a new machine from a past state.
-//   - [Unarchive] puts archived records back into the log.
 //
 // Other features also use [CheckPast], which rejects a replayed state that is not what was played,
 // and [Correction], which recomputes states after a bug in Apply has been fixed.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -50,7 +51,7 @@ func Outcome(ctx context.Context, db *core.DB, token string) (stored bool, err e
 	var h record.Head
 	if h.Parse(head.Bytes, key) == nil && seq < h.Base {
 		return false, savepoint.Outwardf("outcome: record %d of %s %q: %w",
-			seq, kindName, id, CompactedError(ctx, db.LogOf(kinds[0], id), h.Base))
+			seq, kindName, id, archiving.CompactedError(ctx, db.LogOf(kinds[0], id), h.Base))
 	}
 	r, _, _, err := db.Rebuild(ctx, kinds[0], id, seq, 0)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -157,7 +158,7 @@ func (r *pointReader) baseAtTime(ctx context.Context) (uint64, error) {
 	case core.Micros(r.point.At) < r.head.Created:
 		return 0, r.noPoint("the machine was created after that time")
 	}
-	return 0, CompactedError(ctx, r.StoredLog, r.head.Base)
+	return 0, archiving.CompactedError(ctx, r.StoredLog, r.head.Base)
 }
 
 // snapshotAtTime is seqAtTime for a machine that stores only snapshots. The latest write that is
@@ -250,7 +251,7 @@ func (r *pointReader) seqOfRevision(ctx context.Context) (uint64, error) {
 	case err != nil:
 		return 0, core.WrapEngineError(r.Kind, r.ID, err)
 	case seq == 0 && r.head.Base > 0:
-		return 0, CompactedError(ctx, r.StoredLog, r.head.Base)
+		return 0, archiving.CompactedError(ctx, r.StoredLog, r.head.Base)
 	case seq == 0:
 		return 0, r.noPoint("no record of that revision exists")
 	}
@@ -273,7 +274,7 @@ func (r *pointReader) notKept(ctx context.Context, seq uint64, err error) error 
 	if !savepoint.KeepsEvents(r.Kind.Strategy) {
 		return r.noPoint("the SnapshotOnly strategy keeps only snapshots, and there is none at this point")
 	}
-	return CompactedError(ctx, r.StoredLog, r.head.Base)
+	return archiving.CompactedError(ctx, r.StoredLog, r.head.Base)
 }
 
 // discarded returns an error if a recovery has discarded record seq.

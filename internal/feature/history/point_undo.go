@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
@@ -74,7 +75,7 @@ func (r *pointReader) beforeUndo(ctx context.Context) (uint64, error) {
 // notInLog returns the error for a search that has reached the base of the log.
 func (r *pointReader) notInLog(ctx context.Context, what string) error {
 	if r.head.Base > 0 && savepoint.KeepsEvents(r.Kind.Strategy) {
-		what += UnarchiveAdvice(ctx, r.StoredLog, r.head.Base)
+		what += archiving.UnarchiveAdvice(ctx, r.StoredLog, r.head.Base)
 	}
 	return r.noPoint("the log has no " + what)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
@@ -150,7 +151,7 @@ func statesAfter(
 		case log.Version.Number != from.Stored.Number:
 			return core.ErrPurged
 		case log.ParsedHead.Base > head.Seq:
-			return CompactedError(ctx, log.StoredLog, log.ParsedHead.Base)
+			return archiving.CompactedError(ctx, log.StoredLog, log.ParsedHead.Base)
 		case log.Version != from.LogVersion():
 			return core.ErrRewritten
 		}

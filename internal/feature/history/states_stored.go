@@ -7,6 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -31,7 +32,7 @@ func storedStates(
 	r.head, r.enc, r.lost = storedUpTo(ctx, db, k, id, to)
 	switch {
 	case errors.Is(r.lost, savepoint.ErrNoPoint) && to < point.head.Base:
-		return savepoint.Head{}, CompactedError(ctx, point.StoredLog, point.head.Base)
+		return savepoint.Head{}, archiving.CompactedError(ctx, point.StoredLog, point.head.Base)
 	case r.lost != nil && !errors.Is(r.lost, savepoint.ErrCorrupt) && !errors.Is(r.lost, savepoint.ErrNoPoint):
 		return savepoint.Head{}, r.lost
 	}

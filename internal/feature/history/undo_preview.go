@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -65,7 +66,7 @@ func preview(
 			*later = seq
 			continue
 		case seq <= r.head.Base:
-			return h, nil, CompactedError(ctx, r.StoredLog, r.head.Base)
+			return h, nil, archiving.CompactedError(ctx, r.StoredLog, r.head.Base)
 		case !env.IsActivity(): // A migration has repeated a deletion.
 			*later--
 			continue

@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/core/compare"
-	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/feature/timers"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
@@ -241,7 +241,7 @@ func (m *Migrator) olderState(ctx context.Context, u *core.Upcaster, c *savepoin
 	}
 	if p.version == 0 && !m.createdByNewer(h) {
 		return p, fmt.Errorf("%w: %s %q may be from before the upgrade, but no state of version %s is kept: roll back with a Down instead of Restore, or delete the machine first%s",
-			savepoint.ErrCompacted, m.Kind.Name, u.ID, m.Options.To, history.UnarchiveAdvice(ctx, m.DB.LogOf(m.Kind, u.ID), h.Base))
+			savepoint.ErrCompacted, m.Kind.Name, u.ID, m.Options.To, archiving.UnarchiveAdvice(ctx, m.DB.LogOf(m.Kind, u.ID), h.Base))
 	}
 	if p.later == 0 && p.state != nil && p.uncertain && !h.Deleted {
 		_, st, err := u.Live(c.Seq, p.version, p.state)

@@ -11,8 +11,8 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/feature/erasure"
-	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/retention/retainer"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -34,7 +34,7 @@ func (r retained) segmentsOf(ctx context.Context, id string, proof *erasure.Owne
 	if !ok {
 		return nil, nil
 	}
-	all, err := history.ListSegments(ctx, l, r.kind.StoredName, id)
+	all, err := archiving.ListSegments(ctx, l, r.kind.StoredName, id)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", retainer.ErrArchive, err)
 	}
@@ -72,7 +72,7 @@ func (r retained) checkArchivedDeletable(ctx context.Context, c *retainer.Candid
 // deleteListed deletes segments that segmentsOf has returned.
 func (r retained) deleteListed(ctx context.Context, segments []listedSegment) error {
 	for i := range segments {
-		if err := history.DeleteSegment(ctx, r.db.Options.Archive.(archive.Lister), &segments[i].Segment); err != nil {
+		if err := archiving.DeleteSegment(ctx, r.db.Options.Archive.(archive.Lister), &segments[i].Segment); err != nil {
 			return fmt.Errorf("%w: %w", retainer.ErrArchive, err)
 		}
 	}
@@ -89,14 +89,14 @@ func (r retained) deleteUnlisted(ctx context.Context, id string) (deleted bool, 
 	if len(r.db.Claim.Older) > 0 && !r.db.Options.OnlyUser { // It would delete the original's segments.
 		return false, retainer.Lasting(r.db.Claim.MayBelongToOthers())
 	}
-	if err := history.DeleteSegments(ctx, a, r.kind.StoredName, id); err != nil {
+	if err := archiving.DeleteSegments(ctx, a, r.kind.StoredName, id); err != nil {
 		return false, fmt.Errorf("%w: %w", retainer.ErrArchive, err)
 	}
 	return true, nil
 }
 
 func (r retained) ArchivedActivity(ctx context.Context, c *retainer.Candidate) (uint64, error) {
-	u := history.Unarchiver{DB: r.db, Kind: r.kind, ID: c.ID, Report: &report.Compact{}}
+	u := archiving.Unarchiver{DB: r.db, Kind: r.kind, ID: c.ID, Report: &report.Compact{}}
 	pos := uint64(engine.All)
 	_, base, err := u.Base(ctx)
 	if err == nil && u.Report.Base != c.Base { // The last activity may have been unarchived.
@@ -250,7 +250,7 @@ func (r retained) markFirstSegment(ctx context.Context, seen core.LogVersion, li
 	if err != nil {
 		return err
 	}
-	if err := history.PutSegment(ctx, r.db.Options.Archive, sealed); err != nil {
+	if err := archiving.PutSegment(ctx, r.db.Options.Archive, sealed); err != nil {
 		return fmt.Errorf("%w: %w", retainer.ErrArchive, err)
 	}
 	ctx = context.WithoutCancel(ctx)

@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/feature/erasure"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/verification"
@@ -229,7 +230,7 @@ func (c *compaction) readRecords(ctx context.Context, gaps record.Gaps, maxBytes
 	more := false
 	most := math.MaxInt
 	if limit := c.db.Engine.Limits().MaxItems; limit > 0 {
-		most = limit - history.RestoreItems
+		most = limit - archiving.RestoreItems
 	}
 	log := c.db.LogOf(c.kind, c.id)
 	_, err := log.Walk(ctx, machinelog.Records(0, c.to).Gaps(gaps), func(e *machinelog.Entry) error {
@@ -395,7 +396,7 @@ func (c *compaction) archive(ctx context.Context) error {
 	if !c.db.Options.Archives() {
 		c.base.Removed = record.Discarded
 		if was := new(record.Snapshot); was.Parse(c.before, c.m.Key) == nil && was.Removed == record.Archived {
-			return history.RememberArchived(ctx, c.db, c.kind, c.id)
+			return archiving.RememberArchived(ctx, c.db, c.kind, c.id)
 		}
 		return nil
 	}
@@ -412,7 +413,7 @@ func (c *compaction) archive(ctx context.Context) error {
 	}
 	sealed, err := c.db.SealSegment(ctx, s)
 	if err == nil {
-		err = history.PutSegment(ctx, c.db.Options.Archive, sealed)
+		err = archiving.PutSegment(ctx, c.db.Options.Archive, sealed)
 	}
 	if err != nil {
 		return fmt.Errorf("nothing was removed: the archive failed to store records %d to %d: %w", c.from+1, c.to, err)

@@ -10,8 +10,8 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/feature/erasure"
-	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/retention/retainer"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
@@ -196,7 +196,7 @@ func (p *expiredPurge) finish(ctx context.Context) error {
 
 func (r retained) DropSnapshots(ctx context.Context, c *retainer.Candidate, seqs []uint64) (n int, err error) {
 	if most := r.db.Engine.Limits().MaxItems; most > 0 {
-		seqs = seqs[:min(len(seqs), most-history.RestoreItems)]
+		seqs = seqs[:min(len(seqs), most-archiving.RestoreItems)]
 	}
 	err = r.rewriteSnapshots(ctx, c.ID, c.Number, func(log core.StoredLog, h *record.Head, w *engine.Write) error {
 		_, err := log.Walk(ctx, machinelog.Snapshots(h.Base).Raw(), func(e *machinelog.Entry) error {

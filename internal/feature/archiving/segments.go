@@ -1,36 +1,13 @@
-package history
+package archiving
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/remote/ownership"
 	"github.com/liap-tui/savepoint/internal/savepoint"
-	"github.com/liap-tui/savepoint/internal/storage/record"
 )
-
-// CompactedError returns the error for a read of records at or before base, where the log starts.
-func CompactedError(ctx context.Context, l core.StoredLog, base uint64) error {
-	return fmt.Errorf("%w: the log starts after record %d%s",
-		savepoint.ErrCompacted, base, UnarchiveAdvice(ctx, l, base))
-}
-
-// UnarchiveAdvice returns the end of an error about the records up to base. It is empty unless they
-// may be in an archive.
-func UnarchiveAdvice(ctx context.Context, l core.StoredLog, base uint64) string {
-	const remedy = `bring them back with Store.Unarchive or the command "compact -undo"`
-	s, err := l.Snapshot(ctx, base)
-	baseUnknown := err != nil || s == nil
-	switch {
-	case baseUnknown, s.Removed == record.Unmarked && s.OwnReason() == record.SnapshotCompacted:
-		return "; if earlier records are archived, " + remedy
-	case s.Removed == record.Archived:
-		return "; earlier records are archived: " + remedy
-	}
-	return ""
-}
 
 // DeleteSegments calls a.Delete and converts a panic to an error.
 func DeleteSegments(ctx context.Context, a archive.Deleter, kind, id string) (err error) {
