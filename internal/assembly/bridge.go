@@ -271,7 +271,7 @@ func (b Bridge) ScrubOnce() {
 	b.DB.Scrub.Run(context.Background(), store)
 }
 
-func (b Bridge) CheckNormalized(kind string) { b.DB.Kinds.Find(kind).CheckNormalized() }
+func (b Bridge) CheckNormalized(kind string) { b.DB.Kinds.Find(kind).PutUnderTest() }
 func (b Bridge) CheckAllRules(kind string)   { verification.CheckAllRules(b.DB.Kinds.Find(kind)) }
 func (b Bridge) SetLargeKind(machines int64) { b.DB.Catalog.SetLargeKind(machines) }
 func (b Bridge) FixSeed(seed *uint64)        { b.DB.FixSeed(seed) }

@@ -69,7 +69,7 @@ func (db *DB) runningCheckpoint() (await func()) {
 	return nil
 }
 
-// Start starts the cache and the committer. The services must exist by then.
+// Start starts the cache and the committer. Package assembly must have added its services.
 func (db *DB) Start() {
 	db.CommitContext, db.EndCommits = context.WithCancel(context.Background())
 	db.Timeout = newEngineTimeout(db.Engine)

@@ -6,10 +6,10 @@ package core
 // FixSeed derives all random numbers from *seed. A nil seed ends that.
 func (db *DB) FixSeed(seed *uint64) { db.seed.value.Store(seed) }
 
-// CheckNormalized makes each write check the application's declaration Kind.Normalized.
-func (k *Kind) CheckNormalized() { k.normal.testing.Store(true) }
+// PutUnderTest makes each write check the application's declaration Kind.Normalized.
+func (k *Kind) PutUnderTest() { k.normal.testing.Store(true) }
 
-// UnderTest reports whether CheckNormalized was called.
+// UnderTest reports whether PutUnderTest was called.
 func (k *Kind) UnderTest() bool { return k.normal.testing.Load() }
 
 // SpendDigestBudget uses up the time that the kind may spend on state digests.

@@ -55,7 +55,7 @@ func (w *watcher) next(ctx context.Context, yield func(savepoint.AnyRecord, erro
 	}
 	sub := db.Notifier.Subscribe(w.machine.Key)
 	defer db.Notifier.Unsubscribe(w.machine.Key, sub)
-	stopped := db.Stopped() // Load this before the read, which then returns everything that is durable.
+	stopped := db.Stopped() // Check this before the read, which then returns everything that is durable.
 	seen, err := w.read(ctx, yield)
 	if err == nil && !seen {
 		err = waitForCommit(ctx, db, sub, stopped, &w.waited)

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// try is the dry run of [Migrator.Migrate]. It works on a copy.
+// try is the dry run of [Migrator.MigrateMachine]. It works on a copy.
 func (m *Migrator) try(ctx context.Context, id string) (c *savepoint.MachineChange, err error) {
 	if _, err := m.DB.AwaitDurable(ctx, m.Kind, id); err != nil {
 		return nil, err

@@ -47,7 +47,7 @@ const migrateWorkers = 16
 const maxChanges = 100
 
 // A Migrator holds the state of one call of [Migrate]. To upgrade a single machine, set the
-// exported fields, including Options.To, and call [Migrator.Migrate].
+// exported fields, including Options.To, and call [Migrator.MigrateMachine].
 type Migrator struct {
 	DB      *core.DB
 	Kind    *core.Kind

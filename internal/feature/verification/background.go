@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// Machines implements [maintain.Machines], which documents the methods.
+// Machines implements maintain.Machines, which documents the methods.
 type Machines struct {
 	DB   *core.DB
 	Kind *core.Kind
