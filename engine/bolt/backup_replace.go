@@ -180,7 +180,7 @@ func (b *backup) checkKeptName(old *existingBackup) error {
 // the copy was being written, and then moves the new backup there. In between, locks keep other
 // processes from creating a database at that path, or opening it for writing.
 func (b *backup) install(temp string) error {
-	unlock, err := system.LockDirectory(filepath.Dir(b.path), filepath.Base(b.path), time.Now().Add(installWait))
+	unlock, err := lockName(filepath.Dir(b.path), filepath.Base(b.path), installWait)
 	if err == nil { // A backup must also work where the directory cannot be locked.
 		defer unlock()
 	}

@@ -32,8 +32,7 @@ func create(path string, o *config) (made bool, err error) {
 	if len(base) > longestName {
 		return false, fmt.Errorf("create %s: the name has %d bytes; use at most %d, to leave room for the longer names of temporary files", path, len(base), longestName)
 	}
-	lockName := siblingName(base, ".savepoint-lock")
-	unlock, err := system.LockDirectory(dirName, lockName, time.Now().Add(o.lockTimeout))
+	unlock, err := lockName(dirName, base, o.lockTimeout)
 	if err != nil {
 		return false, fmt.Errorf("create %s: cannot lock the file's directory: %w", path, err)
 	}
@@ -81,6 +80,12 @@ func siblingName(base, infix string) string {
 		base = strings.ToValidUTF8(base[:longestBase-17], "") + "~" + hex.EncodeToString(sum[:8])
 	}
 	return "." + base + infix
+}
+
+// lockName keeps other processes from creating or replacing the file base in the directory dir.
+func lockName(dir, base string, wait time.Duration) (unlock func(), err error) {
+	lockFile := siblingName(base, ".savepoint-lock") // Windows deletes this file when it is unlocked.
+	return system.LockDirectory(dir, lockFile, time.Now().Add(wait))
 }
 
 // removeLeftovers removes the temporary files left by a crash during create. The caller holds the
