@@ -74,3 +74,18 @@ func TestRawMessage_InConvertedType(t *testing.T) {
 		}
 	}
 }
+
+func TestRawMessage_ReusedField(t *testing.T) {
+	ignore := func(_, _ any) error { return nil }
+	convertedTo := func(plain any) *Codec {
+		typ := reflect.TypeFor[selfEncoded[json.RawMessage]]()
+		conversion := Conversion{Type: typ, Plain: reflect.TypeOf(plain), To: ignore, From: ignore}
+		return New(reflect.TypeFor[struct{ Held any }](), Options{Conversions: []Conversion{conversion}})
+	}
+	with, without := convertedTo(struct{ A, B int }{}), convertedTo(struct{ A int }{})
+	for _, name := range bothNames {
+		reused, err := with.ReusedFields(strings.ReplaceAll(with.Shape(), nativeName, name), without.Shape())
+		require.NoError(t, err)
+		assert.Len(t, reused, 1, name)
+	}
+}

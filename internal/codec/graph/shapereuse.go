@@ -38,8 +38,10 @@ func (c *Codec) ReusedFields(earlier, previous string) (names []string, err erro
 		case old.Kind != p.kind() || last.Kind != p.kind(): // Losses reports that.
 		case p.op == opInterface:
 			for _, ct := range c.implementations(p) {
-				if hasKey(old.Fields, ct.name) && hasKey(last.Fields, ct.name) {
-					walk(old.Fields[ct.name], last.Fields[ct.name], ct.plan)
+				oldName := c.spellingIn(old.Fields, ct)
+				lastName := c.spellingIn(last.Fields, ct)
+				if hasKey(old.Fields, oldName) && hasKey(last.Fields, lastName) {
+					walk(old.Fields[oldName], last.Fields[lastName], ct.plan)
 				}
 			}
 		case p.op == opStruct:

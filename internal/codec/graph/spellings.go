@@ -35,3 +35,13 @@ func (c *Codec) addSpellings(t reflect.Type) {
 		}
 	}
 }
+
+// spellingIn returns the name under which a stored shape lists ct, or ct.name if it does not.
+func (c *Codec) spellingIn(stored map[string]int, ct *concreteType) string {
+	for _, name := range spellings(ct.plan.typ) {
+		if c.byName[name] == ct && hasKey(stored, name) {
+			return name
+		}
+	}
+	return ct.name
+}
