@@ -13,7 +13,7 @@ concurrent=(
 	./internal/assembly ./internal/config ./internal/core/... ./internal/savepoint ./internal/feature/*/
 	./internal/run/async ./internal/run/callback ./internal/service/catalog ./internal/service/maintain ./internal/remote/mirrors
 	./internal/pace ./internal/run/parallel ./internal/service/projection ./internal/feature/retention/retainer ./internal/feature/timers/scheduler
-	./internal/run/queue ./internal/text/sse ./internal/test/swarm ./internal/run/task
+	./internal/run/queue ./internal/text/sse ./internal/test/swarm ./internal/run/task ./internal/service/hooks
 )
 slow=(./engine/bolt ./engine/bolt/internal/journal)
 for dir in ./tests/*; do

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs tests as Windows programs under Wine: the short tests of the root package, the tests of
+# Runs tests as Windows programs under Wine: the short tests of the root and the core, the tests of
 # engine/bolt that match PATTERN, those that are specific to Windows, the kill loop of tools/crash.sh, and the
 # README's two programs, one of which is killed and resumes.
 #
@@ -55,7 +55,7 @@ users=$WINEPREFIX/drive_c/users/$(id -un)
 rm -rf "$users/Temp" && ln -s "$temp" "$users/Temp"
 export GOOS=windows CGO_ENABLED=0
 tests() { "$go" test -overlay "$out/overlay.json" -exec "$wine" -short -vet=off -json "$@" | bin/testlog; }
-tests -run '^Test' .
+tests -run '^Test' . ./internal/core ./internal/savepoint ./internal/feature/feed ./internal/service/hooks ./tests/boundary
 tests -run "$1|^Test(Windows_|Journal_Default|Reserve_FreeSpace|Fault_FullAtRemap)" ./engine/bolt
 tests -run '^TestWindows_' ./engine/bolt/internal/system ./internal/sys/atomicfile
 

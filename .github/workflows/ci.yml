@@ -59,7 +59,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x # go.mod names the first patch release
           cache-dependency-path: '**/go.sum'
       - name: Install packages
         if: matrix.packages
@@ -91,6 +91,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x # go.mod names the first patch release
       - name: Run the tests
         run: go test -timeout 40m ./...
