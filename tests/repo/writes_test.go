@@ -24,6 +24,9 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/source"
 )
 
+// registrationDir is the feature that completes a kind, before any other can see it.
+const registrationDir = "internal/feature/registration"
+
 // readingMethods lists methods that have a pointer receiver, but do not change it.
 var readingMethods = []string{"Active", "Current", "Load", "Record"}
 
@@ -112,6 +115,7 @@ func TestHouse_CoreWritesFindFaults(t *testing.T) {
 		{assemblyDir, "d.Machine.Pos.Store(1)", "changes a Machine"},
 		{feature, "d.Machine.Kind.Name = ``", "changes a Kind"},
 		{feature, "db.Open = true", "changes a DB"},
+		{registrationDir, "db.Open = true", "changes a DB"},
 	} {
 		code := fmt.Sprintf("package p; import %q; func f(db *core.DB, d *core.Draft) { %s }", root+"/"+coreDir, test.code)
 		problems := c.check(t, test.dir, c.parse(t, "case.go", code))
@@ -198,7 +202,8 @@ func (c *writeCheck) check(t *testing.T, dir string, files ...*ast.File) (proble
 	for _, f := range files {
 		c.eachWrite(f, func(target ast.Expr, assigned bool) {
 			g, guarded := c.ownerOf(target)
-			assignedByFeature := assigned && isFeature(dir)
+			completesKind := dir == registrationDir && g.name == "Kind"
+			assignedByFeature := assigned && isFeature(dir) && !completesKind
 			if guarded && (!g.assembled || assignedByFeature) {
 				report(target, "only the core changes a "+g.name+": add a method there")
 			}
