@@ -9,8 +9,8 @@ replace (
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/liap-tui/savepoint v0.0.0-20270102121803-70c6af9465a4
-	github.com/liap-tui/savepoint/servertest v0.0.0-20270102121803-70c6af9465a4
+	github.com/liap-tui/savepoint v0.0.0-20270102172358-31821b0a3126
+	github.com/liap-tui/savepoint/servertest v0.0.0-20270102172358-31821b0a3126
 	github.com/stretchr/testify v1.12.1
 )
 

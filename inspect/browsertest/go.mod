@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.24.0
-	github.com/liap-tui/savepoint v0.0.0-20270102121803-70c6af9465a4
+	github.com/liap-tui/savepoint v0.0.0-20270102172358-31821b0a3126
 	github.com/stretchr/testify v1.12.1
 )
 
