@@ -43,7 +43,7 @@ func TestCompact_OlderRecordsInSegments(t *testing.T) {
 	}
 	canLower := func(th threshold.Threshold) bool { return th.Name == name && th.Lowest <= small }
 	require.True(t, slices.ContainsFunc(threshold.All(), canLower), "%s cannot be lowered to %d", name, small)
-	cmd := long.Self("-test.run=^"+t.Name()+"$")
+	cmd := long.Self("-test.run=^" + t.Name() + "$")
 	cmd.Env = append(os.Environ(), threshold.Variable+"="+threshold.Values{name: small}.String())
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "with small segments: %s", out)
