@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 )
 
+//lint:ignore ST1005 The message starts with the name of a method.
 var errNoDraws = errors.New("Apply calls Meta.Rand, but did not when the event was appended, so the record has no random seed")
 
 // Draws holds the random number generator of one record. All copies of a Meta share it while Apply
