@@ -7,4 +7,6 @@
 // The subpackage retainer measures ages, schedules the passes and decides what to remove. It does
 // not depend on package core, and changes machines through [retainer.Machines], which this package
 // implements.
+//
+// Package archiving stores the removed records, and brings them back.
 package retention
