@@ -38,6 +38,11 @@ func names(t *testing.T, dir string) (lines []string) {
 	}
 	imports := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
 	l := lister{hidden: map[types.Object]string{}}
+	if exports[module] != "" { // The other modules name types by the root's aliases too.
+		root, err := imports.Import(module)
+		require.NoError(t, err)
+		eachExported(root, l.noteAlias)
+	}
 	var packages []*types.Package
 	for _, path := range public {
 		p, err := imports.Import(path)
@@ -87,21 +92,12 @@ type lister struct {
 }
 
 func (l *lister) names(packages []*types.Package) {
-	each := func(do func(o types.Object)) {
-		for _, p := range packages {
-			for _, name := range p.Scope().Names() {
-				if o := p.Scope().Lookup(name); o.Exported() {
-					do(o)
-				}
-			}
-		}
+	for _, p := range packages {
+		eachExported(p, l.noteAlias)
 	}
-	each(func(o types.Object) {
-		if named := aliased(o); named != nil && !reachable(named.Obj()) {
-			l.hidden[named.Obj()] = place(o.Pkg()) + "." + o.Name()
-		}
-	})
-	each(l.object)
+	for _, p := range packages {
+		eachExported(p, l.object)
+	}
 	for len(l.queue) > 0 {
 		named := l.queue[0]
 		l.queue = l.queue[1:]
@@ -109,6 +105,21 @@ func (l *lister) names(packages []*types.Package) {
 	}
 	slices.Sort(l.lines)
 	l.lines = slices.Compact(l.lines)
+}
+
+func eachExported(p *types.Package, do func(types.Object)) {
+	for _, name := range p.Scope().Names() {
+		if o := p.Scope().Lookup(name); o.Exported() {
+			do(o)
+		}
+	}
+}
+
+// noteAlias records o as the spelling of a hidden type, if it is an alias of one.
+func (l *lister) noteAlias(o types.Object) {
+	if named := aliased(o); named != nil && !reachable(named.Obj()) {
+		l.hidden[named.Obj()] = place(o.Pkg()) + "." + o.Name()
+	}
 }
 
 // aliased returns the type that the alias o denotes, or nil if o is not an alias.
