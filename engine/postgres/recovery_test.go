@@ -59,6 +59,13 @@ func TestRecovery_OneProcessCrashes(t *testing.T) {
 	require.Eventually(t, func() bool { return admin.Ping(ctx) != nil }, time.Minute, time.Millisecond)
 	require.Equal(t, before, eras(t, follower))
 
+	// The follower's session may have answered just before it ended, so wait for the recovery.
+	require.Eventually(t, func() bool {
+		conn, err := pgx.Connect(ctx, pg.url(""))
+		return err == nil && conn.Close(ctx) == nil
+	}, time.Minute, 10*time.Millisecond)
+	require.Equal(t, before, eras(t, follower))
+
 	// The writers are alive, although they have no sessions.
 	_, err = postgres.Open(ctx, pg.url(""), postgres.Options{Wait: -1})
 	require.ErrorIs(t, err, engine.ErrLocked)
