@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/liap-tui/savepoint => ../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270102175645-514bf6186e68
+	github.com/liap-tui/savepoint v0.0.0-20270102183534-c26ec3b3692a
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/protobuf v1.36.8
 )

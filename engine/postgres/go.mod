@@ -9,8 +9,8 @@ replace (
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/liap-tui/savepoint v0.0.0-20270102175645-514bf6186e68
-	github.com/liap-tui/savepoint/servertest v0.0.0-20270102175645-514bf6186e68
+	github.com/liap-tui/savepoint v0.0.0-20270102183534-c26ec3b3692a
+	github.com/liap-tui/savepoint/servertest v0.0.0-20270102183534-c26ec3b3692a
 	github.com/stretchr/testify v1.12.1
 )
 
