@@ -36,6 +36,7 @@ func kindSpec[S any](k *Kind[S]) *core.KindSpec {
 		Final:         k.Final,
 		FinalAsStored: k.FinalAsStored,
 		Erasable:      k.Erasable,
+		Recorded:      k.Recorded,
 		Normalized:    k.Normalized,
 	}
 }

@@ -109,7 +109,7 @@ type appliedEvent struct {
 func (d *Draft) stateBefore(t *EventType) []byte {
 	k := d.Machine.Kind
 	if t.again.unsteady.Load() {
-		if !savepoint.KeepsEvents(k.Strategy) {
+		if !savepoint.KeepsEvents(k.Strategy) || k.Recorded {
 			return nil
 		}
 	} else if !d.sampleSecondRun(t) {
@@ -176,7 +176,7 @@ func applyAgain(db *DB, k *Kind, a *appliedEvent) (same bool) {
 	var fails error // the error from Apply
 	ended := async.Call("Apply", func() error {
 		return db.Callbacks.Run(func() error {
-			r := &Replay{kind: k, id: a.id}
+			r := &Replay{kind: k, id: a.id, Reapply: true}
 			err := r.Begin(a.seq-1, a.before)
 			if err != nil {
 				return err
@@ -241,14 +241,18 @@ func (db *DB) reportNondeterministic(k *Kind, a *appliedEvent, again []byte, fai
 	l.again.Event = a.typ.Name
 	l.again.Field = field
 	l.mu.Unlock()
+	consequence := "the full state is stored with each such event"
+	if k.Recorded {
+		consequence = "Rebuild and rehearsals cannot repeat such events"
+	}
 	if fails != nil {
-		db.Log.Error(fmt.Sprintf("Apply of %s/%s fails when run a second time, so the full state is stored with each such event: make Apply depend only on the state, the event and its Meta",
-			k.Name, a.typ.Name),
+		db.Log.Error(fmt.Sprintf("Apply of %s/%s fails when run a second time, so %s: make Apply depend only on the state, the event and its Meta",
+			k.Name, a.typ.Name, consequence),
 			"kind", k.Name, "id", a.id, "record", a.seq, "error", fails)
 		return
 	}
-	db.Log.Error(fmt.Sprintf("Apply of %s/%s produces a different %s when run a second time, so the full state is stored with each such event: use Meta.Time and Meta.Rand instead of clocks and random sources, and iterate over maps in sorted order",
-		k.Name, a.typ.Name, cmp.Or(field, "state")), "kind", k.Name, "id", a.id, "record", a.seq)
+	db.Log.Error(fmt.Sprintf("Apply of %s/%s produces a different %s when run a second time, so %s: use Meta.Time and Meta.Rand instead of clocks and random sources, and iterate over maps in sorted order",
+		k.Name, a.typ.Name, cmp.Or(field, "state"), consequence), "kind", k.Name, "id", a.id, "record", a.seq)
 }
 
 // findNondeterministic looks for the event that makes the replays of a machine differ, by applying
@@ -270,7 +274,7 @@ func findNondeterministic(db *DB, m *Machine, d *Draft, next *record.Envelope) {
 		var after [2][]byte
 		var r Replay
 		for i := range after {
-			r = Replay{kind: k, id: m.ID}
+			r = Replay{kind: k, id: m.ID, Reapply: true}
 			if err := r.Begin(seq, state); err != nil {
 				return
 			}

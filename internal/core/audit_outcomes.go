@@ -137,7 +137,8 @@ func (m *Machine) rescue() {
 		return
 	}
 	m.rescued = known
-	if !m.written || m.Seq == m.Head.Snapshot || k.CheckDecodable(k.Value(m.Live)) != nil {
+	stored := m.Seq == m.Head.Snapshot || m.Head.Recorded
+	if !m.written || stored || k.CheckDecodable(k.Value(m.Live)) != nil {
 		return
 	}
 	if enc := k.EncodeOrNil(m.Live); enc != nil {

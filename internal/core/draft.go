@@ -39,7 +39,8 @@ type Draft struct {
 	first *engine.Write    // a migration, stored in its own step before the rest; or nil
 	timer draftTimer
 
-	copies *flatCopies // nil until an event needs it
+	recorded []byte      // as in Machine, after record Seq
+	copies   *flatCopies // nil until an event needs it
 
 	joint    bool   // Meta.Joint of its records, until correctJoint has run
 	byKeep   bool   // see bridge.KeepWrite
@@ -56,6 +57,7 @@ type draftRecords struct {
 	records [][]byte       // canonical bytes, including the records of first
 	events  []engine.Event // the records of this step, for the engine
 	payload []byte         // the encoded event being appended; the next one overwrites it
+	delta   []byte         // its Envelope.Delta; likewise
 	size    int64          // size of the step so far, including first and snapshots
 	step    *step          // owns the memory of records, events and the head
 }
@@ -107,6 +109,7 @@ func NewDraft(db *DB, m *Machine, opt *savepoint.WriteOptions, read time.Time) *
 	d.Seq = m.Seq
 	d.Head = m.Head
 	d.Newer = m.Newer
+	d.recorded = m.recorded
 	d.Now, d.badNow = db.timeOfRecords(m, read)
 	d.snaps.before = m.snaps
 	d.back = m.Kind.Rollback()
@@ -132,15 +135,17 @@ func (d *Draft) free() {
 	}
 	records := d.made.records
 	payload := d.made.payload
+	delta := d.made.delta
 	clear(records)
-	if cap(payload) > maxScratch || cap(records) > maxScratch/256 {
+	if cap(payload)+cap(delta) > maxScratch || cap(records) > maxScratch/256 {
 		records = nil
 		payload = nil
+		delta = nil
 	}
 	*d = Draft{
 		draws:  d.draws,
 		copies: d.copies,
-		made:   draftRecords{records: records[:0], payload: payload[:0]},
+		made:   draftRecords{records: records[:0], payload: payload[:0], delta: delta},
 	}
 	draftPool.Put(d)
 }
@@ -444,13 +449,16 @@ func (d *Draft) EncodeRecord(env *record.Envelope) error {
 		env.Salt = NewSalt()
 	}
 	b := d.appendScratch(env.Append)
-	metaSize := len(b) - len(env.Payload) - len(env.Report) - env.Newer.Size()
+	metaSize := len(b) - len(env.Payload) - len(env.Delta) - len(env.Report) - env.Newer.Size()
 	if metaSize > maxMeta && metaSize-env.AssignedSize() > maxMeta { // Assigned paths do not count.
 		return fmt.Errorf("%w: actor, reason, key, cause, correlation, tags and error text total %d bytes, more than the limit of %d",
 			savepoint.ErrTooLarge, metaSize, maxMeta)
 	}
 	d.Seq++
 	d.Newer = env.Newer
+	if d.recorded != nil || d.Head.Recorded {
+		d.followRecorded(env)
+	}
 	d.snaps.current = false // These two belonged to the previous record.
 	d.snaps.encoded = nil
 	d.Head.Digest = d.Head.Digest.Next(b)

@@ -39,7 +39,7 @@ func (d *Draft) Append(ev any) error {
 	if err != nil {
 		return err
 	}
-	if t.again.unsteady.Load() { // The digest in this very record may have revealed it.
+	if t.again.unsteady.Load() && !k.Recorded { // The digest in this very record may have revealed it.
 		d.storeOutcome(before)
 	}
 	return d.checkGrowth()
@@ -94,6 +94,12 @@ func (d *Draft) addEvent(t *EventType, ev any, env *record.Envelope, scope codec
 	env.Unwalked = d.skipsWalk()
 	if err := d.applyEvent(t, ev, env, scope); err != nil {
 		return err
+	}
+	if d.Machine.Kind.Recorded {
+		if err := d.recordState(env); err != nil {
+			return err
+		}
+		return d.AddRecord(env, true)
 	}
 	if err := d.AddRecord(env, true); err != nil {
 		return err

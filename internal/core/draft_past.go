@@ -81,6 +81,8 @@ func (d *Draft) SetLatestState(r *RebuiltState) {
 	m.encoded = encodedState{state: r.enc, seq: r.encSeq, tail: r.tail}
 	m.Newer = r.newer
 	d.Newer = r.newer
+	m.recorded = r.recorded
+	d.recorded = r.recorded
 }
 
 // SetPhase sets the phase in the draft's head, without a record.

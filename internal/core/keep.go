@@ -123,10 +123,11 @@ func (r *Replay) upcastOlder() error {
 }
 
 // catchUp calls upcastOlder on the attempt's replay, and makes the migrated state the attempt's
-// result. If the migration fails, the attempt is left without a state.
+// result. If the migration fails, the attempt is left without a state. For a kind with events, it
+// calls decodePending instead.
 func (a *attempt) catchUp() error {
 	if a.replay.older.doc == nil {
-		return nil
+		return a.decodePending()
 	}
 	if err := a.replay.upcastOlder(); err != nil {
 		a.out.State = nil

@@ -72,6 +72,7 @@ type Kind struct {
 	onConflict savepoint.ConflictPolicy
 	Retention  config.RetentionPolicy
 	Erasable   bool
+	Recorded   bool                 // new events are stored with their states; see recorded.go
 	derive     []func(*Draft) error // what each write computes from its new state; see PlanWrites
 
 	// The checks of the application's code.

@@ -36,6 +36,7 @@ type KindSpec struct {
 	Revisions     savepoint.RevisionNaming
 	OnConflict    savepoint.ConflictPolicy
 	Erasable      bool
+	Recorded      bool
 	Normalized    bool
 	FinalAsStored bool
 }
@@ -52,6 +53,7 @@ func NewKind(spec *KindSpec) (k *Kind, problems []string) {
 		revisions:     spec.Revisions,
 		onConflict:    spec.OnConflict,
 		Erasable:      spec.Erasable,
+		Recorded:      spec.Recorded,
 		Final:         setOf(spec.Final),
 		FinalAsStored: spec.FinalAsStored,
 		StateType:     spec.StateType,
@@ -175,6 +177,7 @@ func (k *Kind) examineTypes() []string {
 // the two.
 func (k *Kind) SetDefaults(o *config.Options) (problems []string) {
 	config.OrDefault(&k.Strategy, o.Strategy)
+	k.Recorded = k.Recorded && k.ReplaysApply()
 	k.spread = k.policy.Keep == 0 && o.DefaultKeep && savepoint.KeepsEvents(k.Strategy)
 	k.adaptive = k.policy.Events == 0 && o.DefaultEvents
 	k.policy = k.policy.Or(o.Snapshot)

@@ -38,6 +38,7 @@ type RebuiltState struct {
 	// TailEnd is the last event of the record.StateTail that the replay started from, or 0.
 	// FirstApplied does not count the events of that tail.
 	TailEnd  uint64
+	recorded []byte      // as in Replay
 	unwalked bool        // as in Replay
 	branch   OlderBranch // as in Replay
 
@@ -77,7 +78,14 @@ func (r *RebuiltState) ExternalSource() string {
 
 // Continue returns a replay that applies further records of the machine to r's state.
 func (r *RebuiltState) Continue(k *Kind, id string) Replay {
-	return Replay{kind: k, id: id, State: r.State, unwalked: r.unwalked, OlderBranch: r.branch}
+	return Replay{
+		kind:        k,
+		id:          id,
+		State:       r.State,
+		recorded:    r.recorded,
+		unwalked:    r.unwalked,
+		OlderBranch: r.branch,
+	}
 }
 
 // Storable reports whether a replay may start from an encoding of r's state. It may not if the
@@ -125,7 +133,8 @@ func (r *rebuildResult) addFailure(a *attempt, err error) {
 // read of a point uses it. It replays from the latest good snapshot at or before the point. If that
 // fails, it tries these starting points in order:
 //   - each older snapshot;
-//   - the latest record that holds a full state (a "replaced record"; see record.Replaced);
+//   - the latest record that holds a full state (a "replaced record"; see record.Replaced),
+//     or that begins a chain of recorded states;
 //   - the result of New;
 //   - the mirrors and, for Recover, the continuous backup.
 //

@@ -37,6 +37,7 @@ type attempt struct {
 	replay  Replay
 	tail    Tail // the records after out.encSeq
 	reading reading
+	pending pendingState
 }
 
 // attemptOptions control how an attempt reads the log.
@@ -197,6 +198,12 @@ func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToFullState bool) (stopR
 		a.out.damaged = []uint64{e.Seq}
 		return stopFailed, a.log.Lost(e)
 	}
+	recorded, err := e.Snapshot.RecordedState()
+	if err != nil {
+		a.out.damaged = []uint64{e.Seq}
+		return stopFailed, a.corrupt("snapshot", e.Seq, err)
+	}
+	a.out.recorded = recorded
 	a.snap = *e.Snapshot
 	a.out.enc = append([]byte(nil), a.snap.State...)
 	a.snap.State = nil
@@ -238,6 +245,10 @@ func HeadAtSnapshot(s *record.Snapshot) record.Head {
 		Life:         s.Life,
 		Timing:       s.Timing,
 	}
+	if len(s.Delta) > 0 {
+		h.Recorded = true
+		h.RecordedShape = s.Shape
+	}
 	if s.Deleted && s.Life == 0 { // Format 1 did not count lives.
 		h.Life = 1
 	}
@@ -259,6 +270,7 @@ func (a *attempt) startAtSnapshot() (err error) {
 	}
 	a.out.State = a.replay.State
 	a.out.encSeq = s.Seq
+	a.replay.recorded = a.out.recorded
 	a.prefix.extend(a, s.Seq)
 	return nil
 }
@@ -277,7 +289,12 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 			a.kind.Name, a.id, plural.Count(a.limit, "record"))
 	case e.Seq < fullSeq:
 		err = a.replay.Pass(e)
+	case env.Recorded():
+		err = a.takeRecorded(e)
 	default:
+		if err := a.decodePending(); err != nil {
+			return err
+		}
 		b := a.tail.add(e.Bytes)
 		// Application decoders must never see the engine's memory.
 		env.Payload = b[len(b)-len(env.Payload):]
@@ -286,7 +303,7 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 	if err != nil {
 		return err
 	}
-	if e.Seq == fullSeq {
+	if e.Seq == fullSeq && !env.Recorded() {
 		err = a.startAtFullState(e.Seq, env)
 	}
 	if err == nil && a.reading.compare {
@@ -313,7 +330,7 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 	out.unwalked = a.replay.unwalked
 	out.Replayed++
 	tailTooLong := len(a.tail.bytes) > max(maxTail, longestTail(out.enc))
-	if tailTooLong && a.replay.Converted == nil {
+	if tailTooLong && a.replay.Converted == nil && !env.Recorded() {
 		return a.shortenTail()
 	}
 	return nil
@@ -493,7 +510,7 @@ func (a *attempt) absentState() (*RebuiltState, error) {
 // the replay starts there.
 func (a *attempt) fromOlder(ctx context.Context) error {
 	want := machinelog.Records(a.snap.Seq, a.lastSeq()).DespiteHead()
-	fullSeq, err := a.log.Last(ctx, want, (*machinelog.Entry).Whole)
+	fullSeq, err := a.log.Last(ctx, want, (*machinelog.Entry).Standalone)
 	if err != nil {
 		return err
 	}
@@ -532,6 +549,7 @@ func (a *attempt) replayRest(ctx context.Context, log StoredLog, o attemptOption
 // digest of the records matches the head, and that the state is valid.
 func (a *attempt) result() (*RebuiltState, error) {
 	out := a.out
+	out.setRecorded(a.replay.recorded)
 	end := a.lastSeq()
 	if out.Seq+1 == end && a.lacksTombstone() {
 		life := out.Head.Life
@@ -638,7 +656,7 @@ func (a *attempt) latestReplaced(ctx context.Context) (found replacedRecord, err
 	want := machinelog.Records(0, a.to).Backward(true).DespiteHead()
 	head, err := a.log.Walk(ctx, want, func(e *machinelog.Entry) error {
 		switch env := e.Record; {
-		case found.Record == nil && e.Whole():
+		case found.Record == nil && e.Standalone():
 			found.Entry = *e
 			found.Bytes = bytes.Clone(e.Bytes)
 			found.Record = new(e.KeepRecord())
@@ -705,6 +723,9 @@ func (a *attempt) fromReplaced(ctx context.Context, found replacedRecord) (*Rebu
 	}
 	if err := a.followTimes(ctx, found.Seq-1); err != nil {
 		return nil, err
+	}
+	if found.Seq == 1 && found.Record.Recorded() { // The head can confirm the entire log.
+		a.replay.ChainFrom(0, record.Digest{})
 	}
 	if err := a.takeRecord(&found.Entry, found.Seq); err != nil {
 		return nil, err

@@ -164,6 +164,7 @@ func (db *DB) fromPrepared(ctx context.Context, k *Kind, id string) *RebuiltStat
 	a.out = p.RebuiltState
 	a.replay.State = p.State
 	a.replay.unwalked = p.unwalked
+	a.replay.recorded = p.recorded
 	a.replay.FirstApplied = p.FirstApplied
 	a.replay.ChainFrom(p.Seq, p.Head.Digest)
 	if p.Seq < head.Seq {

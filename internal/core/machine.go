@@ -63,7 +63,8 @@ type Machine struct {
 	spaced     *spacing    // nil unless the state has been large
 	marks      *WalkMarks  // of Live; nil until an event needs them
 
-	Newer *record.Newer // of record Seq
+	Newer    *record.Newer // of record Seq
+	recorded []byte        // see Replay.Recorded; it usually shares the memory of encoded.state
 }
 
 // machineFlags holds the status flags of a machine.
@@ -245,6 +246,7 @@ func (m *Machine) Forget() {
 	m.Live = nil
 	m.encoded = encodedState{}
 	m.Newer = nil
+	m.recorded = nil
 	m.Keys = nil
 	m.snaps = nil
 	m.damaged = nil
@@ -271,6 +273,7 @@ func (m *Machine) SetRebuilt(db *DB, r *RebuiltState) {
 	m.damaged = r.damaged
 	m.dependsOn = r.ExternalSource()
 	m.Newer = r.newer
+	m.recorded = r.recorded
 	m.pos.Store(r.Pos)
 	m.durable.Store(r.Seq)
 	if r.Head.Version == m.Kind.PackedVersion && !r.Head.Deleted && m.Seq > 0 {
@@ -341,6 +344,7 @@ func (m *Machine) Replayed() (*Replay, error) {
 	if err := r.applyTail(len(m.encoded.tail.ends), m.encoded.tail.Record); err != nil {
 		return nil, err
 	}
+	r.recorded = m.recorded
 	return r, nil
 }
 
@@ -402,6 +406,9 @@ func (m *Machine) size() (s machineSize) {
 		s.encoded += 24 + codec.Allocated(int64(cap(m.snaps.All))*entryBytes)
 	}
 	s.encoded += sizeOfKeys(m.Keys) + int64(m.Newer.Size())
+	if len(m.recorded) > 0 {
+		s.encoded += m.recordedSize()
+	}
 	if m.Live != nil {
 		if m.liveBytes == 0 || m.grown >= max(m.liveBytes/4, minGrown) {
 			m.liveBytes = liveHeadBytes + codec.MemoryOf(m.Kind.Value(m.Live))

@@ -23,7 +23,10 @@ type Replay struct {
 	Name  string         // of that record
 	meta  savepoint.Meta // the Meta that its Apply received
 
-	FirstApplied uint64 // the first event that was applied since the latest full state, or 0
+	FirstApplied uint64 // the first event that was applied since the latest stored state, or 0
+
+	Reapply  bool   // run Apply even for a recorded event, and ignore its state
+	recorded []byte // see Recorded
 
 	OlderBranch
 
@@ -61,6 +64,7 @@ func (r *Replay) Begin(seq uint64, enc []byte) error {
 	r.unwalked = false
 	r.Converted = nil
 	r.FirstApplied = 0
+	r.recorded = nil
 	return nil
 }
 
@@ -72,6 +76,9 @@ func (r *Replay) Start(s *record.Snapshot) error {
 	}
 	if err == nil {
 		err = r.preferNewer(s.Seq, s.Newer)
+	}
+	if err == nil {
+		r.recorded, err = s.RecordedState()
 	}
 	if err != nil {
 		return Corrupt(r.kind, r.id, "snapshot", s.Seq, err)
@@ -208,6 +215,12 @@ func (r *Replay) Apply(seq uint64, e *record.Envelope) error {
 	name, payload := e.Name, e.Payload
 	if r.Converted != nil {
 		r.ContinueAs(0) // The newer release would begin with a full state.
+	}
+	if e.Recorded() && !r.Reapply {
+		return r.applyRecorded(seq, e)
+	}
+	if r.recorded != nil && !e.KeepsState() {
+		r.recorded = nil
 	}
 	switch name {
 	case record.Replaced:

@@ -138,6 +138,7 @@ func (d *Draft) KeepStored(reason string) {
 	s.Time = d.Now
 	s.Reason = reason
 	s.Newer = m.Newer
+	s.SetRecorded(m.recorded)
 	for i := range m.Keys {
 		s.Keys = append(s.Keys, m.Keys[i].Key)
 	}
@@ -166,17 +167,22 @@ func (db *DB) StoredStateFrom(
 ) (t *record.StateTail, from uint64, err error) {
 	log := db.LogOf(k, id)
 	var damage error // the first corruption found
+	var recorded []byte
 	want := machinelog.NewestSnapshot(snapTo).AndRecords(to).Complete()
 	_, err = log.Walk(ctx, want, func(e *machinelog.Entry) error {
 		if e.IsSnapshot {
 			from = e.Seq
 		}
+		if t != nil && e.Last <= t.Seq {
+			return nil
+		}
+		var lost error
+		recorded, lost = log.RecordedAt(e, recorded)
 		switch {
-		case t != nil && e.Last <= t.Seq:
-		case e.Err != nil:
+		case lost != nil:
 			t = nil
 			if damage == nil {
-				damage = log.Lost(e)
+				damage = lost
 			}
 		case e.IsSnapshot:
 			t = &record.StateTail{
@@ -190,6 +196,10 @@ func (db *DB) StoredStateFrom(
 				Version: e.Record.Version,
 				State:   bytes.Clone(e.Record.Payload),
 			}
+		case e.Record.Recorded():
+			t = &record.StateTail{Seq: e.Seq, Version: e.Record.Version, State: recorded}
+		case t != nil && recorded != nil: // A mark or a deletion needs no replay.
+			t.Seq = e.Seq
 		case t != nil:
 			t.Records = append(t.Records, bytes.Clone(e.Bytes))
 		}
@@ -256,6 +266,9 @@ func (k *Kind) DropsFieldsOf(h *record.Head) bool {
 	}
 	newerVersion := h.Version > k.PackedVersion
 	otherShape := h.StateSeq > 0 && h.State.Shape != k.Shape
+	if h.Recorded {
+		otherShape = h.RecordedShape != k.Shape
+	}
 	return newerVersion || otherShape
 }
 

@@ -153,6 +153,7 @@ func (d *Draft) StateSnapshot(version uint64, enc []byte, reason string, tags []
 	s.Saved = d.snaps.saved
 	s.Outcome = d.outcome(tags)
 	s.Newer = d.Newer
+	s.SetRecorded(d.recorded)
 	if d.snaps.asStored != nil {
 		s.Shape = 0
 		if d.Head.StateSeq == d.Seq {
@@ -372,6 +373,7 @@ func (d *Draft) repairSnapshots(ctx context.Context) {
 func (r *RebuiltState) Snapshot(m *Machine, enc []byte) *record.Snapshot {
 	s := NewSnapshot(m, r.Seq, m.Kind.PackedVersion, &r.Head, enc)
 	s.Newer = r.newer
+	s.SetRecorded(r.recorded)
 	for i := range r.Keys {
 		s.Keys = append(s.Keys, r.Keys[i].Key)
 	}

@@ -17,6 +17,7 @@ import (
 //   - The head holds the latest digest. Each write to a small state stores one while the kind's
 //     budget lasts, and so does the write that finishes a machine. Close stores those that are
 //     missing, for the machines in memory and for the evicted ones (see lateSums).
+//   - A recorded state needs none.
 
 // SumState returns the digest of a state that is encoded for the kind's current version. The digest
 // covers only the content: the order of map entries and fields does not matter.
@@ -40,7 +41,8 @@ func (d *Draft) SumRecord(env *record.Envelope) (err error) {
 	if env.Name != record.Replaced {
 		interval := sampling.DigestInterval(d.stateSize()) // a power of two
 		atInterval := seq&(interval-1) == 0
-		if !atInterval && env.Name != record.Deleted {
+		needed := (atInterval && !env.Recorded()) || env.Name == record.Deleted
+		if !needed {
 			return nil
 		}
 		if enc, err = EncodeProven(d.DB, d.Machine, d, env); err != nil {
@@ -62,7 +64,7 @@ func (d *Draft) SumRecord(env *record.Envelope) (err error) {
 // are not available. Without the types the phase in the head cannot be checked, and
 // verification.Machines.RolledBack assumes that a head with a digest has the correct phase.
 func HeadNeedsSum(k *Kind, seq uint64, h *record.Head) bool {
-	return h.StateSeq < seq && h.Version == k.PackedVersion && !k.Untyped()
+	return h.StateSeq < seq && !h.Recorded && h.Version == k.PackedVersion && !k.Untyped()
 }
 
 // sumLive puts the digest of a small live state into the head, if the draft has records and the

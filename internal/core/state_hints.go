@@ -45,7 +45,7 @@ const (
 // once per kind.
 func (d *Draft) noteWalk(t *EventType, apply, walk time.Duration) {
 	k := d.Machine.Kind
-	if k.settler == nil || t.settled || k.normal.declared {
+	if k.settler == nil || t.settled || k.normal.declared || k.Recorded {
 		return
 	}
 	slow := walk > max(apply, slowWalk)

@@ -47,7 +47,7 @@ func (n *normalization) trusted() bool { return n.declared && !n.disproved.Load(
 // event.
 func (d *Draft) skipsWalk() bool {
 	n := &d.Machine.Kind.normal
-	if !n.trusted() || n.testing.Load() {
+	if !n.trusted() || n.testing.Load() || d.Machine.Kind.Recorded {
 		return false
 	}
 	// The first event after a rebuild is always walked; see rule 3 above.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -508,8 +509,12 @@ func (db *DB) Fits(w *engine.Write, size int64, before ...engine.Write) error {
 	limits := db.Engine.Limits()
 	size += int64(len(w.Head))
 	if limits.MaxStep > 0 && size > int64(limits.MaxStep) {
-		return fmt.Errorf("%w: the write has %d bytes, but the engine's limit is %d",
+		err := fmt.Errorf("%w: the write has %d bytes, but the engine's limit is %d",
 			savepoint.ErrTooLarge, size, limits.MaxStep)
+		if hasRecordedEvent(*w) || slices.ContainsFunc(before, hasRecordedEvent) {
+			return explainTooLarge(err)
+		}
+		return err
 	}
 	if limits.MaxItems == 0 {
 		return nil
@@ -555,6 +560,7 @@ func (d *Draft) publish(ack *Ack) {
 	m.Seq = d.Seq
 	m.Head = d.Head
 	m.Newer = d.Newer
+	m.recorded = d.recorded
 	d.noteTimer()
 	if d.snaps.current {
 		m.dependsOn = ""

@@ -29,7 +29,7 @@ type Correction struct {
 	base       record.Snapshot
 	Drop       []uint64                    // the snapshots that a Rebuild removes
 	Tagged     []record.Snapshot           // a Rebuild recomputes them
-	older      map[uint64]*record.Snapshot // the snapshots of other versions, which a Rebuild keeps
+	older      map[uint64]*record.Snapshot // the snapshots of other versions and of recorded states, which a Rebuild keeps
 	LatestKept uint64                      // the latest snapshot that a Rebuild does not remove
 
 	// States holds, by seq, the encoded states that are needed later, such as the state to which an
@@ -139,6 +139,8 @@ func (c *Correction) ReadLog(ctx context.Context, log core.StoredLog) error {
 			c.base, found = s, true
 		case s.Seq < h.Base || s.Version != c.Kind.PackedVersion:
 			c.older[s.Seq] = &s
+		case len(s.Delta) > 0: // It holds what was played, as its record does.
+			c.older[s.Seq] = &s
 		case len(s.Tags) > 0 || s.RollbackLabel() != "":
 			c.Tagged = append(c.Tagged, s)
 			c.States[s.Seq] = nil
@@ -157,6 +159,7 @@ func (c *Correction) ReadLog(ctx context.Context, log core.StoredLog) error {
 // ReplayTo replays the records from the base up to the given one.
 func (c *Correction) ReplayTo(ctx context.Context, log core.StoredLog, to uint64) error {
 	c.Replay = c.Kind.NewReplay(c.ID)
+	c.Replay.Reapply = true
 	c.version = c.base.Version
 	c.deleted = c.base.Deleted
 	if err := c.Replay.Start(&c.base); err != nil {

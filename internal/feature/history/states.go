@@ -164,7 +164,7 @@ func statesAfter(
 		if err := before(e); err != nil {
 			return err
 		}
-		unchecked := e.Seq > checked.Until && isEvent(&e.Envelope) && k.Patched == nil
+		unchecked := e.Seq > checked.Until && isEvent(&e.Envelope) && !e.Envelope.Recorded() && k.Patched == nil
 		if unchecked && !playedHere(db, k, e.Pos, e.Envelope.Version) {
 			if checked, err = CheckPlayed(ctx, db, k, head.ID, e.Seq, from.LogVersion()); err != nil {
 				return err
@@ -177,7 +177,11 @@ func statesAfter(
 				return err
 			}
 		}
-		if end := checked.end; end == nil || end.Seq != e.Seq || r.Start(end) != nil {
+		if e.Envelope.Recorded() {
+			if err := r.Apply(e.Seq, &e.Envelope); err != nil {
+				return core.Corrupt(k, head.ID, "event", e.Seq, err)
+			}
+		} else if end := checked.end; end == nil || end.Seq != e.Seq || r.Start(end) != nil {
 			err = stored.Apply(ctx, &r, e.Seq, &e.Envelope)
 		}
 		if errors.As(err, new(core.ProgramFault)) {

@@ -1,6 +1,7 @@
 package machinelog
 
 import (
+	"bytes"
 	"context"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -14,6 +15,7 @@ func (l Log) Record(ctx context.Context, seq uint64) (env record.Envelope, pos u
 		if e.Record != nil && e.Seq == seq {
 			env, pos = *e.Record, e.Pos
 			env.Payload = nil
+			env.Delta = bytes.Clone(env.Delta)
 		}
 		return nil
 	})

@@ -61,6 +61,10 @@ func (e *Entry) Missing() bool { return e.Err == ErrMissing }
 // Whole reports whether the entry is a record that holds a full state.
 func (e *Entry) Whole() bool { return e.Record != nil && e.Record.Name == record.Replaced }
 
+// Standalone reports whether the entry is a record at which a replay can start: it is Whole, or
+// begins a chain of recorded states.
+func (e *Entry) Standalone() bool { return e.Record != nil && e.Record.Standalone() }
+
 // KeepSnapshot returns a copy of Snapshot that the caller may retain.
 func (e *Entry) KeepSnapshot() *record.Snapshot {
 	s := *e.Snapshot
@@ -72,6 +76,7 @@ func (e *Entry) KeepSnapshot() *record.Snapshot {
 func (e *Entry) KeepRecord() record.Envelope {
 	env := *e.Record
 	env.Payload = bytes.Clone(env.Payload)
+	env.Delta = bytes.Clone(env.Delta)
 	return env
 }
 

@@ -15,28 +15,31 @@ type Head struct {
 	// HandedBack means that [Envelope.HandsBack] holds for the latest record. Phase and Labels may
 	// then come from either release.
 	HandedBack bool
+	// Recorded means that the latest state is a recorded one, so that no Apply has to compute it.
+	Recorded bool
 
-	Deleted      bool
-	Origins      Origins // set in a fork; unlike the record that creates one, it outlasts a compaction
-	Version      uint64  // schema version of the latest record
-	Phase        string
-	Created      int64  // microseconds since 1970, UTC
-	Updated      int64  // time of the latest record
-	Base         uint64 // seq of the snapshot at which the log starts
-	Snapshot     uint64 // seq of the latest snapshot
-	SnapshotTime int64
-	Bytes        uint64 // uncompressed size of all records since the base
-	Digest       Digest // digest after the latest record
-	Revision     uint64 // latest saved revision, under the versioned strategy
-	RevisionName string
-	Mark         uint64   // seq of the latest record with an error mark
-	Gaps         Gaps     // records that recoveries have discarded, in ascending order
-	Life         uint64   // number of times the machine was deleted
-	State        StateSum // digest of the state after record StateSeq; zero if none was computed
-	StateSeq     uint64
-	Labels       []string // labels for lookup; nil if the application that wrote the head defined none
-	Timing       Timing
-	Derived      *Derived // nil unless another version has cached its phase and labels
+	Deleted       bool
+	Origins       Origins // set in a fork; unlike the record that creates one, it outlasts a compaction
+	RecordedShape uint32  // of the latest state, if Recorded is set; 0 if unknown
+	Version       uint64  // schema version of the latest record
+	Phase         string
+	Created       int64  // microseconds since 1970, UTC
+	Updated       int64  // time of the latest record
+	Base          uint64 // seq of the snapshot at which the log starts
+	Snapshot      uint64 // seq of the latest snapshot
+	SnapshotTime  int64
+	Bytes         uint64 // uncompressed size of all records since the base
+	Digest        Digest // digest after the latest record
+	Revision      uint64 // latest saved revision, under the versioned strategy
+	RevisionName  string
+	Mark          uint64   // seq of the latest record with an error mark
+	Gaps          Gaps     // records that recoveries have discarded, in ascending order
+	Life          uint64   // number of times the machine was deleted
+	State         StateSum // digest of the state after record StateSeq; zero if none was computed
+	StateSeq      uint64
+	Labels        []string // labels for lookup; nil if the application that wrote the head defined none
+	Timing        Timing
+	Derived       *Derived // nil unless another version has cached its phase and labels
 }
 
 // Follow updates h to account for e, the machine's next record, whose encoding is size bytes long.
@@ -49,6 +52,7 @@ func (h *Head) Follow(e *Envelope, size int) {
 	h.HandedBack = e.HandsBack()
 	h.Bytes += uint64(size)
 	h.FollowLife(e)
+	h.FollowRecorded(e)
 	if e.Revision != 0 {
 		h.Revision, h.RevisionName = e.Revision, e.RevisionName
 	}
@@ -115,7 +119,11 @@ func (h *Head) Append(dst []byte, owner string) []byte {
 	if h.HandedBack {
 		list = list.add(fieldHandedBack, nil)
 	}
-	return seal(h.Origins.appendField(list).b, from, owner)
+	list = h.Origins.appendField(list)
+	if h.Recorded {
+		list = list.addRecorded(fieldRecorded, h.RecordedShape, nil)
+	}
+	return seal(list.b, from, owner)
 }
 
 // Parse decodes a head; owner is the machine's key. It does not retain b.
@@ -162,6 +170,9 @@ func (h *Head) Parse(b []byte, owner string) error {
 				h.Derived = parseDerived(value)
 			case fieldHandedBack:
 				h.HandedBack = true
+			case fieldRecorded:
+				h.Recorded = true
+				h.RecordedShape, _ = parseRecorded(value)
 			case fieldOrigins:
 				h.Origins = parseOrigins(value)
 			}

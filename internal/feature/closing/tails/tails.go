@@ -34,7 +34,9 @@ const (
 )
 
 // Has reports whether loading a machine with the head h at seq may replay events.
-func Has(h *record.Head, seq uint64) bool { return h.Snapshot < seq && !h.Deleted && !h.HandedBack }
+func Has(h *record.Head, seq uint64) bool {
+	return h.Snapshot < seq && !h.Deleted && !h.HandedBack && !h.Recorded
+}
 
 // A Verdict says whether this release may store the snapshot that ends a tail.
 type Verdict uint8

@@ -1,0 +1,231 @@
+package core
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/run/sampling"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/delta"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// With Kind.Recorded, the record of an event holds the state after it, and that state is the truth.
+// Package record describes how it is stored. The invariants here are:
+//
+//   - Kind.Recorded decides only what is written. Reads follow the records.
+//   - Only Replay.Reapply and Replay.Rerun run the Apply of a recorded event.
+//   - Neither a machine's tail nor a record.StateTail contains a recorded event.
+
+// deltaPerKiB is how long it takes to apply a delta, for each KiB of the state.
+const deltaPerKiB = 200 * time.Nanosecond
+
+// recordState puts the live state into env, the draft's next record, whose event has been applied.
+func (d *Draft) recordState(env *record.Envelope) error {
+	m := d.Machine
+	k := m.Kind
+	if k.SelfCoded() { // Unlike auditResult, this covers the states in the middle of a write.
+		if err := d.DB.auditState(k, m.ID, d.Value(), codec.Methods); err != nil {
+			return fmt.Errorf("%w: Apply leaves a state that cannot be loaded: %w", savepoint.ErrBadEvent, err)
+		}
+	}
+	enc, err := EncodeProven(d.DB, m, d, env)
+	if err == nil {
+		err = d.CheckStateSize(enc)
+	}
+	if err != nil {
+		return explainTooLarge(err)
+	}
+	d.made.delta = delta.Append(d.made.delta[:0], d.recorded, enc)
+	env.Delta = d.made.delta
+	env.RecordedShape = k.Shape
+	d.recorded = enc
+	d.state.setEncoded(len(d.made.records)+1, enc)
+	if len(enc) > sampling.SmallState {
+		d.addReplayCost(0, time.Duration(len(enc)>>10)*deltaPerKiB)
+	}
+	return nil
+}
+
+// followRecorded notes whether the state after env, the draft's new record, is a recorded one.
+func (d *Draft) followRecorded(env *record.Envelope) {
+	d.Head.FollowRecorded(env)
+	if !d.Head.Recorded {
+		d.recorded = nil
+	}
+}
+
+// explainTooLarge names the option in the error of a recorded write, if that is ErrTooLarge.
+func explainTooLarge(err error) error {
+	if !errors.Is(err, savepoint.ErrTooLarge) {
+		return err
+	}
+	return fmt.Errorf("%w; with Kind.Recorded, the state after each event is stored, and must fit too", err)
+}
+
+// hasRecordedEvent reports whether w stores a recorded event.
+func hasRecordedEvent(w engine.Write) bool {
+	return slices.ContainsFunc(w.Events, func(e engine.Event) bool {
+		var env record.Envelope
+		return env.Parse(e.Bytes, nil) == nil && env.Recorded()
+	})
+}
+
+// recordedSize returns the memory that m.recorded takes beside the encoded state.
+func (m *Machine) recordedSize() int64 {
+	shared := len(m.encoded.state) > 0 && &m.recorded[0] == &m.encoded.state[0]
+	if shared {
+		return 0
+	}
+	return codec.Allocated(int64(cap(m.recorded)))
+}
+
+// RecordedAt returns the recorded state at an entry of the log, given the one before it; see
+// [record.Envelope.RecordedAfter]. It fails if the entry is corrupt.
+func (l StoredLog) RecordedAt(e *machinelog.Entry, before []byte) (state []byte, err error) {
+	part := "event"
+	switch {
+	case e.Err != nil:
+		return nil, l.Lost(e)
+	case e.IsSnapshot:
+		part = "snapshot"
+		state, err = e.Snapshot.RecordedState()
+	default:
+		state, err = e.Record.RecordedAfter(before)
+	}
+	if err != nil {
+		return nil, Corrupt(l.Kind, l.ID, part, e.Seq, err)
+	}
+	return state, nil
+}
+
+// Recorded returns the replay's state as it was recorded, in the version of its event. It returns
+// nil if the state is not a recorded one. The caller must not modify the bytes.
+func (r *Replay) Recorded() []byte { return r.recorded }
+
+// applyRecorded takes the state that the event e has recorded.
+func (r *Replay) applyRecorded(seq uint64, e *record.Envelope) (err error) {
+	if r.recorded, err = e.RecordedAfter(r.recorded); err != nil {
+		return err
+	}
+	_, err = r.decodeRecorded(seq, e.Version)
+	return err
+}
+
+// decodeRecorded sets r.State from r.recorded, and returns its encoding for the kind's version.
+func (r *Replay) decodeRecorded(seq, version uint64) ([]byte, error) {
+	enc, st, err := r.Upcaster().Live(seq, version, r.recorded)
+	if err != nil {
+		return nil, err
+	}
+	r.State = st
+	r.Converted = nil
+	r.FirstApplied = 0
+	r.unwalked = false
+	return enc, nil
+}
+
+// Rerun returns what today's Apply makes of the replay's state and the recorded event e, which
+// comes next. It uses up r.State, so the caller must then apply e or abandon the replay.
+func (r *Replay) Rerun(seq uint64, e *record.Envelope) (st any, err error) {
+	again := r.kind.NewReplay(r.id)
+	again.Reapply = true
+	again.State = r.State
+	again.unwalked = r.unwalked
+	again.OlderBranch = r.OlderBranch
+	err = again.Apply(seq, e)
+	return again.State, err
+}
+
+// pendingState describes a recorded state that an attempt has reached but not decoded. Of
+// consecutive recorded states, only the last one is decoded.
+type pendingState struct {
+	seq     uint64 // of its event; 0 if there is none
+	version uint64
+	shape   uint32
+	spare   []byte // the memory of an earlier pending state
+}
+
+// takeRecorded advances the attempt past a recorded event.
+func (a *attempt) takeRecorded(e *machinelog.Entry) error {
+	r := &a.replay
+	env := e.Record
+	if a.reading.compare && r.recorded == nil {
+		if err := a.confirmByRecorded(e); err != nil {
+			return a.corrupt("event", e.Seq, err)
+		}
+	}
+	state, err := delta.Apply(a.pending.spare, r.recorded, env.Delta)
+	if err != nil {
+		return a.corrupt("event", e.Seq, fmt.Errorf("record %d (%s): %w", e.Seq, env.Name, err))
+	}
+	var spare []byte
+	if a.pending.seq > 0 { // Nothing else has seen those bytes.
+		spare = r.recorded
+	}
+	a.pending = pendingState{e.Seq, env.Version, env.RecordedShape, spare}
+	r.recorded = state
+	if !r.older.deferred {
+		if err := a.decodePending(); err != nil {
+			return err
+		}
+	}
+	return r.Pass(e)
+}
+
+// confirmByRecorded returns an error unless the replay's state leads to the one that e has recorded.
+// Later states say nothing about the result of New, because they do not depend on the replay.
+func (a *attempt) confirmByRecorded(e *machinelog.Entry) error {
+	env := e.KeepRecord()
+	replayed, err := a.replay.Rerun(e.Seq, &env)
+	if err != nil {
+		return err
+	}
+	stored := a.kind.NewReplay(a.id)
+	if err := stored.Apply(e.Seq, &env); err != nil {
+		return err
+	}
+	if same, _ := a.kind.CompareCommon(replayed, stored.State, env.RecordedShape); !same {
+		return errors.New("a replay from the state that New returns does not match the recorded state")
+	}
+	return nil
+}
+
+// decodePending makes the pending state, if there is one, the attempt's result so far. If that
+// fails, the attempt is left without a state.
+func (a *attempt) decodePending() error {
+	p := a.pending
+	if p.seq == 0 {
+		return nil
+	}
+	a.pending = pendingState{}
+	enc, err := a.replay.decodeRecorded(p.seq, p.version)
+	if err == nil && p.shape != a.kind.Shape { // A snapshot may be made of enc.
+		enc, err = a.kind.Encode(a.kind.Value(a.replay.State))
+	}
+	if err != nil {
+		a.out.State = nil
+		return a.corrupt("event", p.seq, fmt.Errorf("the state in record %d: %w", p.seq, err))
+	}
+	a.out.State = a.replay.State
+	a.out.enc = enc
+	a.out.encSeq = p.seq
+	a.out.unwalked = false
+	a.out.TailEnd = 0
+	a.tail.reset()
+	return nil
+}
+
+// setRecorded sets r.recorded, in the memory of the encoded state if possible.
+func (r *RebuiltState) setRecorded(state []byte) {
+	if state != nil && bytes.Equal(state, r.enc) {
+		state = r.enc
+	}
+	r.recorded = state
+}
