@@ -222,6 +222,9 @@ func (a *attempt) decodePending() error {
 	return nil
 }
 
+// Recorded is like [Replay.Recorded].
+func (r *RebuiltState) Recorded() []byte { return r.recorded }
+
 // setRecorded sets r.recorded, in the memory of the encoded state if possible.
 func (r *RebuiltState) setRecorded(state []byte) {
 	if state != nil && bytes.Equal(state, r.enc) {

@@ -60,6 +60,12 @@ type Correction struct {
 	// trusted supplies the stored states after nondeterministic events, which a replay cannot
 	// reproduce. If it is nil, those events are applied again like any others.
 	trusted *core.Outcomes
+
+	firstRecorded uint64 // the first seq with a recorded state, or 0
+	recorded      []byte // the state that was recorded at the replay's seq, or nil
+	// unrepeated is the latest record of a Rebuild so far, if it follows a recorded state and the
+	// replay has not reproduced it. Otherwise it is 0.
+	unrepeated uint64
 }
 
 // A handedState is a core.OlderBranch whose state is encoded.
@@ -87,7 +93,13 @@ func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.
 		return err
 	}
 	c.States[s.Seq] = nil
-	if err := c.ReplayTo(ctx, log, rebuilt); err != nil {
+	err = c.ReplayTo(ctx, log, rebuilt)
+	rejected := core.IsProgramError(err) && c.recordedBefore(rebuilt)
+	if rejected || (err == nil && c.unrepeated > 0 && c.base.Removed == 0) {
+		return fmt.Errorf("%w: the state after record %d predates the Rebuild in record %d, which this release does not reproduce: call Store.Rebuild again, or choose a later point",
+			core.ErrOtherRules, s.Seq, rebuilt)
+	}
+	if err != nil {
 		return log.ExplainHeld(ctx, s.LogVersion(), core.WrapEngineError(k, id, err))
 	}
 	// A compaction may have removed the records from which the Rebuild computed this state.
@@ -107,7 +119,8 @@ func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.
 // better than none: an operator may have no other state to go back to.
 func CorrectIfPossible(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) error {
 	err := correct(ctx, db, k, id, s)
-	if !core.IsUnreadable(err) && !errors.Is(err, savepoint.ErrCompacted) {
+	impossible := core.IsUnreadable(err) || errors.Is(err, savepoint.ErrCompacted) || errors.Is(err, core.ErrOtherRules)
+	if !impossible {
 		return err
 	}
 	db.Log.Warn("an earlier state of a machine cannot be recomputed from the log, so it is used as it was stored: it may still contain mistakes that a later Store.Rebuild corrected",
@@ -121,6 +134,7 @@ func (c *Correction) ReadLog(ctx context.Context, log core.StoredLog) error {
 	c.States, c.older = map[uint64][]byte{}, map[uint64]*record.Snapshot{}
 	var snaps []record.Snapshot
 	head, h, err := log.Read(ctx, log.All(), func(e *machinelog.Entry) error {
+		c.noteRecorded(e)
 		if e.Snapshot != nil {
 			snaps = append(snaps, *e.KeepSnapshot())
 		} else if rep, ok := RestoredBy(e); ok {
@@ -165,6 +179,7 @@ func (c *Correction) ReplayTo(ctx context.Context, log core.StoredLog, to uint64
 	if err := c.Replay.Start(&c.base); err != nil {
 		return err
 	}
+	c.recorded = c.Replay.Recorded()
 	if err := c.keep(c.base.Seq); err != nil {
 		return err
 	}
@@ -173,6 +188,7 @@ func (c *Correction) ReplayTo(ctx context.Context, log core.StoredLog, to uint64
 		if err := c.next(ctx, e); err != nil {
 			return err
 		}
+		c.compareRecorded(e)
 		if s := c.older[e.Seq]; s != nil {
 			c.compare(e.Seq, s.Version, s.State)
 		}

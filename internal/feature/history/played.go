@@ -15,8 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// A past state is usually computed by a replay, and so by today's rules. It is refused if anything
-// stored shows that the players saw another one.
+// A past state that was not recorded is computed by a replay, and so by today's rules. It is refused
+// if anything stored shows that the players saw another one.
 
 // reachPlayed is like [Reach], but returns ErrOtherRules for a state that is not what was played.
 func reachPlayed(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point) (s *core.RebuiltState, err error) {
@@ -188,7 +188,12 @@ func (c *playedCheck) replaySpan(ctx context.Context) error {
 	}
 	log.Log = log.Paged(core.VerifyPage, nil) // Reading a snapshot must not nest in a read of the engine.
 	err := r.Run(ctx, log, r.UpTo(c.Until), func(e *machinelog.Entry) error {
-		if failure := r.Next(e); failure != nil {
+		endsSpan := e.Seq > c.seq && e.Record.Recorded()
+		next := r.Next
+		if endsSpan {
+			next = c.compareRecorded
+		}
+		if failure := next(e); failure != nil {
 			contradicts, err := c.contradicts(ctx, e, failure)
 			if err != nil {
 				return err
@@ -197,6 +202,9 @@ func (c *playedCheck) replaySpan(ctx context.Context) error {
 				return failure
 			}
 			c.Until, c.end = e.Seq-1, nil
+			return engine.Stop
+		}
+		if endsSpan {
 			return engine.Stop
 		}
 		c.compareRecord(ctx, e)
@@ -241,7 +249,7 @@ func (c *playedCheck) start(ctx context.Context) error {
 		if source, _, ok := CopiedFrom(e.Seq, e.Record); ok {
 			c.sources[source] = nil
 		}
-		return e.Whole() && e.Seq <= c.seq
+		return e.Standalone() && e.Seq <= c.seq
 	})
 	switch {
 	case err != nil:
@@ -280,6 +288,25 @@ func (c *playedCheck) compareRecord(ctx context.Context, e *machinelog.Entry) {
 	if _, needed := c.sources[e.Seq]; needed && r.FirstApplied > 0 {
 		c.sources[e.Seq] = k.EncodeOrNil(r.State)
 	}
+}
+
+// compareRecorded ends the span before the recorded event e, whose state is the last one that
+// depends on the replay's.
+func (c *playedCheck) compareRecorded(e *machinelog.Entry) error {
+	r := &c.replay
+	c.Until, c.end = e.Seq-1, nil
+	if r.FirstApplied == 0 { // A full state precedes it.
+		return nil
+	}
+	replayed, err := r.Rerun(e.Seq, e.Record)
+	if err != nil {
+		return core.Corrupt(c.log.Kind, c.log.ID, "event", e.Seq, err)
+	}
+	if err := r.Next(e); err != nil {
+		return err
+	}
+	c.compareStates(e.Seq, replayed, r.State, e.Record.RecordedShape)
+	return nil
 }
 
 // sumAt returns the stored digest of the state after e, which may be zero.

@@ -68,6 +68,8 @@ type storedReader struct {
 	lost  error // why there is none
 	given bool  // the state at the point has been passed to give
 	later []uint64
+
+	recorded []byte // the state that the previous record has left, if it was recorded
 }
 
 // first makes the first call of r.give, with the latest stored state at or before the point.
@@ -98,7 +100,14 @@ func (r *storedReader) next(ctx context.Context, e *core.LogEntry) error {
 			return err
 		}
 	}
+	if err := r.followRecorded(ctx, e); err != nil {
+		return err
+	}
 	switch {
+	case e.Envelope.Recorded() && r.recorded != nil:
+		r.enc = r.recorded
+		r.lost = nil
+		r.head.Deleted = false
 	case e.Gap == nil && e.Envelope.Name == record.Replaced && !record.IsStateTail(e.Envelope.Payload):
 		// A StateTail is excluded, because it cannot be read without Apply.
 		r.enc = e.Envelope.Payload
@@ -123,6 +132,27 @@ func (r *storedReader) next(ctx context.Context, e *core.LogEntry) error {
 		return fmt.Errorf("%w: record %d deleted the machine", savepoint.ErrDeleted, e.Seq)
 	}
 	return r.give(&r.head, r.enc)
+}
+
+// followRecorded advances r.recorded past e. A state that is corrupt counts as not stored.
+func (r *storedReader) followRecorded(ctx context.Context, e *core.LogEntry) error {
+	env := &e.Envelope
+	if e.Gap != nil {
+		r.recorded = nil
+		return nil
+	}
+	needsPrevious := env.KeepsState() || (env.Recorded() && !env.Standalone())
+	if r.recorded == nil && needsPrevious && r.head.Seq == e.Seq-1 {
+		s, err := r.db.LogOf(r.kind, r.id).Snapshot(ctx, r.head.Seq)
+		if errors.Is(err, savepoint.ErrUnavailable) {
+			return err
+		}
+		if s != nil {
+			r.recorded, _ = s.RecordedState()
+		}
+	}
+	r.recorded, _ = env.RecordedAfter(r.recorded)
+	return nil
 }
 
 // encodedNil is the encoding of nil, which stands for the state of a deleted machine.

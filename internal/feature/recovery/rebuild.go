@@ -82,6 +82,9 @@ func (r *rebuilder) rebuildHeld(ctx context.Context, m *core.Machine) (*core.Ack
 	if err != nil {
 		return nil, log.ExplainHeld(ctx, latest.LogVersion(), core.WrapEngineError(r.Kind, r.ID, err))
 	}
+	if err := r.CheckBase(ctx, log); err != nil {
+		return nil, err
+	}
 	served := latest.State
 	if m.Live != nil { // what callers see now
 		served = m.Live

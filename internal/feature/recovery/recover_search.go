@@ -157,7 +157,7 @@ func (r *recoverer) logFacts(ctx context.Context, log core.StoredLog, top uint64
 // prefix, if the options allow that. why is the reason that the latest state cannot be rebuilt.
 func (r *recoverer) partial(ctx context.Context, s *core.RebuiltState, why error) error {
 	top := s.Stored.Seq
-	later, err := r.laterRecords(ctx, s.Seq, top)
+	later, err := r.laterRecords(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -184,11 +184,17 @@ type laterRecords struct {
 	damaged uint64 // the first one that cannot; 0 = none
 }
 
-// laterRecords counts the intact records in the range (seq, top], and finds the first corrupt one.
-func (r *recoverer) laterRecords(ctx context.Context, seq, top uint64) (l laterRecords, err error) {
-	records := machinelog.Records(seq, top).Complete().DespiteHead()
-	_, err = r.db.LogOf(r.kind, r.id).Walk(ctx, records, func(e *machinelog.Entry) error {
-		if e.Err == nil {
+// laterRecords counts the intact records after s, and finds the first corrupt one.
+func (r *recoverer) laterRecords(ctx context.Context, s *core.RebuiltState) (l laterRecords, err error) {
+	log := r.db.LogOf(r.kind, r.id)
+	recorded := s.Recorded()
+	records := machinelog.Records(s.Seq, s.Stored.Seq).Complete().DespiteHead()
+	_, err = log.Walk(ctx, records, func(e *machinelog.Entry) error {
+		damage := e.Err
+		if l.damaged == 0 { // After that record, no delta can be checked.
+			recorded, damage = log.RecordedAt(e, recorded)
+		}
+		if damage == nil {
 			l.intact++
 		} else if l.damaged == 0 {
 			l.damaged = e.Seq
