@@ -18,15 +18,18 @@ func BenchmarkAppend(b *testing.B) {
 	for _, c := range []struct {
 		name     string
 		strategy savepoint.Strategy
+		recorded bool
 	}{
-		{"Hybrid", savepoint.Hybrid},
-		{"EventSourced", savepoint.EventSourced},
-		{"SnapshotOnly", savepoint.SnapshotOnly},
-		{"Versioned", savepoint.Versioned},
+		{"Hybrid", savepoint.Hybrid, false},
+		{"Recorded", savepoint.Hybrid, true},
+		{"EventSourced", savepoint.EventSourced, false},
+		{"SnapshotOnly", savepoint.SnapshotOnly, false},
+		{"Versioned", savepoint.Versioned, false},
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			k := reference.Kind()
 			k.Strategy = c.strategy
+			k.Recorded = c.recorded
 			f := newFile(b, sized(250), 10, k) // A state reaches its full size after ten moves.
 			for _, writers := range []int{1, 64} {
 				b.Run(fmt.Sprint("writers=", writers), func(b *testing.B) {

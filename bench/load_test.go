@@ -1,6 +1,7 @@
 package bench_test
 
 import (
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 
@@ -72,6 +73,28 @@ func BenchmarkLoad(b *testing.B) {
 				}
 			})
 			reportRate(b, b.N, "loads")
+		})
+	}
+}
+
+// BenchmarkAt reads each of the first 100 states of a game in turn. The process has played the game
+// itself, so it does not have to check a replay for changed rules.
+func BenchmarkAt(b *testing.B) {
+	const moves = 100
+	for _, name := range []string{"Hybrid", "Recorded"} {
+		b.Run(name, func(b *testing.B) {
+			k := reference.Kind()
+			k.Recorded = name == "Recorded"
+			ids := gameIDs(1)
+			withDB(b, filepath.Join(b.TempDir(), "game.db"), savepoint.Options{}, k, func(s *store) {
+				appendMoves(b, s, ids, 1, moves)
+				for i := uint64(0); b.Loop(); i++ {
+					if _, err := s.At(b.Context(), ids[0], savepoint.AtSeq(1+i%moves)); err != nil {
+						b.Fatal(err)
+					}
+				}
+			})
+			reportRate(b, b.N, "states")
 		})
 	}
 }

@@ -43,7 +43,7 @@ func BenchmarkTypedAppend(b *testing.B) {
 	}
 	defer db.Close()
 	typed := load.Typed()
-	if err := typed.Register(db, savepoint.SnapshotPolicy{Events: -1, Every: -1, OnClose: savepoint.Off}); err != nil {
+	if err := typed.Register(db, savepoint.SnapshotPolicy{Events: -1, Every: -1, OnClose: savepoint.Off}, false); err != nil {
 		b.Fatal(err)
 	}
 	var last *savepoint.Ack

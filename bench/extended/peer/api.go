@@ -33,24 +33,30 @@ const (
 	cacheOfAll   = math.MaxInt64 / 4
 )
 
+// An apiSetup is what distinguishes the peers that use the typed API.
+type apiSetup struct {
+	cache    int64 // in bytes
+	byRef    bool  // as in apiStore
+	recorded bool  // Kind.Recorded
+}
+
 // typedAPI returns a peer with the default snapshot policy, except that Close stores no snapshots.
-func typedAPI(name string, cache int64, byRef bool) Peer {
+func typedAPI(name string, setup apiSetup) Peer {
 	p := Peer{Name: name, Ours: true, Typed: true}
-	p.withPolicy = func(policy savepoint.SnapshotPolicy) opener { return openAPI(cache, byRef, policy) }
+	p.withPolicy = func(policy savepoint.SnapshotPolicy) opener { return openAPI(setup, policy) }
 	return WithPolicy(p, savepoint.SnapshotPolicy{OnClose: savepoint.Off})
 }
 
-// openAPI returns a function that opens a database with a cache of the given size in bytes (0 = the
-// default).
-func openAPI(cache int64, byRef bool, policy savepoint.SnapshotPolicy) opener {
+// openAPI returns a function that opens a database.
+func openAPI(setup apiSetup, policy savepoint.SnapshotPolicy) opener {
 	return func(dir string, load *workload.Load) (Store, error) {
-		o := savepoint.Options{NoRecoverAll: true, Journal: Journal, Cache: savepoint.CacheOptions{Bytes: cmp.Or(cache, Cache)}}
+		o := savepoint.Options{NoRecoverAll: true, Journal: Journal, Cache: savepoint.CacheOptions{Bytes: cmp.Or(setup.cache, Cache)}}
 		db, err := savepoint.Open(filepath.Join(dir, "game.db"), &o)
 		if err != nil {
 			return nil, err
 		}
-		s := &apiStore{db, load.Typed(), byRef}
-		return s, s.typed.Register(db, policy)
+		s := &apiStore{db, load.Typed(), setup.byRef}
+		return s, s.typed.Register(db, policy, setup.recorded)
 	}
 }
 

@@ -94,6 +94,7 @@ const (
 	Engine     = "savepoint-engine"
 	API        = "savepoint-api"
 	Ref        = "savepoint-ref"
+	Recorded   = "savepoint-recorded"
 	APIDefault = "savepoint-api-default"
 )
 
@@ -107,9 +108,10 @@ const (
 func All() []Peer {
 	return []Peer{
 		{Name: Engine, Ours: true, Open: grouped(openEngine)},
-		typedAPI(API, cacheOfAll, false),
-		typedAPI(Ref, cacheOfAll, true),
-		typedAPI(APIDefault, cacheDefault, false),
+		typedAPI(API, apiSetup{cache: cacheOfAll}),
+		typedAPI(Ref, apiSetup{cache: cacheOfAll, byRef: true}),
+		typedAPI(Recorded, apiSetup{cache: cacheOfAll, byRef: true, recorded: true}),
+		typedAPI(APIDefault, apiSetup{cache: cacheDefault}),
 		byHand(pebbleByHand, openPebbleLog),
 		byHand(sqliteByHand, openSQLiteLog),
 		{Name: "bbolt-update", Open: single(openBolt), Blocking: true},

@@ -50,7 +50,15 @@ var cardsKind = savepoint.Kind[cards.Game]{
 	},
 }
 
-func serveTyped(dir string, restart bool) (Server, error) {
+func serveTyped(dir string, restart bool) (Server, error) { return serveKind(cardsKind, dir, restart) }
+
+func serveRecorded(dir string, restart bool) (Server, error) {
+	k := cardsKind
+	k.Recorded = true
+	return serveKind(k, dir, restart)
+}
+
+func serveKind(k savepoint.Kind[cards.Game], dir string, restart bool) (Server, error) {
 	o := savepoint.Options{Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))}
 	if !restart {
 		o.NoVerify = true
@@ -60,7 +68,7 @@ func serveTyped(dir string, restart bool) (Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	games, err := savepoint.Register(db, cardsKind)
+	games, err := savepoint.Register(db, k)
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}

@@ -55,9 +55,10 @@ func (t *typed[S]) place(machine int, seq uint64) (string, savepoint.Event[S]) {
 
 // Register registers the kind without its Validate, so that the cost of the game's own rules is not
 // attributed to the database.
-func (t *typed[S]) Register(db *savepoint.DB, policy savepoint.SnapshotPolicy) (err error) {
+func (t *typed[S]) Register(db *savepoint.DB, policy savepoint.SnapshotPolicy, recorded bool) (err error) {
 	kind := t.kind
 	kind.Snapshot = policy
+	kind.Recorded = recorded
 	t.store, err = savepoint.Register(db, kind)
 	t.refs = make([]kept[S], len(t.ids))
 	return err

@@ -54,7 +54,7 @@ func Key(machine int) string { return fmt.Sprintf("game/g-%05d", machine) }
 // out of events continues under a new ID, so that each event is valid after the previous ones.
 type Typed interface {
 	// Register registers the kind.
-	Register(db *savepoint.DB, policy savepoint.SnapshotPolicy) error
+	Register(db *savepoint.DB, policy savepoint.SnapshotPolicy, recorded bool) error
 	// Go appends record seq of a machine without waiting.
 	Go(ctx context.Context, machine int, seq uint64, opts ...savepoint.WriteOption) *savepoint.Ack
 	// GoRef is like Go, but uses a Ref that is created on the machine's first call and then reused,

@@ -90,7 +90,7 @@ func TestRun_Ordinary(t *testing.T) {
 	// Such short CPU times may be rounded to zero, and the device may have no counters. The seven
 	// figures between them must be positive.
 	const row = ` +\| +[\d.]+k? \|( +[\d.]*[1-9][\d.]*k? \|){7}( +\S+ \|){2}$`
-	for _, name := range []string{"savepoint", "savepoint-projection", "sqlite-by-hand", "pebble-by-hand"} {
+	for _, name := range []string{"savepoint", "savepoint-recorded", "savepoint-projection", "sqlite-by-hand", "pebble-by-hand"} {
 		require.Regexp(t, `(?m)^\| `+name+row, stdout.String())
 	}
 }
