@@ -213,6 +213,8 @@ func (r *rehearser) remedy(k *core.Kind, t *trial, err error) string {
 	switch {
 	case t.stale || t.cause.Moved || core.IsUnknownVersion(err):
 		return ""
+	case t.cause.Recorded && !k.Upcasts(t.version):
+		return errs.ChangedRecorded
 	case t.cause.Declared && t.version <= k.PackedVersion:
 		return r.unstoredRemedy(k)
 	case len(t.cause.Added) > 0:

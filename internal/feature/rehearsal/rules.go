@@ -78,10 +78,12 @@ const maxExamples = 3
 // stands out from the changes of earlier releases.
 func (r *rehearser) warnOfRules(k *core.Kind, ids []string, trials []trial) {
 	var running uint64 // the latest version that has played a machine
+	var recordedChange uint64
 	var exposed []string
 	changed := map[uint64][]int{}
 	for i := range trials {
 		running = max(running, trials[i].version)
+		recordedChange = max(recordedChange, trials[i].RecordedChange)
 		if trials[i].exposed {
 			exposed = append(exposed, ids[i])
 		}
@@ -89,12 +91,13 @@ func (r *rehearser) warnOfRules(k *core.Kind, ids []string, trials []trial) {
 			changed[c.Version] = append(changed[c.Version], i)
 		}
 	}
-	newRules := changed[running] != nil
+	newRules := changed[running] != nil || (running > 0 && recordedChange == running)
 	r.rep.NewRules = r.rep.NewRules || newRules
 	if k.SameRules(running) { // The release declares nothing new.
 		return
 	}
 	r.reportExposed(k, exposed, newRules)
+	r.warnOfPanic(k, ids, trials, running)
 	for _, version := range slices.Backward(slices.Sorted(maps.Keys(changed))) {
 		err := fmt.Errorf("version %s replays the moves of version %s differently in %s, such as %s (replayed != stored): their states stay as they were played, "+
 			"but replays and undo can stop at those moves, unless a branch on Meta.Version keeps the old rule",
@@ -102,6 +105,18 @@ func (r *rehearser) warnOfRules(k *core.Kind, ids []string, trials []trial) {
 		r.rep.Warnings = append(r.rep.Warnings, findings.Problem{Kind: k.Name, Err: err})
 		r.db.Log.Warn("the rehearsal found that this release changes a rule", "kind", k.Name, "problem", err)
 	}
+}
+
+// warnOfPanic warns if Apply panics for a move that the running version has recorded. That move is
+// safe, but the next one may panic too, as when a new field is a nil map.
+func (r *rehearser) warnOfPanic(k *core.Kind, ids []string, trials []trial, running uint64) {
+	i := slices.IndexFunc(trials, func(t trial) bool { return t.Panic != nil && t.Panic.Version == running })
+	if i < 0 {
+		return
+	}
+	err := fmt.Errorf("%s: the recorded state stays, but make sure that this release can continue the stored games", trials[i].Panic)
+	r.rep.Warnings = append(r.rep.Warnings, findings.Problem{Kind: k.Name, ID: ids[i], Err: err})
+	r.db.Log.Warn("the rehearsal found that Apply panics for a recorded move", "kind", k.Name, "id", ids[i], "problem", err)
 }
 
 // examplesOf names a few of the machines with the given indexes, preferably with a field that

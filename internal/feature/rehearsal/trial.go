@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/delta"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
@@ -34,7 +35,8 @@ func (t *trial) run(ctx context.Context, r *rehearser, k *core.Kind, id string) 
 	db := r.db
 	err := t.replay(ctx, r, k, id)
 	c, ok := errors.AsType[*savepoint.CorruptError](err)
-	if ok && c.Part != "head" && c.Part != "chain" && intact(ctx, db.LogOf(k, id)) {
+	mayBeDecoder := ok && c.Part != "head" && c.Part != "chain" && !errors.Is(c.Why, delta.ErrMisfit)
+	if mayBeDecoder && intact(ctx, db.LogOf(k, id)) {
 		err = &savepoint.ProgramError{Kind: k.Name, ID: id, Part: c.Part, Seq: c.Seq, Why: c.Why}
 	}
 	if p, ok := errors.AsType[*savepoint.ProgramError](err); ok && p.Part == "event" && k.ReplaysApply() {
@@ -160,6 +162,9 @@ func (t *trial) verdict(unsteady map[string]bool) error {
 			t.cause = d
 			if d.Err != nil {
 				return d.Err
+			}
+			if d.Recorded && len(d.Events) <= 1 {
+				return errors.New(d.String())
 			}
 			return fmt.Errorf("%s (events since the last stored state: %s)",
 				d.String(), strings.Join(d.Events, ", "))

@@ -13,6 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
+const notDeterministic = "; two replays of this record differ: its Apply is not deterministic"
+
 // addDivergence reports that the replay differs from what is stored at seq to. To find the cause,
 // it replays twice from the last snapshot. The first record after which the two replays differ has
 // a nondeterministic Apply; if they never differ, Apply has changed. stored describes what the
@@ -43,7 +45,7 @@ func (v *Verifier) addDivergence(ctx context.Context, to uint64, stored string, 
 		}
 		if same, _ := compare.States(v.Kind, a.State, b.State); !same {
 			d.Seq, d.Name = seq, a.Name
-			d.What += "; two replays of this record differ: its Apply is not deterministic"
+			d.What += notDeterministic
 			if a.EventType != nil && a.EventType.Name == a.Name && v.Trial == nil {
 				v.Kind.MarkNondeterministic(a.EventType)
 			}
@@ -73,6 +75,7 @@ func (v *Verifier) report(ctx context.Context, d report.Divergence, added ...str
 			Added:      added,
 			Moved:      cause != "",
 			Declared:   v.declared,
+			Recorded:   v.recorded != nil,
 		})
 	}
 }

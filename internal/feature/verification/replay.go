@@ -31,6 +31,9 @@ func (v *Verifier) CompareAll(ctx context.Context, snaps []record.Snapshot) erro
 // startAt starts the replay at a snapshot. It is not an error if only another version can read the
 // snapshot; records are then skipped up to the next full state.
 func (v *Verifier) startAt(ctx context.Context, s *record.Snapshot) error {
+	if err := v.followFrom(s); err != nil {
+		return err
+	}
 	v.replay = v.Kind.NewReplay(v.Machine.ID)
 	v.replay.ChainFrom(s.Seq, s.Digest)
 	v.from = s
@@ -38,9 +41,7 @@ func (v *Verifier) startAt(ctx context.Context, s *record.Snapshot) error {
 	v.differs = false
 	v.rulesMet = rulesMet{}
 	v.upcast = v.Kind.Upcasts(s.Version)
-	if v.Trial != nil {
-		v.Trial.Replayed = nil
-	}
+	v.forgetReplayed()
 	err := v.replay.Start(s)
 	v.unreadable = core.IsUnknownVersion(err)
 	if v.unreadable {
@@ -76,6 +77,9 @@ func (v *Verifier) replayTo(ctx context.Context, s *record.Snapshot) error {
 	if s.Digest != v.replay.Digest() {
 		return v.wrongDigest("snapshot", s.Seq, s.Digest)
 	}
+	if err := v.followFrom(s); err != nil { // Corruption must not be reported as a difference.
+		return err
+	}
 	if (v.upcast || v.Kind.Upcasts(s.Version)) && !v.triesMigrations() {
 		return v.startAt(ctx, s)
 	}
@@ -106,7 +110,7 @@ func (v *Verifier) replayTo(ctx context.Context, s *record.Snapshot) error {
 	v.Report.States++
 	var added []string
 	if !same && !v.Kind.Upcasts(s.Version) {
-		if common, where := v.Kind.CompareCommon(replayed, stored, s.Shape); !common || v.Trial == nil {
+		if common, where := v.Kind.CompareCommon(replayed, stored, s.Shape); !common || v.Trial == nil || v.recorded != nil {
 			same, how = common, where
 		} else {
 			added = addedSince(v.Kind, s.Shape, replayed)
@@ -133,6 +137,9 @@ func (v *Verifier) skipTo(ctx context.Context, s *record.Snapshot) error {
 	if err := r.Run(ctx, log, r.UpTo(s.Seq), func(e *machinelog.Entry) error {
 		if e.Record != nil {
 			v.forgetIfRebuilt(e.Record)
+		}
+		if err := v.followRecorded(e); err != nil {
+			return err
 		}
 		return r.Pass(e)
 	}); err != nil {
@@ -176,8 +183,18 @@ func (v *Verifier) advance(ctx context.Context, r *core.Replay, to uint64, each 
 // next applies a record. If this build cannot read the record, it is skipped, as are the following
 // records up to the next full state.
 func (v *Verifier) next(ctx context.Context, r *core.Replay, e *machinelog.Entry) error {
-	v.meet(v.Kind, e.Record)
-	if !v.unreadable || e.Whole() {
+	if r == &v.replay { // The others only repeat it; see addDivergence.
+		if err := v.followRecorded(e); err != nil {
+			return err
+		}
+		if e.Record.Recorded() {
+			return v.nextRecorded(ctx, e)
+		}
+	}
+	if !e.Record.Recorded() {
+		v.meet(v.Kind, e.Record)
+	}
+	if !v.unreadable || e.Standalone() {
 		err := r.Next(e)
 		v.unreadable = core.IsUnknownVersion(err)
 		if !v.unreadable && core.IsProgramError(err) {
@@ -206,28 +223,18 @@ func (v *Verifier) compareRecord(ctx context.Context, seq uint64, e *record.Enve
 		v.rulesMet = rulesMet{}
 		v.differs = v.differs && len(v.Report.Divergences) > 0
 	}
+	if v.recorded != nil && !v.unreadable {
+		v.Agreed = seq
+		v.forgetReplayed()
+	}
 	v.forgetIfRebuilt(e)
 	if v.upcast || older {
 		v.Report.Upcast++
 		return nil
 	}
-	phase, err := v.DB.PhaseOfRebuilt(v.Kind, v.Machine.ID, &v.replay.State)
-	if err != nil {
-		return err
-	}
-	// A rollback by a newer version stores that version's phase names.
-	if phase != e.To && !v.differs && e.Name != record.Deleted && e.Reason != record.Migrated {
-		v.differs = true
-		if v.excuseDifference(ctx, seq) {
-			v.noteChange(seq)
-		} else {
-			v.report(ctx, report.Divergence{
-				Seq:  seq,
-				Name: e.Name,
-				At:   seq,
-				What: fmt.Sprintf("a replay results in phase %q, but the record has %q%s",
-					phase, e.To, v.reassurance(seq)),
-			})
+	if v.recorded == nil { // See differenceOf.
+		if err := v.comparePhase(ctx, seq, e); err != nil {
+			return err
 		}
 	}
 	if seq == v.snapshot { // The snapshot contains the state itself.
@@ -249,12 +256,37 @@ func (v *Verifier) compareRecord(ctx context.Context, seq uint64, e *record.Enve
 	return v.compareSum(ctx, seq, e.Version, e.State)
 }
 
+// comparePhase compares the phase of the replayed state with the one in record seq.
+func (v *Verifier) comparePhase(ctx context.Context, seq uint64, e *record.Envelope) error {
+	phase, err := v.DB.PhaseOfRebuilt(v.Kind, v.Machine.ID, &v.replay.State)
+	if err != nil {
+		return err
+	}
+	// A rollback by a newer version stores that version's phase names.
+	if phase != e.To && !v.differs && e.Name != record.Deleted && e.Reason != record.Migrated {
+		v.differs = true
+		if v.excuseDifference(ctx, seq) {
+			v.noteChange(seq)
+		} else {
+			v.report(ctx, report.Divergence{
+				Seq:  seq,
+				Name: e.Name,
+				At:   seq,
+				What: fmt.Sprintf("a replay results in phase %q, but the record has %q%s",
+					phase, e.To, v.reassurance(seq)),
+			})
+		}
+	}
+	return nil
+}
+
 // forgetIfRebuilt discards the differences found so far if e is a rebuild, which has resolved them.
 func (v *Verifier) forgetIfRebuilt(e *record.Envelope) {
 	if e.Reason != record.Rebuilt {
 		return
 	}
 	v.Report.Divergences, v.differs = nil, false
+	v.reruns.reported = nil
 	if v.Trial != nil {
 		v.Trial.Differences, v.Trial.Change = nil, nil
 	}

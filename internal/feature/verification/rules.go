@@ -45,7 +45,7 @@ func (v *Verifier) excuseDifference(ctx context.Context, seq uint64) bool {
 		// If that fails, the difference stands.
 		_, _ = history.HasRecordAfter(ctx, v.DB.LogOf(v.Kind, v.Machine.ID), seq, func(e *record.Envelope) bool {
 			declared = declared || e.HandsBack()
-			stored = stored || e.Name == record.Replaced
+			stored = stored || e.Name == record.Replaced || e.Recorded()
 			return declared && stored
 		})
 	}

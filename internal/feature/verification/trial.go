@@ -16,8 +16,11 @@ type TrialFindings struct {
 	Change      *RuleChange // nil if the moves of all other versions replay as they were played
 	Uncompared  bool        // some moves have no stored state to compare with
 	Differences []SuspectDivergence
-	Outcomes    []string // events after which the state was stored because they are nondeterministic
+	Outcomes    []string // events that are nondeterministic
 	Replayed    []string // events since the last stored state
+
+	RecordedChange uint64      // the latest version with other rules whose recorded moves differ, or 0
+	Panic          *RuleChange // the latest recorded move of other rules for which Apply panics, or nil
 }
 
 // A SuspectDivergence is a difference between a replay and a stored state, with the names of the
@@ -27,8 +30,16 @@ type SuspectDivergence struct {
 	Events   []string
 	Added    []string // the new fields of the state, if only they differ
 	Declared bool     // the events may follow other rules
+	Recorded bool     // the stored state is a recorded one
 	Moved    bool     // another processor architecture wrote the records, as the text explains
 	Err      error    // set instead of Divergence if the replay failed
+}
+
+// forgetReplayed tells a rehearsal that the replay continues from a stored state.
+func (v *Verifier) forgetReplayed() {
+	if v.Trial != nil {
+		v.Trial.Replayed = nil
+	}
 }
 
 // rehearseOutcome checks the records up to s, a snapshot with an Outcome, and continues from s.

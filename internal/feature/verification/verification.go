@@ -66,6 +66,9 @@ type Verifier struct {
 	upcast     bool             // the replay's state comes from one that an older version wrote
 	unreadable bool             // this build cannot read the latest full state, so records are skipped until the next one
 	rulesMet
+
+	recorded []byte // the recorded state at the replay's seq, or nil
+	reruns   reruns
 }
 
 // Verify verifies the machine and fills in the report. If the log may have been rewritten during

@@ -1,0 +1,61 @@
+package verification
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/storage/delta"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// A Verifier follows the recorded states apart from its replay, so that it also finds a delta that
+// does not fit among the records that the replay skips.
+
+// followRecorded advances v.recorded past a record.
+func (v *Verifier) followRecorded(e *machinelog.Entry) (err error) {
+	v.recorded, err = v.DB.LogOf(v.Kind, v.Machine.ID).RecordedAt(e, v.recorded)
+	return err
+}
+
+// followFrom sets v.recorded from a snapshot. If the replay has reached s, both must have the same
+// bytes, because the next delta has to fit either.
+func (v *Verifier) followFrom(s *record.Snapshot) error {
+	state, err := s.RecordedState()
+	bothKnown := v.replay.Seq == s.Seq && state != nil && v.recorded != nil
+	if bothKnown && !bytes.Equal(state, v.recorded) {
+		err = fmt.Errorf("record %d has another state: %w", s.Seq, delta.ErrMisfit)
+	}
+	if err != nil {
+		return core.Corrupt(v.Kind, v.Machine.ID, "snapshot", s.Seq, err)
+	}
+	v.recorded = state
+	return nil
+}
+
+// nextRecorded continues the replay from the state that the event e has recorded.
+func (v *Verifier) nextRecorded(ctx context.Context, e *machinelog.Entry) error {
+	move, err := v.rerun(e)
+	if err != nil {
+		return err
+	}
+	entry := *e
+	if v.unreadable { // The replay may lack the base of the delta.
+		entry.Record = new(*e.Record)
+		entry.Record.SetRecorded(nil, v.recorded)
+	}
+	err = v.replay.Next(&entry)
+	v.unreadable = core.IsUnknownVersion(err)
+	if v.unreadable {
+		return v.replay.Pass(e)
+	}
+	if err == nil && move != nil {
+		err = v.compareMove(ctx, move)
+	}
+	v.upcast = v.Kind.Upcasts(e.Record.Version)
+	v.rulesMet = rulesMet{}
+	v.differs = false
+	return err
+}
