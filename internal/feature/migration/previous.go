@@ -19,7 +19,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/heads"
-	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -121,6 +120,7 @@ func (h *handback) planServed(db *core.DB, k *core.Kind, info *savepoint.KindInf
 			savepoint.ErrNoMigration, k.Version, k.Name, to)
 	}
 	h.From, h.Reopened = k.PackedVersion, map[string]int{}
+	h.Recorded = k.Recorded
 	h.migrator = &Migrator{
 		DB:       db,
 		Kind:     k,
@@ -153,6 +153,11 @@ func planUnserved(ctx context.Context, db *core.DB, h *handback, k *core.Kind) e
 	if err != nil || k == nil || k.Patched != nil {
 		return err
 	}
+	if n.Recorded {
+		if h.Recorded, err = lastMoveIsRecorded(ctx, db, k); err != nil {
+			return err
+		}
+	}
 	for m, err := range heads.Scan(ctx, db.Engine, k.KeyOf(""), "", 0) {
 		switch {
 		case err != nil:
@@ -160,7 +165,7 @@ func planUnserved(ctx context.Context, db *core.DB, h *handback, k *core.Kind) e
 		case m.Err != nil || m.Head.Deleted || m.Head.HandedBack || m.Head.Version < k.PackedVersion:
 		case replaysLacked(ctx, db, k, m, h.previous):
 			h.Unloadable = append(h.Unloadable, m.ID)
-		case m.Head.Snapshot < m.Raw.Seq && !k.Ended(&m.Head):
+		case !k.Ended(&m.Head) && replaysEvent(ctx, db, k, m, func(string) bool { return true }):
 			h.Replayed++
 		}
 	}
@@ -218,7 +223,7 @@ func (m *Migrator) handsBack(ctx context.Context, h *heads.Stored) bool {
 		return false
 	}
 	finished := k.Final[head.Phase] && slices.Contains(p.Final, head.Phase)
-	replayed := k.ReplaysApply() && head.Snapshot != h.Raw.Seq
+	replayed := k.ReplaysApply() && head.Snapshot != h.Raw.Seq && !head.Recorded
 	switch {
 	case head.Version != k.PackedVersion && head.Version <= p.Lacks.Version:
 		return false
@@ -238,11 +243,13 @@ func (m *Migrator) handsBack(ctx context.Context, h *heads.Stored) bool {
 	return !other
 }
 
-// writtenByOther reports whether the digest in h, a machine's head at seq, shows that another
+// writtenByOther reports whether h, a machine's head at seq, shows that another
 // release has stored its latest state. st, this release's form of that state, may lack a field or
 // follow another rule, so it must not replace the stored one.
 func writtenByOther(k *core.Kind, st any, seq uint64, h *record.Head) bool {
 	switch {
+	case h.Recorded:
+		return h.RecordedShape != k.Shape && lacksFieldsOfShape(k, h.RecordedShape)
 	case h.StateSeq == 0:
 		return false
 	case h.State.Shape != k.Shape && lacksFieldsOfShape(k, h.State.Shape):
@@ -281,18 +288,6 @@ func (m *Migrator) skips(ctx context.Context, id string, err error) bool {
 			return TryFunctions(m.DB, m.Kind, core.PublicHead(m.Kind, id, s.Seq, &s.Head), s)
 		})
 	}) != nil
-}
-
-// replaysLacked reports whether loading a machine may replay an event that p lacks.
-func replaysLacked(ctx context.Context, db *core.DB, k *core.Kind, h *heads.Stored, p *repair.PreviousKind) (lacked bool) {
-	if len(p.Lacks.Events) == 0 || h.Head.Snapshot == h.Raw.Seq {
-		return false
-	}
-	_, err := db.LogOf(k, h.ID).Last(ctx, machinelog.Records(h.Head.Snapshot, h.Raw.Seq), func(e *machinelog.Entry) bool {
-		lacked = slices.Contains(p.Lacks.Events, e.Record.Name)
-		return lacked || e.Whole()
-	})
-	return lacked || err != nil
 }
 
 // TryFunctions calls the kind's functions that a server would call on a loaded machine, such as

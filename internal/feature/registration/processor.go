@@ -17,7 +17,7 @@ func NoteProcessor(db *core.DB, k *core.Kind) {
 	if err := db.Processors.Start(db.Background, db.Notes, now); err != nil {
 		db.Log.Info("cannot record the processor architecture, which serves only for messages", "error", err)
 	}
-	if k.IsNew {
+	if k.IsNew || k.Recorded {
 		return
 	}
 	var shapes []string
