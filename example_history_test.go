@@ -362,3 +362,27 @@ func ExampleDB_PreviewExpiry() {
 	}
 	// Output: finished would be purged: true
 }
+
+// Erase a value from recorded states, even if a rule that no longer exists has put it there.
+func ExampleStore_RedactWith() {
+	kind := gameKind()
+	kind.Recorded = true
+	_, db, games := inMemory(kind)
+	defer db.Close()
+	playGame(games, "g-1", "Ann's joker", "7H")
+
+	ctx := context.Background()
+	editRecord := func(r *savepoint.Record[Game]) error {
+		r.Event = Played{Card: "joker"}
+		return nil
+	}
+	must(games.RedactWith(ctx, "g-1", []uint64{1}, editRecord, savepoint.RedactOptions[Game]{
+		State: func(g *Game, _ savepoint.Meta) error {
+			g.Table[0] = "joker"
+			return nil
+		},
+	}))
+	now, err := games.Load(ctx, "g-1")
+	fmt.Println(now.Value.Table, err)
+	// Output: [joker 7H] <nil>
+}

@@ -15,6 +15,7 @@ import (
 
 func redactCommand() *command {
 	var r redaction
+	var everywhere bool
 	return &command{name: "redact", args: "<file.db> <machine> <record...>", group: groupModify, summary: "erase fields or actors from a machine's records", opens: true, asks: true,
 		text: `
 Erase event fields or actors from the given records, for example to remove what
@@ -26,12 +27,18 @@ records. If "set" has assigned the data itself, redact its record first.
 Name a field by the path that "log" prints, such as 'Players[1].Name', or with
 dots, as in Players.1.Name. In a saved state, "State." may come first.
 
+With Kind.Recorded, an old rule may have left the text where today's rules do
+not put it. The command then changes nothing. If every mention of the text is
+the player's, pass -everywhere. Forms that only an old rule made of it, such as
+initials, are unchecked; Store.RedactWith can remove them.
+
 For archived records, run "compact -undo" first; the redaction then deletes
 their copies in the archive. The old bytes remain in backups, and in the file's
 free space until you run "vacuum".` + repairHelp,
 		flags: func(f *flag.FlagSet) {
 			r.defineClear(f)
 			f.BoolVar(&r.Actor, "actor", false, "clear the actor, reason, cause, correlation ID, key, tags and error message")
+			f.BoolVar(&everywhere, "everywhere", false, "also clear every mention of the erased text in later recorded states")
 		},
 		run: func(ctx context.Context, c *call) error {
 			var seqs []uint64
@@ -46,13 +53,23 @@ free space until you run "vacuum".` + repairHelp,
 				return usageErrorf("redact: specify what to erase with -clear or -actor")
 			}
 			q := repair.Request{Op: repair.Redact, Seqs: seqs}
+			if everywhere {
+				q.Op = repair.RedactEverywhere
+			}
 			return c.repair(ctx, &q, func(d *database, head savepoint.Head) (string, error) {
 				what, err := r.look(ctx, d, head, seqs)
 				q.Redaction = r.Redaction // look has located the fields.
+				if everywhere {
+					what = "Every mention of the erased text in later recorded states will be cleared.\n" + what
+				}
 				return what, err
-			}, func(_ repair.Result, err error) error {
+			}, func(result repair.Result, err error) error {
 				if err != nil {
 					return err
+				}
+				if result.Unchecked {
+					// This is the form of the logged warning, so that only one of them is printed.
+					c.warn(fmt.Sprintf("%s (kind %s, id %s)", repair.UncheckedForms, q.Kind, q.ID))
 				}
 				if c.json {
 					c.printJSON(map[string]any{"kind": q.Kind, "id": q.ID, "redacted": seqs})

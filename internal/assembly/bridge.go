@@ -195,10 +195,11 @@ func (b Bridge) Misfits(kind string, state []byte) []graph.Misfit {
 }
 
 func (b Bridge) RedactGame(ctx context.Context, kind, id string, r *bridge.Redaction) error {
-	return erasure.Redact(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), id, erasure.Redaction{
+	_, err := erasure.Redact(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), id, erasure.Redaction{
 		Game:   r,
 		Edited: map[erasure.ShownState][2][]byte{},
 	})
+	return err
 }
 
 // The methods of bridge.Views.

@@ -95,12 +95,13 @@ func repairMachine(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Req
 		if h, err = history.Fork(ctx, db, k, q.ID, repairPoint(q.Point), q.NewID, opts); err == nil {
 			r.Head, err = json.Marshal(&h)
 		}
-	case repair.Redact:
+	case repair.Redact, repair.RedactEverywhere:
 		if err := erasure.CheckGame(ctx, db, k, q.ID, q.Game); err != nil {
 			return r, err
 		}
 		redact := func(rec *savepoint.AnyRecord) error { return clearRecord(rec, &q.Redaction) }
-		err = erasure.Redact(ctx, db, k, q.ID, erasure.Redaction{Seqs: q.Seqs, Edit: redact})
+		what := erasure.Redaction{Seqs: q.Seqs, Edit: redact, Everywhere: q.Op == repair.RedactEverywhere}
+		r.Unchecked, err = erasure.Redact(ctx, db, k, q.ID, what)
 	case repair.Purge:
 		err = erasure.Purge(ctx, db, k, q.ID, q.Game)
 	default:

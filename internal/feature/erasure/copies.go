@@ -31,6 +31,9 @@ type redactedReplay struct {
 	reencodes bool                 // the same values had other digests when the log began
 	sources   map[uint64][2][]byte // both states at each seq that a later record has copied
 
+	history *carry.History // see startRecorded
+	rebuilt *rebuiltReplay // nil unless the log has recorded states and a Rebuild
+
 	gameChanged  bool // the data of a record has changed so far; see followLabels
 	labelsListed bool // a record has been listed because of its labels
 }
@@ -67,6 +70,7 @@ func (r *redactor) followCopies(ctx context.Context) error {
 	c.reencodes = k.Patched == nil && k.EncodesDifferently(r.base)
 	h.Digest = base.Digest
 	h.Bytes = 0
+	c.startRecorded()
 	c.afterRecord(base.Seq)
 	var lastLabels []string // of the state before a deletion
 	for i := range r.records {
@@ -135,6 +139,9 @@ func (r *redactedReplay) states() (before, after []byte) {
 // afterRecord is called when both replays have reached record seq. It keeps their states if a later
 // record has copied them, and updates the digest in the head if that belongs to this state.
 func (r *redactedReplay) afterRecord(seq uint64) {
+	if r.rebuilt != nil {
+		r.advanceRebuilt(seq)
+	}
 	if _, needed := r.sources[seq]; needed {
 		before, after := r.states()
 		r.sources[seq] = [2][]byte{before, after}
@@ -153,6 +160,7 @@ func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 	h := r.head
 	s := r.snaps[e.Seq]
 	affected := e.Seq >= r.first
+	r.learnEdit(e)
 	sourceErr := r.followSource(e)
 	repairErr := r.followRepair(e)
 	if err := cmp.Or(sourceErr, repairErr); err != nil {
@@ -166,7 +174,11 @@ func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 	}
 	hasOutcome := s != nil && core.IsOutcome(s.Tags) // It takes the place of a replay of the event.
 	isFullState := e.was.Name == record.Replaced
-	if !hasOutcome || isFullState {
+	if e.was.Recorded() {
+		if err := r.followRecorded(e); err != nil {
+			return err
+		}
+	} else if !hasOutcome || isFullState {
 		if !r.broken || isFullState {
 			r.broken = r.was.Apply(e.Seq, &e.was) != nil
 		}
@@ -174,11 +186,18 @@ func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 			return r.adviseOnRejection(e, err)
 		}
 	}
-	needed := false
-	if s != nil {
+	needed := s != nil && r.now.Recorded() != nil
+	if needed {
+		if err := r.followRecordedSnapshot(s); err != nil {
+			return err
+		}
+	} else if s != nil {
 		needed = r.followSnapshot(s)
 	}
 	if affected {
+		if err := r.checkOptions(e); err != nil {
+			return err
+		}
 		if err := r.checkState(&e.now); err != nil {
 			return err
 		}
@@ -269,6 +288,10 @@ func (r *redactedReplay) followSource(e *redactedRecord) (err error) {
 			}
 			source[i] = k.EncodeOrNil(st)
 		}
+	}
+	mayBeRebuilt := e.was.Reason == record.Rebuilt || e.was.Reason == record.Restored
+	if r.rebuilt != nil && mayBeRebuilt && !record.IsStateTail(e.now.Payload) {
+		return r.followRebuilt(e, carry.Pair{Before: source[0], After: source[1]})
 	}
 	e.now.Payload = r.carryInto("record", e.Seq, e.now, source[0], source[1])
 	return nil
@@ -511,6 +534,9 @@ func (r *redactor) storedAt(seq uint64) (_ []byte, err error) {
 		case e != nil && e.now.Name == record.Replaced:
 			t.Version = e.now.Version
 			t.State = e.now.Payload
+		case e != nil && e.recorded != nil:
+			t.Version = e.now.Version
+			t.State = e.recorded
 		case usableSnapshot:
 			t.Version = s.Version
 			t.State = s.State

@@ -48,10 +48,12 @@ func (r *redactor) editRecord(e *redactedRecord) error {
 		return err
 	}
 	after, err := r.payloadOf(name, rec.Event)
+	e.edit = carry.Pair{Before: before, After: after}
 	switch {
 	case err != nil, name == record.Deleted, name == record.Marked:
 	case before == nil: // A migration drops the event.
 		e.now.Payload, err = carry.Blank(e.was.Payload)
+		e.edit = carry.Pair{Before: e.was.Payload, After: e.now.Payload}
 	case after == nil:
 	case e.was.Version == r.Kind.PackedVersion && !record.IsStateTail(e.was.Payload):
 		e.now.Payload = after

@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -27,18 +28,23 @@ type Redaction struct {
 	Edit func(*savepoint.AnyRecord) error // called for each of them
 	Game *bridge.Redaction                // set instead of Seqs and Edit, for package keep
 
+	// These two are as in savepoint.RedactOptions.
+	EditState  func(value any, m savepoint.Meta) error
+	Everywhere bool
+
 	// Edited holds the results of Game.Edit for snapshots, and is kept across attempts. It must not
 	// be nil if Game is set.
 	Edited map[ShownState][2][]byte
 }
 
+func (r *Redaction) hasOptions() bool { return r.EditState != nil || r.Everywhere }
+
 // Redact implements Store.Redact: it rewrites a machine's records and the states derived from them,
-// and removes the old data from the archive and the mirrors.
-func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Redaction) error {
+// and removes the old data from the archive and the mirrors. unchecked is as in [repair.Result].
+func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Redaction) (unchecked bool, err error) {
 	what.Seqs = slices.Compact(slices.Sorted(slices.Values(what.Seqs)))
 	proof := OwnershipProofOf(ctx, db, k, id)
 	var r redactor
-	var err error
 	for n := 1; ; n++ {
 		r = redactor{db: db, Upcaster: core.Upcaster{Kind: k, ID: id}, Redaction: what}
 		err = r.run(ctx)
@@ -64,9 +70,9 @@ func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Reda
 		err = VacuumPurged(ctx, db)
 	}
 	if err != nil {
-		return savepoint.Outwardf("redact %s %.60q: %w", k.Name, id, err)
+		return false, savepoint.Outwardf("redact %s %.60q: %w", k.Name, id, err)
 	}
-	return nil
+	return r.unchecked, nil
 }
 
 // reasonRedacted is the reason of an event that Redact has changed.
@@ -98,6 +104,7 @@ type redactor struct {
 	unredactable []string // the copies that cannot be redacted
 
 	diverges   bool // one of those copies differs from the result of a replay
+	unchecked  bool // as in repair.Result
 	dropsNewer bool // values of a newer release may be lost, because the callback cannot see them
 
 	unseen map[string]storedPlace // the strings that a migration hides from the callback
@@ -107,6 +114,8 @@ type redactor struct {
 type redactedRecord struct {
 	*archive.Record // in redactor.copied
 	was, now        record.Envelope
+	edit            carry.Pair // the payload that the callback got and left, if it was called
+	recorded        []byte     // the redacted state, if this is the last of consecutive recorded events
 }
 
 // at returns record seq, or nil if it is not in the log.
@@ -123,6 +132,14 @@ func (r *redactor) run(ctx context.Context) error {
 	k := r.Kind
 	if !savepoint.KeepsEvents(k.Strategy) {
 		return errNothingToRedact
+	}
+	if r.hasOptions() && k.Patched != nil {
+		return fmt.Errorf("%w: games of package keep have no recorded states: omit -everywhere, or call Store.Redact of package keep",
+			savepoint.ErrUnsupported)
+	}
+	if r.hasOptions() && len(r.Seqs) == 0 {
+		return fmt.Errorf("%w: RedactOptions apply from the first record in seqs, which is empty: list a record",
+			savepoint.ErrUnsupported)
 	}
 	if r.Game == nil && len(r.Seqs) == 0 {
 		return nil
@@ -161,6 +178,9 @@ func (r *redactor) run(ctx context.Context) error {
 		return err
 	}
 	db.Log.Info("records were redacted", "kind", k.Name, "id", r.ID, "from", r.first, "records", r.Seqs)
+	if r.unchecked {
+		db.Log.Warn(repair.UncheckedForms, "kind", k.Name, "id", r.ID)
+	}
 	if r.dropsNewer {
 		db.Log.Warn("a machine was redacted after a rollback, so it may have lost the values of fields that this release lacks: check it when you deploy the newer release again",
 			"kind", k.Name, "id", r.ID)
@@ -289,7 +309,7 @@ func (r *redactor) readRecords(ctx context.Context, log core.StoredLog, top uint
 		for rest[0].Seq < e.Seq {
 			rest = rest[1:]
 		}
-		r.records = append(r.records, redactedRecord{&rest[0], env, env})
+		r.records = append(r.records, redactedRecord{Record: &rest[0], was: env, now: env})
 		return nil
 	})
 }

@@ -6,6 +6,13 @@ import (
 	"strings"
 )
 
+// RedactEverywhere is Redact with savepoint.RedactOptions.Everywhere. It is not a field of
+// Redaction, because an older server would ignore that.
+const RedactEverywhere Op = "redact -everywhere"
+
+// UncheckedForms is the warning for Result.Unchecked.
+const UncheckedForms = "today's Apply does not reproduce all recorded states of the redacted machine, so forms of the data that only an old rule made, such as initials or a hash, are unchecked: if there are any, remove them with Store.RedactWith"
+
 // A Redaction specifies what to remove from records.
 type Redaction struct {
 	Fields [][]string // the stored keys of each field, from the top of the event

@@ -113,6 +113,8 @@ type Result struct {
 	UndoIf   string // the Request.If for undoing Changes, in reverse order
 	OneWay   bool   // Kind.Legal does not allow the way back to From
 
+	Unchecked bool // a redaction has left recorded values that today's Apply does not explain
+
 	Unarchived *report.Compact
 	Segment    *archive.Segment
 	// Labeled maps the ID of each machine that has the label to "", and the ID of each machine whose
