@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -21,6 +22,8 @@ import (
 type Pending struct {
 	mu    sync.Mutex
 	notes map[uint32]namedNote // by the number of the kind
+
+	recording map[uint32]string // the stored names of kinds, by number; see ExpectRecorded
 }
 
 // namedNote is an encoded note, with its name in the engine and its previous value.
@@ -51,29 +54,53 @@ func (p *Pending) Add(kind string, n *Note) error {
 func (p *Pending) Store(ctx context.Context, eng engine.Engine, steps []engine.Step) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.notes) == 0 {
+	if len(p.notes)+len(p.recording) == 0 {
 		return nil
 	}
 	for i := range steps {
 		for j := range steps[i].Writes {
-			if onlyDerives(&steps[i].Writes[j]) {
-				continue
-			}
-			number := steps[i].Writes[j].Kind
-			n, pending := p.notes[number]
-			if !pending {
-				continue
-			}
-			switch err := n.store(ctx, eng); {
+			switch err := p.storeBefore(ctx, eng, &steps[i].Writes[j]); {
 			case errors.Is(err, engine.ErrInDoubt): // only the note is in doubt, not the steps
 				return fmt.Errorf("%w: store kind metadata: %v", engine.ErrNothingStored, err)
 			case err != nil:
 				return fmt.Errorf("store kind metadata: %w", errors.Join(engine.ErrNothingStored, err))
 			}
-			delete(p.notes, number)
 		}
 	}
 	return nil
+}
+
+// storeBefore stores the changes to its kind's note that a write depends on.
+func (p *Pending) storeBefore(ctx context.Context, eng engine.Engine, w *engine.Write) error {
+	if n, pending := p.notes[w.Kind]; pending && !onlyDerives(w) {
+		if err := n.store(ctx, eng); err != nil {
+			return err
+		}
+		delete(p.notes, w.Kind)
+	}
+	if kind, expected := p.recording[w.Kind]; expected && slices.ContainsFunc(w.Events, isRecorded) {
+		if err := update(ctx, eng, eng, kind, func(n *Note) { n.Recorded = true }); err != nil {
+			return err
+		}
+		delete(p.recording, w.Kind)
+	}
+	return nil
+}
+
+// ExpectRecorded makes Store set [Note.Recorded] before the next recorded event of a kind. Other
+// writes leave it unset, so that earlier releases can take the kind over until then.
+func (p *Pending) ExpectRecorded(kind string, number uint32) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.recording == nil {
+		p.recording = map[uint32]string{}
+	}
+	p.recording[number] = kind
+}
+
+func isRecorded(e engine.Event) bool {
+	var env record.Envelope
+	return env.Parse(e.Bytes, nil) == nil && env.Recorded()
 }
 
 // onlyDerives reports whether a write only caches a computed phase and labels in a machine's head;
@@ -117,23 +144,37 @@ func (p *Pending) StoreConsent(ctx context.Context, eng engine.Engine, store not
 		if n.name != name {
 			continue
 		}
-		if err := n.store(ctx, store); err != nil { // It stays pending, also for concurrent writes.
+		// It stays pending for concurrent writes, one of which may store it and then change it.
+		if err := n.store(ctx, store); err != nil && p.Encoded(number) != nil {
 			return err
 		}
 		p.mu.Lock()
 		delete(p.notes, number)
 		p.mu.Unlock()
 	}
-	n, there, err := Read(ctx, eng, kind)
-	if err != nil || !there {
-		return err
+	return update(ctx, eng, store, kind, func(n *Note) { n.SetConsent(c) })
+}
+
+// update changes the stored note of a kind, if there is one. It starts over if the note is changed
+// concurrently. eng is for reading, and store for writing.
+func update(ctx context.Context, eng engine.Engine, store notes.Engine, kind string, change func(*Note)) error {
+	const attempts = 8
+	for range attempts {
+		n, there, err := Read(ctx, eng, kind)
+		if err != nil || !there {
+			return err
+		}
+		change(&n)
+		b, err := codec.Marshal(&n)
+		if err != nil || bytes.Equal(b, n.encoded) {
+			return err
+		}
+		err = namedNote{Name(kind), n.encoded, b}.store(ctx, store)
+		if !errors.Is(err, ErrChanged) {
+			return err
+		}
 	}
-	n.SetConsent(c)
-	b, err := codec.Marshal(&n)
-	if err != nil {
-		return err
-	}
-	return namedNote{name, n.encoded, b}.store(ctx, store)
+	return ErrChanged
 }
 
 // store replaces the note's previous value. It also succeeds if the note has the new value already.
