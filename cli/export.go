@@ -49,6 +49,9 @@ latest state, but not the idempotency keys of the lost records. If no snapshot
 follows, the exit status is 1: run "recover -partial" first. It is also 1 if a
 rollback was begun and machines would lose values: run "migrate" first.
 
+The line of an event that was stored with Kind.Recorded has the state after it
+in the field recorded_state, and needs no _snapshot event.
+
 The first line also has the field export_first and the last one export_lines, so
 that "import" can detect a truncated export.`,
 		flags: func(f *flag.FlagSet) { f.StringVar(&e.kind, "kind", "", "export only machines of this `kind`") },

@@ -43,6 +43,7 @@ before. Several exports may be concatenated. With -partial, it is up to you to
 keep the machines of a transaction together. The exported states are kept, even
 if this binary's rules would lead to others. Unless a new minor version declares
 those rules, that is possible only if the file has no machines of the kind yet.
+An event with a recorded_state is stored with that state, and is not applied.
 
 All other lines are new events, and must pass Check. Their import stops at the
 first line that cannot be stored, and reports it. The lines before it are
@@ -233,6 +234,7 @@ type importer struct {
 	inexact int // records that already existed, but without a null or the partial time of their line
 
 	unchecked []*importedMachine // see warnUnchecked
+	compared  []byte             // the latest recorded state that was compared with a line
 }
 
 type machineName struct{ kind, id string }
@@ -261,7 +263,8 @@ type importedMachine struct {
 	otherRules bool   // moves of another minor version follow that record
 	undeclared bool   // its moves replay differently, although their minor version is the kind's
 	overridden bool   // its moves of another minor version replay differently
-	skipped    bool   // a snapshot of an existing record has another state than the database
+	skipped    bool   // a line has a state for an existing record, and the database lacks that state
+	unfit      bool   // the application cannot read one of its recorded states
 	unverified bool   // Validate may not have seen its latest state
 
 	page []existingRecord // a cached page of its existing records
@@ -397,6 +400,9 @@ func (i *importer) add(ctx context.Context, l *jsonl.Line) error {
 		i.left++
 		return nil
 	}
+	if l.HasState && !l.History {
+		return fmt.Errorf("field %q is allowed only in an export: keep the fields pos and version, or remove it to apply the event as a new one", jsonl.RecordedField)
+	}
 	m, err := i.machine(ctx, l)
 	if err != nil {
 		return err
@@ -512,8 +518,11 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *jsonl.Line) e
 	m.unknown = l.Unknown
 	i.changed = true
 	m.exported = m.exported || l.History
-	m.unverified = l.History && (m.unverified || l.Differs || l.OtherRules)
-	if hasState {
+	m.unverified = l.History && (m.unverified || l.Differs || l.OtherRules || l.HasState)
+	if l.HasState && l.Unknown != nil && m.typed {
+		m.unfit = true
+	}
+	if hasState || l.HasState {
 		m.confirmed, m.otherRules = m.at, false
 	} else if l.OtherRules && l.Name[0] != '_' {
 		m.otherRules = true

@@ -75,7 +75,10 @@ func (i *importer) differs(ctx context.Context, m *importedMachine, seq uint64, 
 		if what == "" && ((l.RoughTime && l.Time != r.Time) || (l.WithoutNulls != nil && m.dataDifference(l.EventDoc, r, text) != "")) {
 			i.inexact++
 		}
-		return what, true, nil
+		if what == "" && l.HasState {
+			what, err = i.recordedDiffers(ctx, m, r, l.StateDoc)
+		}
+		return what, true, err
 	}
 	if seq != m.had || !l.Timed || !l.IsActivity() { // The head has only the time of the last activity.
 		return "", false, nil
@@ -121,9 +124,7 @@ func (i *importer) snapshotDiffers(ctx context.Context, l *jsonl.Line, seq uint6
 // stateDiffers describes how the state after a record differs from other. It returns "" if they are
 // equal, or if the state is no longer stored.
 func (i *importer) stateDiffers(ctx context.Context, m *importedMachine, seq uint64, other any) string {
-	note, _, _ := kindnote.Read(ctx, bridge.Of(i.db).Engine(), m.named()) // The kind may have been renamed.
-	log := machinelog.Log{Source: bridge.Of(i.db).Engine(), Key: record.MachineKey(cmp.Or(note.StoredAs, m.named()), m.id)}
-	if s, _ := log.Snapshot(ctx, seq); s != nil { // compare the snapshot as stored, whatever its version and form
+	if s, _ := i.logOf(ctx, m).Snapshot(ctx, seq); s != nil { // compare the snapshot as stored, whatever its version and form
 		if stored, err := statedoc.Document(s.State); err == nil && codec.Equal(stored, other) {
 			return ""
 		}
@@ -144,6 +145,33 @@ func (i *importer) stateDiffers(ctx context.Context, m *importedMachine, seq uin
 		return ""
 	}
 	return difference(state, other, text)
+}
+
+// recordedDiffers describes how the state that r has recorded differs from other. If r has no
+// readable state, it returns "" and sets m.skipped.
+func (i *importer) recordedDiffers(ctx context.Context, m *importedMachine, r *existingRecord, other any) (string, error) {
+	state, err := r.RecordedAfter(i.compared)
+	if err != nil { // The previous line was not the previous record.
+		if state, err = recordedAt(ctx, i.logOf(ctx, m), r.seq); err != nil {
+			return "", err
+		}
+	}
+	i.compared = state
+	stored, err := codec.Document(state)
+	if err != nil {
+		m.skipped = true
+		return "", nil
+	}
+	if what := difference(stored, other, func(doc any) any { return doc }); what != "" {
+		return "has recorded a state that " + what, nil
+	}
+	return "", nil
+}
+
+func (i *importer) logOf(ctx context.Context, m *importedMachine) machinelog.Log {
+	eng := bridge.Of(i.db).Engine()
+	note, _, _ := kindnote.Read(ctx, eng, m.named()) // The kind may have been renamed.
+	return machinelog.Log{Source: eng, Key: record.MachineKey(cmp.Or(note.StoredAs, m.named()), m.id)}
 }
 
 // Limits on the cache of existing records with which an import compares its lines: the number of
@@ -180,12 +208,13 @@ func (i *importer) recordAt(ctx context.Context, m *importedMachine, seq uint64)
 		e.Renew()
 		r := existingRecord{seq: seq, Envelope: *e}
 		r.Seed = slices.Clone(e.Seed)
+		r.Delta = slices.Clone(e.Delta)
 		if len(e.Payload) > 0 {
 			r.event, _ = statedoc.Document(e.Payload) // nil if it is corrupt
 		}
 		r.Payload = nil
 		m.page = append(m.page, r)
-		size += len(e.Payload)
+		size += len(e.Payload) + len(e.Delta)
 		return len(m.page) < pagedRecords && size < pagedBytes
 	})
 	return find(), err

@@ -97,6 +97,9 @@ func (i *importer) warnOfRules() {
 	if names := i.named(func(m *importedMachine) bool { return m.overridden && !m.undeclared }); names != "" {
 		i.c.note("the exported states of %s were kept, although this version replays their moves differently: %s", names, editedHelp)
 	}
+	if names := i.named(func(m *importedMachine) bool { return m.unfit }); names != "" {
+		i.c.note("some earlier states of %s do not fit this binary's version, types or phases: they were stored unchanged, for the release that recorded them", names)
+	}
 	if names := i.named(func(m *importedMachine) bool { return m.skipped }); names != "" {
 		i.c.note("the export has other states than the database for existing records of %s, and those states were not stored: to keep them, import into a new file", names)
 	}

@@ -24,6 +24,9 @@ type Record struct {
 	Unsummed bool
 	// First is the encoded state before record 1, or nil for the state that New returns.
 	First []byte
+	// RecordedState is the encoded state after a recorded event, in the event's version, or nil. It
+	// requires History. The event is stored with that state, and is not applied.
+	RecordedState []byte
 	// Snapshot is set if the Record represents a snapshot. If Seq equals After, it becomes the
 	// snapshot at After, and a nil State means the machine's current state. Otherwise the machine's
 	// log starts with this snapshot, at Seq.

@@ -25,6 +25,7 @@ func (d *Draft) SetKeySum(sum uint64) { d.key.sum = sum }
 func (d *Draft) StartLogAt(h record.Head) {
 	d.Seq = h.Base
 	d.Head = h
+	d.recorded = nil
 }
 
 // SetBaseState sets the state from which the draft's records start, and the idempotency keys that
@@ -93,6 +94,7 @@ func (d *Draft) SetPhase(phase string) { d.Head.Phase = phase }
 func (d *Draft) SkipTo(seq uint64, recreated bool) {
 	d.AddGap(d.Seq+1, seq-1)
 	d.Seq = seq - 1
+	d.followRecorded(&record.Envelope{}) // No chain of recorded states crosses a gap.
 	if recreated {
 		d.Head.Deleted = false
 	}
@@ -124,7 +126,8 @@ func (d *Draft) NarrowGaps(from, to uint64) {
 
 // AppendPast is like [Draft.Append], for an event that has already happened, and whose record env
 // is complete except for its result. Kind.Legal does not apply to it. If the kind has accepted the
-// event before, Check and the audit of the result are skipped too.
+// event before, Check and the audit of the result are skipped too, and the state is not recorded:
+// it may not be the one that was played.
 func (d *Draft) AppendPast(t *EventType, ev any, env *record.Envelope, accepted bool) error {
 	d.setMeta(env)
 	if !accepted {
@@ -137,10 +140,39 @@ func (d *Draft) AppendPast(t *EventType, ev any, env *record.Envelope, accepted 
 	}
 	d.state.appended = !accepted
 	d.followUnwalked(env)
+	if d.Machine.Kind.Recorded && !accepted {
+		if err := d.recordState(env); err != nil {
+			return err
+		}
+	}
 	if err := d.AddRecord(env, false); err != nil {
 		return err
 	}
 	return d.checkGrowth()
+}
+
+// AppendRecorded adds the complete record env with the state that its event has recorded elsewhere,
+// whatever Kind.Recorded is. The caller sets the live state and its encoding.
+func (d *Draft) AppendRecorded(env *record.Envelope, state []byte) error {
+	if err := d.CheckStateSize(state); err != nil {
+		return explainTooLarge(err)
+	}
+	if k := d.Machine.Kind; !k.Recorded && d.recorded == nil {
+		d.DB.Kinds.Unnoted.ExpectRecorded(k.StoredName, k.Number)
+	}
+	env.SetRecorded(d.recorded, state)
+	d.recorded = state
+	d.Follow(env)
+	return d.EncodeRecord(env)
+}
+
+// SnapshotRecordedIfDue replaces the policy's snapshot by one of the recorded state as it is, in the
+// version of its event.
+func (d *Draft) SnapshotRecordedIfDue() {
+	if reason, due := d.snapshotDue(); due {
+		d.StateSnapshot(d.Head.Version, d.recorded, reason, tagsFor(reason))
+	}
+	d.SkipPolicySnapshot()
 }
 
 // ReplayEvent applies the event in env, the draft's next record, as a load would. The event may

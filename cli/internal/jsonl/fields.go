@@ -30,6 +30,10 @@ const TailField = "tail"
 // bridge.Record.AfterGap.
 const AfterGapField = "after_gap"
 
+// RecordedField is the name of the field that holds the state after a recorded event. Export prints
+// it before the event's data, because the start of a line determines its size limit.
+const RecordedField = "recorded_state"
+
 // Origins lists the values of the field "origin".
 var Origins = []savepoint.Origin{savepoint.OriginUser, savepoint.OriginSystem, savepoint.OriginTimeout, savepoint.OriginRecovery, savepoint.OriginAdmin}
 
@@ -56,6 +60,7 @@ var lineFields = map[string]func(*Line, any) error{
 	"data":          func(l *Line, v any) error { l.EventDoc = v; return nil },
 	"initial":       func(l *Line, v any) error { l.FirstDoc = v; return nil },
 	"snapshot":      snapshotField,
+	RecordedField:   func(l *Line, v any) error { l.StateDoc = v; return nil },
 	TailField:       flagField(func(l *Line) *bool { return &l.tail }),
 	AfterGapField:   flagField(func(l *Line) *bool { return &l.AfterGap }),
 	firstField:      flagField(func(l *Line) *bool { return &l.marks.first }),

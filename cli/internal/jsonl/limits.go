@@ -39,7 +39,7 @@ const (
 
 // fullState matches a line that contains a full state. It cannot match inside a string, where the
 // quotes would be escaped.
-var fullState = regexp.MustCompile(`"event"\s*:\s*"(` + record.Replaced + `|` + SnapshotName + `)"`)
+var fullState = regexp.MustCompile(`"event"\s*:\s*"(` + record.Replaced + `|` + SnapshotName + `)"|"` + RecordedField + `"\s*:`)
 
 // Longest returns the size limit of a line that starts with begin.
 func (l Limits) Longest(begin []byte) int {

@@ -38,6 +38,8 @@ type Line struct {
 	Summed   bool // it has a KeySum
 	EventDoc any  // the document of the payload
 	FirstDoc any  // the document of First
+	HasState bool // it has RecordedField
+	StateDoc any  // the document of RecordedState, which is nil for a nil slice or map
 	tail     bool // EventDoc is the document of a record.StateTail
 	placed   bool // it has a position
 	marks    exportMarks
@@ -87,6 +89,7 @@ func (l *Line) parse(text []byte, limits Limits) error {
 			return fmt.Errorf("%s %w", name, err)
 		}
 	}
+	l.HasState = seen[RecordedField] != ""
 	l.readPaths()
 	return l.check()
 }
@@ -108,6 +111,8 @@ func (l *Line) check() error {
 		return errors.New(`missing field "event"`)
 	case l.tail && l.Name != record.Replaced && l.Name != SnapshotName:
 		return errors.New(`field "tail" is allowed only on a _replaced or _snapshot event`)
+	case l.HasState && l.Name[0] == '_':
+		return fmt.Errorf("field %q is not allowed on a %s event", RecordedField, l.Name)
 	case l.FirstDoc != nil && l.Seq > 1:
 		return errors.New("the field initial is allowed only on record 1, because it contains the machine's initial state")
 	case l.Seq == 1 && l.Reason == record.Created && l.Name != record.Replaced: // this reason is displayed for a first record, but not stored
@@ -134,7 +139,7 @@ func (l *Line) check() error {
 	return nil
 }
 
-// Encode converts the line's event and initial state from documents to their stored form. It then
+// Encode converts the line's event and states from documents to their stored form. It then
 // releases the documents, which may be large.
 func (l *Line) Encode() (err error) {
 	if l.EventDoc == nil && l.Name[0] != '_' { // an event without fields
@@ -150,12 +155,16 @@ func (l *Line) Encode() (err error) {
 	if err == nil && l.FirstDoc != nil {
 		l.First, err = codec.Marshal(l.FirstDoc)
 	}
+	if err == nil && l.HasState {
+		l.RecordedState, err = codec.Marshal(l.StateDoc)
+	}
 	if l.Snapshot != nil {
 		l.Snapshot.State = l.Payload
 	}
 	l.Unsummed = !l.Summed
 	l.EventDoc, l.FirstDoc = nil, nil
-	if len(l.Payload)+len(l.First) > 2<<20 {
+	l.StateDoc = nil
+	if len(l.Payload)+len(l.First)+len(l.RecordedState) > 2<<20 {
 		// A document can take a hundred times its encoded size, and the database is about to decode
 		// a second copy. The collector's own pacing would let both exist at the same time.
 		runtime.GC()

@@ -131,7 +131,7 @@ func (d importer) fill(ctx context.Context) error {
 		return d.reject(d.Seq, fmt.Errorf("record %d should end in phase %q, but applying it results in %q: correct the phase or omit it",
 			d.Seq, r.To, d.Head.Phase))
 	}
-	if !d.verbatim(version) || d.HasSnapshot() {
+	if !d.verbatim(version) || d.HasSnapshot() || d.recorded() {
 		return nil
 	}
 	switch {
@@ -152,7 +152,7 @@ func (d importer) fill(ctx context.Context) error {
 func (d importer) verbatim(version uint64) bool {
 	k := d.Machine.Kind
 	historyOfOtherVersion := d.r.History && version != k.PackedVersion
-	return k.Upcasts(version) || historyOfOtherVersion || d.detached()
+	return k.Upcasts(version) || historyOfOtherVersion || d.detached() || d.recorded()
 }
 
 // detached reports whether the record or snapshot follows missing records or a rejected move, and
@@ -172,6 +172,8 @@ func (d importer) importRecord(env *record.Envelope) error {
 		return d.importState(env)
 	case d.Head.Deleted && !(r.History && r.Name == record.Deleted):
 		return fmt.Errorf("%w: after a deletion, the next record must contain a full state", savepoint.ErrDeleted)
+	case d.recorded():
+		return d.importRecorded(env)
 	case r.Unknown != nil && !d.verbatim(env.Version):
 		return r.Unknown
 	case r.Name == record.Deleted, r.Name == record.Marked:

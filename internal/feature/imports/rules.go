@@ -86,12 +86,13 @@ func (d importer) checkStoredPhase() error {
 // dropComputedSnapshots removes the snapshots that the import has computed before an exported
 // record with a full state. That state may be a copy of an earlier one, as in an undo or a
 // rollback. Reads of the past compare the two, but only if no snapshot lies between, and they trust
-// every snapshot.
+// every snapshot. The same goes for the first recorded state after unrecorded events.
 func (d importer) dropComputedSnapshots(ctx context.Context, version uint64) error {
 	r := d.r
 	// A rollback needs the snapshot before it.
 	upgrades := r.Reason == record.Migrated && version > d.Head.Version
-	if r.Name != record.Replaced || !d.rulesMayDiffer() || d.Head.Snapshot <= r.Confirmed || upgrades {
+	endsReplay := r.Name == record.Replaced || (d.recorded() && !d.Head.Recorded)
+	if !endsReplay || !d.rulesMayDiffer() || d.Head.Snapshot <= r.Confirmed || upgrades {
 		return nil
 	}
 	return d.DropSnapshotsBetween(ctx, r.Confirmed, d.Seq+1)

@@ -1,0 +1,81 @@
+package cli
+
+import (
+	"context"
+	"slices"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
+	"github.com/liap-tui/savepoint/cli/internal/term"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// addRecorded follows the recorded states past env, the held record. If that is a recorded event,
+// its line gets the state.
+func (p *logPrinter) addRecorded(env *record.Envelope) (err error) {
+	seq := p.held.Seq
+	p.recorded, err = env.RecordedAfter(p.recorded)
+	if !env.Recorded() {
+		return nil
+	}
+	snapshotMayHelp := !p.detached || p.snapshotAt(seq) != nil
+	if err != nil && snapshotMayHelp { // The log begins, or resumes after a gap, within a chain.
+		if p.recorded, err = recordedAt(p.ctx, p.logOf(p.h), seq); err != nil {
+			return err
+		}
+	}
+	state, err := codec.Document(p.recorded)
+	if err != nil {
+		p.omitRecorded()
+		return nil
+	}
+	p.fields = slices.Insert(p.fields, 0, lineField{jsonl.RecordedField, state}, lineField{"data", p.held.Event})
+	p.held.Event = nil
+	p.detached = false
+	p.skipped = 0
+	p.applied = false
+	return nil
+}
+
+// omitRecorded reports that the state of the held record is unreadable, and keeps an import from
+// computing another one.
+func (p *logPrinter) omitRecorded() {
+	p.recorded = nil
+	p.stateless = append(p.stateless, p.held.Seq)
+	if !p.detached { // Otherwise the cause has been counted.
+		p.lost.Add(1)
+		p.detached = true
+		p.fields = append(p.fields, lineField{jsonl.AfterGapField, true})
+	}
+}
+
+func (p *logPrinter) noteStateless() {
+	if n := len(p.stateless); n > 0 {
+		p.noteGap(p.h, "the export lacks %s that could not be read, starting at record %d", term.Count(n, "recorded state"), p.stateless[0])
+	}
+}
+
+// repeatsRecorded reports whether s, the snapshot of the held record, adds nothing to a recorded
+// state that has been printed. next is as in flush.
+func (p *logPrinter) repeatsRecorded(s *record.Snapshot, next *savepoint.AnyRecord) bool {
+	forRollback := s.RollbackLabel() != "" || (next != nil && next.Reason == record.Migrated)
+	return p.recorded != nil && len(s.Tags) == 0 && !forRollback
+}
+
+// recordedAt returns the recorded state after record seq, or nil if it has no readable one.
+func recordedAt(ctx context.Context, log machinelog.Log, seq uint64) (state []byte, err error) {
+	_, err = log.Walk(ctx, machinelog.NewestSnapshot(seq).AndRecords(seq).Complete(), func(e *machinelog.Entry) error {
+		switch {
+		case e.Err != nil:
+			state = nil
+		case e.IsSnapshot:
+			state, _ = e.Snapshot.RecordedState()
+		default:
+			state, _ = e.Record.RecordedAfter(state)
+		}
+		return nil
+	})
+	return state, err
+}

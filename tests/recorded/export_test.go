@@ -1,0 +1,160 @@
+package recorded_test
+
+import (
+	"errors"
+	"maps"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
+	"github.com/stretchr/testify/require"
+)
+
+// exportTool runs the command-line tool of a release, or the one without types if r is nil.
+func (s *studio) exportTool(status int, r *release, stdin string, args ...string) (stdout, stderr string) {
+	s.t.Helper()
+	var options []cli.Option
+	if r != nil {
+		running.Store(&r.rule)
+		options = []cli.Option{cli.Kind(r.kind), cli.Options(&r.options)}
+	}
+	var out, notes strings.Builder
+	got := cli.Run(s.t.Context(), args, strings.NewReader(stdin), &out, &notes, options...)
+	require.Equal(s.t, status, got, "%v: %s%s", args, &out, &notes)
+	return out.String(), notes.String()
+}
+
+func (s *studio) exportText() string {
+	s.t.Helper()
+	text, _ := s.exportTool(0, nil, "", "export", s.stop().path)
+	return text
+}
+
+// exportInto returns a new studio in which a release has imported text, and is running.
+func (s *studio) exportInto(text string, minor int, changes ...change) *studio {
+	s.t.Helper()
+	other := newStudio(s.t)
+	other.seen = maps.Clone(s.seen)
+	s.exportTool(0, newRelease(minor, changes...), text, "import", "-partial", other.path)
+	return other.deploy(minor, changes...)
+}
+
+func exportNoSnapshots(r *release) { r.kind.Strategy = savepoint.EventSourced }
+
+func exportManySnapshots(r *release) { r.kind.Snapshot.Events = 2 }
+
+var exportedStates = regexp.MustCompile(`"recorded_state":.*?,"data"`)
+
+func TestExport_RoundTrip(t *testing.T) {
+	s := newStudio(t).deploy(0, exportManySnapshots).join().roll(3)
+	s.revertTo(savepoint.AtSeq(4))
+	dbtest.Must(t)(s.roll(1).Mark(t.Context(), "g", 3, errors.New("disputed")))
+	text := s.deploy(1, exportManySnapshots).roll(3).exportText()
+	typed, _ := s.exportTool(0, newRelease(2), "", "export", s.path)
+	states := exportedStates.FindAllString(text, -1)
+	require.Len(t, states, 9)
+	require.Equal(t, states, exportedStates.FindAllString(typed, -1))
+	require.Contains(t, states[8], guest)
+	require.LessOrEqual(t, strings.Count(text, `"_snapshot"`), 1, "only the undo may have one")
+
+	for name, c := range map[string]struct {
+		minor  int
+		change change
+	}{
+		"undeclared rule": {1, withRule(times(9))},
+		"option off":      {2, unrecorded},
+		"snapshots":       {2, exportManySnapshots},
+	} {
+		t.Log(name)
+		before := applied.Load()
+		other := s.exportInto(text, c.minor, c.change).requireReplay(1)
+		require.Equal(t, before, applied.Load())
+		require.Equal(t, states, exportedStates.FindAllString(other.exportText(), -1))
+		other.deploy(2).roll(2).crash().deploy(3).requireReplay(1).requireVerified()
+	}
+}
+
+func TestExport_RolledBack(t *testing.T) {
+	s := newStudio(t).deploy(0).join().roll(2).deploy(1, copyNextMajor).roll(2)
+	dbtest.Must(t)(s.Migrate(t.Context(), savepoint.MigrateOptions{To: savepoint.V(1, 0, 0)}))
+	text := s.deploy(0).roll(2).exportText()
+	s.exportInto(text, 0).requireReplay(9).deploy(2, copyNextMajor).requireReplay(1)
+}
+
+func TestExport_OtherFields(t *testing.T) {
+	s := newStudio(t).deploy(0).join().roll(2)
+	text := strings.Replace(s.exportText(), `"recorded_state":{`, `"recorded_state":{"Added":1,`, 1)
+	text = strings.ReplaceAll(text, `"Banner":"",`, "")
+	s.path = dbtest.NewPath(t)
+	_, notes := s.exportTool(0, newRelease(0), text, "import", s.path)
+	require.Contains(t, notes, "stored unchanged")
+	s.deploy(0).requireReplay(2)
+	require.Equal(t, exportedStates.FindAllString(text, -1), exportedStates.FindAllString(s.exportText(), -1))
+}
+
+func TestExport_Resumed(t *testing.T) {
+	s := newStudio(t).deploy(0).join().roll(4)
+	text := s.exportText()
+	lines := strings.SplitAfter(text, "\n")
+	other := s.exportInto(strings.Join(lines[:4], ""), 1).stop()
+	out, notes := s.exportTool(0, newRelease(1), strings.Join(lines[2:], ""), "import", "-partial", other.path)
+	require.Contains(t, out, "2 records of 1 machine imported, 2 already present")
+	require.Empty(t, notes)
+	other.deploy(1).requireReplay(1).stop()
+
+	edited := strings.Replace(text, `"Last":"`+guest, `"Last":"Odile`, 1)
+	_, notes = s.exportTool(3, newRelease(1), edited, "import", other.path)
+	require.Contains(t, notes, "record 4 has recorded a state")
+
+	stripped := s.exportInto(exportedStates.ReplaceAllString(text, `"data"`), 0)
+	require.NotContains(t, stripped.exportText(), "recorded_state", "nothing shows that these states were played")
+	_, notes = s.exportTool(0, newRelease(0), text, "import", stripped.path)
+	require.Contains(t, notes, "those states were not stored")
+}
+
+func TestExport_AfterUnrecordedMoves(t *testing.T) {
+	s := newStudio(t).deploy(0, unrecorded, exportNoSnapshots).join().roll(3).deploy(0, exportNoSnapshots).roll(2)
+	text := s.exportText()
+	rejecting := func(*dice, string, int) error { return errors.New("no more rolls") }
+	for _, scoring := range []rule{times(5), rejecting} {
+		other := s.exportInto(text, 0, withRule(scoring), exportManySnapshots).requireReplay(6)
+		_, err := other.At(t.Context(), "g", savepoint.AtSeq(4))
+		require.Error(t, err, "nobody saw the state that today's rule computes")
+		other.stop()
+	}
+}
+
+func TestExport_LostRecord(t *testing.T) {
+	s := newStudio(t).deploy(0).join().roll(4)
+	dbtest.Must(t)(s.Snapshot(t.Context(), "g"))
+	s.roll(2).copyLose("events", 3)
+	text, notes := s.exportTool(1, nil, "", "export", s.path)
+	require.Contains(t, notes, "lacks 2 recorded states that could not be read, starting at record 4")
+	other := s.exportInto(text, 1).requireReplay(6)
+	_, err := other.At(t.Context(), "g", savepoint.AtSeq(5))
+	require.Error(t, err)
+}
+
+func TestExport_StateLargerThanEvent(t *testing.T) {
+	large := func(r *release) {
+		r.options.MaxEvent = 1 << 10
+		r.rule = func(g *dice, _ string, _ int) error {
+			g.Banner = strings.Repeat("x", 100<<10)
+			return nil
+		}
+	}
+	s := newStudio(t).deploy(0, large).join().roll(1)
+	s.exportInto(s.exportText(), 0, large).requireReplay(1)
+}
+
+func TestExport_ForeignEvents(t *testing.T) {
+	const line = `{"kind":"dice","id":"g","event":"joined","data":{"Name":"Odile"}`
+	s := newStudio(t)
+	_, notes := s.exportTool(3, newRelease(0), line+`,"recorded_state":{}}`, "import", s.path)
+	require.Contains(t, notes, "allowed only in an export")
+	s.exportTool(0, newRelease(0), line+"}", "import", s.path)
+	require.Contains(t, exportedStates.FindString(s.exportText()), "Odile")
+}
