@@ -269,6 +269,8 @@ func (c *compaction) readRecords(ctx context.Context, gaps record.Gaps, maxBytes
 //   - The machine is deleted, and this release cannot rebuild its state.
 //   - The application's type may lack some of the machine's stored fields.
 //   - The state violates Kind.Normalized.
+//
+// A recorded state of another version or with other fields becomes the base as it is stored.
 func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) error {
 	k := c.kind
 	endsOther := func(e *record.Envelope) bool { return k.Fields.Lossy && e.Reason == record.Migrated }
@@ -297,7 +299,14 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 	otherVersion := k.Upcasts(r.Head.Version) || r.Head.Version > k.PackedVersion
 	lacksFields := k.DropsFieldsOf(&r.Latest) || (k.Fields.Lossy && r.Latest.StateSeq < c.to)
 	if otherVersion || lacksFields || !r.Storable(k, c.id) {
-		c.useSnapshot(snaps)
+		replay := r.Continue(k, c.id)
+		if replay.Recorded() == nil || r.Head.Deleted { // A deletion may have another version than the state.
+			c.useSnapshot(snaps)
+			return nil
+		}
+		c.useState(r, replay.Recorded())
+		c.base.Version = r.Head.Version
+		c.base.Shape = r.Head.RecordedShape
 		return nil
 	}
 	if err := k.CheckDecodable(k.Value(r.State)); err != nil {
@@ -307,12 +316,17 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 	if err != nil {
 		return err
 	}
+	c.useState(r, enc)
+	return nil
+}
+
+// useState makes the state r, which is encoded as enc, the new base.
+func (c *compaction) useState(r *core.RebuiltState, enc []byte) {
 	c.base = *r.Snapshot(c.m, enc)
 	c.base.Time = core.Micros(c.db.Options.Now())
 	c.base.Reason = reasonCompacted
 	c.base.Pinned = true
 	c.base.Bytes = 0
-	return nil
 }
 
 // useSnapshot makes the latest snapshot at or before c.to the new base.
