@@ -104,6 +104,9 @@ type salvage struct {
 	named  sorter.Sorter // notes, dictionaries and eras
 	heads  sorter.Sorter // the heads for the new file
 
+	noted    map[string]bool // the kinds whose latest notes are intact
+	recorded map[string]bool // the other kinds that have recorded states
+
 	obsolete           map[uint64]bool // numbers of machines that were purged and created again
 	lastNumber         uint64          // the highest number of a machine
 	lostNumbers        []numberRange   // machine numbers whose entries in the numbers bucket are lost
@@ -169,6 +172,9 @@ func (s *salvage) run(ctx context.Context) (err error) {
 		return fmt.Errorf("%w: no machines were found in the file", engine.ErrForeign)
 	}
 	if err := s.loadIDCipher(); err != nil {
+		return err
+	}
+	if err := s.findKindNotes(); err != nil {
 		return err
 	}
 	if err := s.write(ctx, temp); err != nil {
@@ -238,6 +244,9 @@ func (s *salvage) write(ctx context.Context, temp string) error {
 		}
 		if err == nil {
 			err = s.putNamed()
+		}
+		if err == nil {
+			err = s.markRecorded()
 		}
 		if err == nil {
 			err = s.putCounters()

@@ -169,6 +169,10 @@ func (m *salvagedMachine) rebuildHead() error {
 			Life:         s.Life,
 			Timing:       s.Timing,
 		}
+		if len(s.Delta) > 0 {
+			m.record.Recorded = true
+			m.record.RecordedShape = s.Shape
+		}
 		m.head.seq = last
 		first, err := m.s.read(&m.snapshots[0].pieces[0])
 		if err != nil {
@@ -301,7 +305,7 @@ func (m *salvagedMachine) canRebuildLatest() (bool, error) {
 	found := errors.New("found")
 	var env record.Envelope
 	err := m.eachEvent(lastLost, func(e *foundEvent) error {
-		if env.Parse(e.Bytes, nil) == nil && env.Name == record.Replaced {
+		if env.Parse(e.Bytes, nil) == nil && env.Standalone() {
 			return found
 		}
 		return nil
@@ -324,6 +328,9 @@ func (m *salvagedMachine) store() error {
 	}
 	latest, err := m.canRebuildLatest()
 	if err != nil {
+		return err
+	}
+	if err := m.findRecorded(); err != nil {
 		return err
 	}
 	if len(m.lost) > 0 && latest { // treat the lost records as if a recovery had discarded them
