@@ -217,7 +217,7 @@ func (r *redactor) buildWrite(ctx context.Context, log core.StoredLog) (w engine
 	}
 	if len(r.unredactable) > 0 {
 		err = fmt.Errorf("%w: nothing was changed, because the data would remain in %s: %sreplace entire strings and change nothing else, or Purge the machine; see Store.Redact",
-			savepoint.ErrUnsupported, strings.Join(r.unredactable, ", "), r.furtherAdvice())
+			savepoint.ErrUnsupported, strings.Join(r.unredactable, ", "), r.furtherAdvice(err))
 	}
 	if err != nil {
 		return w, err
@@ -329,9 +329,9 @@ func (r *redactor) listUnredactable(part string, seq uint64, why error) {
 }
 
 // furtherAdvice returns the remedies for a changed rule, and for a machine that is stored in an
-// older version.
-func (r *redactor) furtherAdvice() (advice string) {
-	if !r.Kind.ReplaysApply() {
+// older version. Neither helps if the redaction has ended with errListed, at a recorded state.
+func (r *redactor) furtherAdvice(err error) (advice string) {
+	if !r.Kind.ReplaysApply() || errors.Is(err, errListed) {
 		return ""
 	}
 	if r.diverges {
