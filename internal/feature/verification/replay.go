@@ -262,6 +262,9 @@ func (v *Verifier) comparePhase(ctx context.Context, seq uint64, e *record.Envel
 	if err != nil {
 		return err
 	}
+	if e.Name == record.Replaced && v.Kind.OtherRules(e) && !v.checksAllRules() {
+		return nil // The state is stored, and Phase is one of the rules.
+	}
 	// A rollback by a newer version stores that version's phase names.
 	if phase != e.To && !v.differs && e.Name != record.Deleted && e.Reason != record.Migrated {
 		v.differs = true

@@ -42,6 +42,9 @@ func (v *Verifier) rerun(e *machinelog.Entry) (*rerunMove, error) {
 	case !v.strict && v.Trial == nil:
 		return nil, nil
 	case v.Kind.Upcasts(e.Record.Version): // The event need not give the migrated state, but must be readable.
+		if v.Trial != nil && v.Kind.Upcasts(v.Head.Version) {
+			v.Trial.Uncompared = true
+		}
 		return nil, r.Upcaster().Check(e)
 	case v.unreadable || v.upcast, v.differs && r.FirstApplied > 0:
 		return nil, nil
