@@ -54,6 +54,13 @@
 // refused. Its score is left open only where nothing stored can contradict a replay. If a game goes
 // back to such a state, the model adopts the score that the next load shows.
 //
+// # Recorded states
+//
+// With "recorded", the kinds have Kind.Recorded, which "switched" turns off and on again at restarts
+// (recorded.go). A recorded state is never refused, and always has the score that was played. With
+// "hotfix", the update is the first to open the file after a kill. With "corrected", a run ends with
+// a Rebuild under changed rules (correction.go).
+//
 // # Size
 //
 // The library treats large states, kinds and files differently from small ones. The feature

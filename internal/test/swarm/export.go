@@ -20,7 +20,7 @@ func (w *world) opExport(name) {
 		return
 	}
 	for _, m := range w.Model { // Nor can a release import a move that its Apply rejects.
-		if w.wentBack() && slices.ContainsFunc(m.Records, func(r record) bool { return r.Move.Name == "dare" }) {
+		if w.wentBack() && slices.ContainsFunc(m.Records, func(r record) bool { return r.Move.Name == "dare" && !r.Recorded }) {
 			return
 		}
 	}

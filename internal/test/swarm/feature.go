@@ -163,6 +163,12 @@ var features = []feature{
 	{"export", 35, nil, fileOnly},
 	{"stock", 60, []string{"keep"}, fileOnly},
 	{"salvage", 25, nil, fileOnly},
+
+	// Kind.Recorded.
+	{"recorded", 45, nil, anywhere},
+	{"switched", 60, []string{"recorded"}, anywhere},
+	{"hotfix", 100, []string{"recorded", "kill", "command"}, replacing}, // the update starts after a kill
+	{"corrected", 100, []string{"recorded", "newrule"}, replacing},
 }
 
 // findFeature returns the feature with a name.

@@ -76,6 +76,7 @@ func (w *world) handOver(n name, next release) bool {
 	<-released
 	w.awaitAcks()
 	w.forgetReplacedLogs()
+	w.switchRecording()
 	if updates {
 		w.switchTo(next)
 	}

@@ -117,6 +117,7 @@ func (w *world) kill(seed uint64, ops []op) int {
 		return 0
 	}
 	w.rng = rand.New(rand.NewPCG(seed, 2))
+	w.opSeed = seed
 	ops = ops[:min(len(ops), 4+w.rng.IntN(20))]
 	if i := slices.IndexFunc(ops, func(o op) bool { return !o.operation().inChild }); i >= 0 {
 		ops = ops[:i]
@@ -134,6 +135,8 @@ func (w *world) kill(seed uint64, ops []op) int {
 	w.log("kill -9")
 	w.use("kill")
 	w.KilledAt = w.Tick
+	w.opSeed++ // The next process need not be like the child.
+	w.switchRecording()
 	w.prepareDir()
 	if loseDisk {
 		w.loseDiskAfterKill()
@@ -155,6 +158,9 @@ func (w *world) kill(seed uint64, ops []op) int {
 		w.log("the previous release starts")
 		w.use("takeover")
 		w.setup, w.RolledBackAt = w.previous(), w.Tick
+	} else if w.mayUpdateAfterKill(possible) && !w.chance(4) {
+		w.use("hotfix")
+		w.switchTo(release{Version: w.Version, Updated: true, Previous: w.Version})
 	}
 	restoring := false
 	for n, states := range possible {

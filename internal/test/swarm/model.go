@@ -80,6 +80,7 @@ type record struct {
 	Lossy      bool   // Down has dropped the score, which only version NamedBy and later ones read
 	ByUpdate   bool   // the update wrote it
 	HandsBack  bool   // it has the state for the previous release
+	Recorded   bool   // it is a move that was stored with its state
 	Foreign    bool   // a release with other rules for its move has met it
 	Reinstated bool   // a canceled rollback wrote it
 	Repair     bool   // the command set stored its state, with a new padding and stage
@@ -112,6 +113,9 @@ func (r *record) storedKey() string {
 // maintenance reports whether a record is neither activity nor a move. That includes the deletion
 // that a migration repeats.
 func (r *record) maintenance() bool { return r.Name == "_marked" || r.Reason == "migrated" }
+
+// hasState reports whether a record stores the state after it.
+func (r *record) hasState() bool { return r.Name == "_replaced" || r.Recorded }
 
 // seq returns the latest seq, or 0 if the game does not exist.
 func (m *machine) seq() uint64 {

@@ -101,6 +101,7 @@ func (w *world) do(o op) {
 	}
 	w.ops.Add(1)
 	w.rng = rand.New(rand.NewPCG(o.Seed, 1))
+	w.opSeed = o.Seed
 	o.Game.Kind %= len(w.Strategies)
 	w.moveClock(1)
 	w.awaitBackground()

@@ -65,8 +65,8 @@ func (p plan) playHere(env environment) outcome {
 	s := newSetup(p.seed, p.on, filepath.Join(dir, "db"))
 	s.Location = Location{Address: env.address, Name: filepath.Base(dir), Shared: p.on["shared"]}
 	w := newWorld(env, newHandover(s))
-	w.log("%v, snapshots %+v, cache %+v, %d keys, erasable %t",
-		s.Strategies, s.Snapshots, s.Cache, s.Keys, s.Erasable)
+	w.log("%v, snapshots %+v, cache %+v, %d keys, erasable %t, recorded %t",
+		s.Strategies, s.Snapshots, s.Cache, s.Keys, s.Erasable, s.Recorded)
 
 	done := make(chan *failure, 1)
 	go func() {

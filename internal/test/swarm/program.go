@@ -275,6 +275,7 @@ func (p program[S]) kind(s setup, k int) sp.Kind[S] {
 		Retention:  s.retentionPolicy(k),
 		Erasable:   s.Erasable,
 		Normalized: s.Normalized,
+		Recorded:   s.Recorded,
 		New:        func() S { return p.state(newGame()) },
 		Phase:      func(st *S) string { return phase(p.game(st).Core.Stage) },
 		Legal:      s.legal(),

@@ -79,7 +79,7 @@ func (w *world) retentionError(failed []error, err error) error {
 // forgetUnconfirmed makes those scores of a game unknown that the release replays differently
 // without anything stored to contradict it. docs/LIMITS.md lists these cases.
 func (s *setup) forgetUnconfirmed(m *machine) {
-	var rescored []*record // since the last full state
+	var rescored []*record // since the last stored state
 	for i := range m.Records {
 		r := &m.Records[i]
 		if r.Unlogged && m.Leftover > 0 { // No replay leads from the earlier records to its snapshot.
@@ -89,6 +89,10 @@ func (s *setup) forgetUnconfirmed(m *machine) {
 			if !s.confirms(m, m.First+uint64(i)) {
 				forgetScores(rescored)
 			}
+			rescored = nil
+			continue
+		}
+		if r.Recorded {
 			rescored = nil
 			continue
 		}
@@ -138,15 +142,18 @@ func (w *world) learnScores() {
 
 // mayRefusePast reports whether the release may replay some records of a game differently.
 func (s *setup) mayRefusePast(m *machine) bool {
-	return m.hasForeign() || (m != nil && s.cannotReplay(m, m.First))
+	if m == nil || m.allRecorded() {
+		return false
+	}
+	return m.hasForeign() || s.cannotReplay(m, m.First)
 }
 
 // refusesPast reports whether the state after record seq is refused, because the release replays the
 // records around it differently. That depends on the snapshots, so it is tried. The latest state
-// and one that is stored in full are never refused.
+// and one that is stored in full or recorded are never refused.
 func (w *world) refusesPast(n name, seq uint64) bool {
 	m := w.Model[n]
-	if !w.mayRefusePast(m) || seq == m.seq() || m.tagged(seq) {
+	if !w.mayRefusePast(m) || seq == m.seq() || m.tagged(seq) || m.recorded(seq) {
 		return false
 	}
 	if r := m.record(seq); r.Name == "_replaced" && !r.WentBack { // A rollback may store events instead.
@@ -187,6 +194,9 @@ func (w *world) snapshotTails() {
 // needsSnapshot reports whether a game may depend on a snapshot, because the moves before it were
 // played under other rules or by a release with other types.
 func (w *world) needsSnapshot(n name) bool {
+	if w.Model[n].allRecorded() {
+		return false
+	}
 	return w.Model[n].hasForeign() || (w.Previous > 0 && w.on("closed"))
 }
 

@@ -32,6 +32,7 @@ type setup struct {
 	Keys       int // the number of encryption keys; 0 means no encryption
 	Erasable   bool
 	Normalized bool
+	Recorded   bool
 	AsStored   bool // Kind.FinalAsStored
 	Naming     naming
 }
@@ -85,6 +86,7 @@ func newSetup(seed uint64, on featureSet, dir string) setup {
 	s.KeepKind = rng.IntN(len(s.Strategies))
 	s.Normalized = s.on("normalized")
 	s.AsStored = s.on("asstored")
+	s.Recorded = s.on("recorded") && (rng.IntN(3) > 0 || !s.on("switched"))
 	return s
 }
 
