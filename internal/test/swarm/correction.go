@@ -41,7 +41,10 @@ func (w *world) checkCorrections() {
 	for _, n := range games {
 		w.checkRecordedPast(n)
 		_, err := w.revertTo(n, w.Model[n].seq())
-		w.expect("RevertTo across a Rebuild with other rules", sp.ErrNoPoint, err)
+		// After a compaction, the library cannot tell why it does not reproduce the Rebuild.
+		if w.Model[n].Base == 0 || !isAny(err, sp.ErrCompacted) {
+			w.expect("RevertTo across a Rebuild with other rules", sp.ErrNoPoint, err)
+		}
 	}
 	w.disconnect()
 }

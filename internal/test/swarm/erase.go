@@ -39,11 +39,12 @@ func vacuum(db *sp.DB) error {
 // A redaction removes a player from the log of a game. It also shortens the timers that the player
 // has set, so that it changes more than text.
 type redaction struct {
-	who    string
-	seqs   []uint64 // the records that change
-	result *machine // the game as it was planned, after the change
-	base   uint64   // for a game of keep, the base of the log that Redact found
-	last   uint64   // for a game of keep, the latest seq that Redact found
+	who         string
+	seqs        []uint64 // the records that change
+	result      *machine // the game as it was planned, after the change
+	base        uint64   // for a game of keep, the base of the log that Redact found
+	last        uint64   // for a game of keep, the latest seq that Redact found
+	editsStates bool     // RedactOptions.State replaces the player too
 
 	snapshots []uint64 // for a game of keep that was rolled back, the seqs of its snapshots
 }
@@ -210,7 +211,7 @@ func (s *setup) redactionObstacle(m *machine) error {
 		if s.lacks(&r) {
 			return sp.ErrNewer
 		}
-		if s.rejects(r.Move) {
+		if s.rejects(r.Move) && !r.Recorded {
 			return sp.ErrUnsupported
 		}
 	}
@@ -264,7 +265,7 @@ func (w *world) opRedact(n name) {
 	m, want := w.afterRedaction(n, red)
 	w.redacted = append(w.redacted, n)
 	w.tell(note{Redacted: &n})
-	if w.change(red.String(), n, m, want, func() error { return w.stores[n.Kind].redact(n.ID, red) }) {
+	if w.change(red.String(), n, m, want, func() error { return w.redactDespiteDoubt(n, red) }) {
 		w.use("redact", "vacuumatpurge")
 		if w.keeps(n) {
 			w.checkRedacted(n, red.who)

@@ -1,6 +1,12 @@
 package swarm
 
-import "slices"
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	sp "github.com/liap-tui/savepoint"
+)
 
 // With the feature "recorded", the kinds have Kind.Recorded, and with "switched", any restart may
 // turn that off or on again. None of the exceptions in rules.go applies to a recorded state: it is
@@ -72,4 +78,38 @@ func (w *world) mayUpdateAfterKill(possible map[name][]*machine) bool {
 // recordsMoves reports whether the moves that are made in a game now are recorded.
 func (s *setup) recordsMoves(n name) bool {
 	return s.Recorded && !s.snapshotOnly(n)
+}
+
+// mayLeaveDoubt reports whether a changed rule may keep Redact from changing recorded states.
+func (m *machine) mayLeaveDoubt() bool { return m.hasRecorded() && m.hasForeign() }
+
+// redactDespiteDoubt calls Redact. If that is refused after a changed rule, it checks that nothing
+// has changed, and follows the advice in the error. Sometimes it starts with that remedy.
+func (w *world) redactDespiteDoubt(n name, red *redaction) error {
+	s := w.stores[n.Kind]
+	if !w.Model[n].mayLeaveDoubt() {
+		return s.redact(n.ID, red)
+	}
+	if !w.chance(3) {
+		err := s.redact(n.ID, red)
+		if !errors.Is(err, sp.ErrUnsupported) || !strings.Contains(err.Error(), "RedactOptions.State") {
+			return err
+		}
+		w.log("  it is refused: %v", err)
+		w.checkGame(n)
+	}
+	w.log("  RedactWith edits the states")
+	red.editsStates = true
+	return s.redact(n.ID, red)
+}
+
+// anonymized returns the state without the name of a player.
+func (g game) anonymized(who string) game {
+	g.Core.Players = slices.Clone(g.Core.Players)
+	for i, player := range g.Core.Players {
+		if player == who {
+			g.Core.Players[i] = anonymous
+		}
+	}
+	return g
 }
