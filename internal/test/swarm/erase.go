@@ -195,6 +195,11 @@ func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 			m.replay(seq)
 		}
 	}
+	for _, seq := range red.seqs {
+		if seq > m.First {
+			m.record(seq).Redacted = true
+		}
+	}
 	m.allRewritten()
 	m.dropKeys(old, m.Base)
 	m.untag(func(seq uint64) bool { return seq >= red.seqs[0] })

@@ -81,6 +81,7 @@ type record struct {
 	ByUpdate   bool   // the update wrote it
 	HandsBack  bool   // it has the state for the previous release
 	Recorded   bool   // it is a move that was stored with its state
+	Redacted   bool   // Redact has passed it to the callback
 	Foreign    bool   // a release with other rules for its move has met it
 	Reinstated bool   // a canceled rollback wrote it
 	Repair     bool   // the command set stored its state, with a new padding and stage

@@ -213,7 +213,11 @@ func (w *world) showsChange(n name) bool {
 		return false
 	}
 	for seq := m.seq(); seq > m.Base && m.record(seq).Name != "_replaced"; seq-- {
-		if r := m.record(seq); w.rescores(r) && r.Version == w.Version && r.Tick > declared {
+		r := m.record(seq)
+		if r.Recorded && r.Redacted { // The application may have given it any state.
+			return false
+		}
+		if w.rescores(r) && r.Version == w.Version && r.Tick > declared {
 			// One declared record excuses all that are replayed together with it.
 			return declared == 0 || m.record(w.replayStart(n, seq)+1).Tick > declared
 		}
