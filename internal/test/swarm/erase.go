@@ -185,7 +185,7 @@ func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 	case old.hasNewer(w.Version, old.Base+1):
 		return nil, sp.ErrUnsupported
 	}
-	if err := w.redactionObstacle(old); err != nil {
+	if err := w.redactionObstacle(n); err != nil {
 		return nil, err
 	}
 	m := old.clone()
@@ -208,15 +208,16 @@ func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 
 // redactionObstacle returns the error of redacting a game with records of the update that the
 // previous release cannot rewrite or replay.
-func (s *setup) redactionObstacle(m *machine) error {
-	if s.lacksNewerMinor(m, m.Base+1) {
+func (w *world) redactionObstacle(n name) error {
+	m := w.Model[n]
+	if w.lacksNewerMinor(n, m.Base+1) {
 		return sp.ErrUnsupported
 	}
 	for _, r := range m.Records[m.Base+1-m.First:] {
-		if s.lacks(&r) {
+		if w.lacks(&r) {
 			return sp.ErrNewer
 		}
-		if s.rejects(r.Move) && !r.Recorded {
+		if w.rejects(r.Move) && !r.Recorded {
 			return sp.ErrUnsupported
 		}
 	}

@@ -138,7 +138,7 @@ func (w *world) afterKeptRedaction(n name, red *redaction) (*machine, error) {
 		return nil, sp.ErrNoPoint
 	case old.record(base).Version > w.Version:
 		return nil, sp.ErrNewer
-	case old.hasNewer(w.Version, base+1), w.lacksNewerMinor(old, base+1):
+	case old.hasNewer(w.Version, base+1), w.lacksNewerMinor(n, base+1):
 		return nil, sp.ErrUnsupported
 	}
 	if red.outOfReach(old, base, w.Version) {
