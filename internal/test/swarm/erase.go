@@ -57,7 +57,7 @@ func (w *world) planRedaction(n name, who string) *redaction {
 	}
 	// The states that other rules have left are not computed again. Redact replaces the text in them,
 	// also where a compacted move has put it, and cannot carry any other change into them.
-	textOnly := old.hasForeign()
+	textOnly := old.hasForeign() || w.mayLeaveDoubt(old)
 	if textOnly && old.Base > 0 && old.mentions(who, old.Base+1) {
 		return nil
 	}
@@ -185,7 +185,7 @@ func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 	case old.hasNewer(w.Version, old.Base+1):
 		return nil, sp.ErrUnsupported
 	}
-	if err := w.redactionObstacle(n); err != nil {
+	if err := w.redactionObstacle(n, red); err != nil {
 		return nil, err
 	}
 	m := old.clone()
@@ -196,9 +196,7 @@ func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 		}
 	}
 	for _, seq := range red.seqs {
-		if seq > m.First {
-			m.record(seq).Redacted = true
-		}
+		m.record(seq).Redacted = true
 	}
 	m.allRewritten()
 	m.dropKeys(old, m.Base)
@@ -208,16 +206,22 @@ func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 
 // redactionObstacle returns the error of redacting a game with records of the update that the
 // previous release cannot rewrite or replay.
-func (w *world) redactionObstacle(n name) error {
+func (w *world) redactionObstacle(n name, red *redaction) error {
 	m := w.Model[n]
 	if w.lacksNewerMinor(n, m.Base+1) {
 		return sp.ErrUnsupported
 	}
+	if slices.ContainsFunc(red.seqs, func(seq uint64) bool { return w.lacks(m.record(seq)) }) {
+		return sp.ErrNewer
+	}
 	for _, r := range m.Records[m.Base+1-m.First:] {
+		if r.Recorded {
+			continue
+		}
 		if w.lacks(&r) {
 			return sp.ErrNewer
 		}
-		if w.rejects(r.Move) && !r.Recorded {
+		if w.rejects(r.Move) {
 			return sp.ErrUnsupported
 		}
 	}

@@ -81,13 +81,15 @@ func (s *setup) recordsMoves(n name) bool {
 }
 
 // mayLeaveDoubt reports whether a changed rule may keep Redact from changing recorded states.
-func (m *machine) mayLeaveDoubt() bool { return m.hasRecorded() && m.hasForeign() }
+func (s *setup) mayLeaveDoubt(m *machine) bool {
+	return m.hasRecorded() && (m.hasForeign() || s.cannotReplay(m, m.Base))
+}
 
 // redactDespiteDoubt calls Redact. If that is refused after a changed rule, it checks that nothing
 // has changed, and follows the advice in the error. Sometimes it starts with that remedy.
 func (w *world) redactDespiteDoubt(n name, red *redaction) error {
 	s := w.stores[n.Kind]
-	if !w.Model[n].mayLeaveDoubt() {
+	if !w.mayLeaveDoubt(w.Model[n]) {
 		return s.redact(n.ID, red)
 	}
 	if !w.chance(3) {
