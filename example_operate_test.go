@@ -532,6 +532,45 @@ type EarnedAfterTax struct{ Gold int }
 
 func (e EarnedAfterTax) Apply(w *Wallet, _ savepoint.Meta) error { w.Gold += e.Gold - 1; return nil }
 
+// With Recorded, the past stays as it was played, and only later moves get a changed rule.
+func ExampleKind_recorded() {
+	ctx := context.Background()
+	file := keptEngine{memory.New()} // stands in for a file
+	start := func(version savepoint.Version, earned savepoint.Event[Wallet]) *savepoint.Store[Wallet] {
+		db, err := savepoint.Open("games", &savepoint.Options{Engine: file})
+		must(err)
+		wallets, err := savepoint.Register(db, savepoint.Kind[Wallet]{
+			Name:     "wallet",
+			Version:  version,
+			Events:   savepoint.Events[Wallet]{"earned": earned},
+			Recorded: true,
+		})
+		must(err)
+		return wallets
+	}
+
+	wallets := start(savepoint.V(1, 0, 0), Earned{})
+	for range 2 {
+		_, err := wallets.Append(ctx, "ann", Earned{Gold: 10})
+		must(err)
+	}
+	must(wallets.DB().Close())
+
+	wallets = start(savepoint.V(1, 1, 0), EarnedAfterTax{}) // The next release takes a tax of 1.
+	defer wallets.DB().Close()
+	head, err := wallets.Append(ctx, "ann", EarnedAfterTax{Gold: 10})
+	must(err)
+	for seq := uint64(1); seq <= head.Seq; seq++ {
+		then, err := wallets.At(ctx, "ann", savepoint.AtSeq(seq))
+		must(err)
+		fmt.Println(then.Value.Gold)
+	}
+	// Output:
+	// 10
+	// 20
+	// 29
+}
+
 // A new release replays the games in play before it is deployed.
 func ExampleDB_Rehearse() {
 	ctx := context.Background()

@@ -32,8 +32,9 @@ func main() {
 	db, err := savepoint.Open("cards.db", opts)
 	must(err)
 	games, err := savepoint.Register(db, savepoint.Kind[Game]{
-		Name:   "cards",
-		Events: savepoint.Events[Game]{"played": Played{}},
+		Name:     "cards",
+		Events:   savepoint.Events[Game]{"played": Played{}},
+		Recorded: true, // Replays survive changed rules.
 	})
 	must(err)
 	game, err := games.Load(ctx, "game-1")

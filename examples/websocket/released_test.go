@@ -44,6 +44,7 @@ func registerReleased(db *savepoint.DB) (*savepoint.Store[Game], error) {
 		}
 	}
 	k := kind(db)
+	k.Recorded = false
 	k.Events["started"] = releasedStarted{}
 	k.Events["raised"] = releasedRaised{}
 	k.Events["called"] = releasedCalled{}
@@ -51,6 +52,7 @@ func registerReleased(db *savepoint.DB) (*savepoint.Store[Game], error) {
 }
 
 // TestReleased_Handover continues a game of version 1.0 through handovers in both directions.
+// Those also turn Recorded on and off.
 func TestReleased_Handover(t *testing.T) {
 	path := fileOfVersion10(t)
 	ctx, stop := context.WithTimeout(t.Context(), patience)

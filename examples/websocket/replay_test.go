@@ -1,6 +1,7 @@
 package main
 
 import (
+	"net/http"
 	"path/filepath"
 	"testing"
 
@@ -68,11 +69,15 @@ type shortOpened Opened
 
 func (e shortOpened) Apply(g *Game, _ savepoint.Meta) error { g.Seconds = e.Seconds / 2; return nil }
 
-func TestReplay_ChangedRule(t *testing.T) {
+// afterChangedRule returns the server for a file with a game that the earlier release has finished.
+func afterChangedRule(t *testing.T, recorded bool) http.Handler {
 	path := filepath.Join(t.TempDir(), "games.db")
 	db, err := savepoint.Open(path, nil)
 	require.NoError(t, err)
 	earlier := kind(db)
+	if !recorded {
+		earlier.Recorded = false
+	}
 	earlier.Version, earlier.Events["opened"] = savepoint.V(1, 0, 0), shortOpened{}
 	games, err := savepoint.Register(db, earlier)
 	require.NoError(t, err)
@@ -86,7 +91,19 @@ func TestReplay_ChangedRule(t *testing.T) {
 	timeOutGame(t, games, "t")
 	require.NoError(t, db.Close())
 
-	h := routes(t.Context(), openGames(t, path, nil), settingsOf(t, nil))
+	return routes(t.Context(), openGames(t, path, nil), settingsOf(t, nil))
+}
+
+func TestReplay_ChangedRule(t *testing.T) {
+	frames := fetchJSON[[]Table](t, afterChangedRule(t, true), "GET", replayPath, "ann")
+	require.Len(t, frames, 4+diceEach)
+	for _, frame := range frames {
+		assert.Equal(t, 300, frame.Seconds)
+	}
+}
+
+func TestReplay_ChangedRuleBeforeRecorded(t *testing.T) {
+	h := afterChangedRule(t, false)
 	assert.Equal(t, 410, call(h, "GET", replayPath, "", "ann").Code)
 	assert.Len(t, fetchJSON[[]any](t, h, "GET", "/leaderboard?table=t", "ann"), 1)
 	assert.Equal(t, 200, call(h, "POST", "/tables/t/rematch", "", "ann").Code)
