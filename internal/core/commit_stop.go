@@ -1,7 +1,5 @@
 package core
 
-import ()
-
 // Stopped returns the reason why the database has stopped writing, or nil.
 func (db *DB) Stopped() error {
 	if cause := db.committer.stopped.Load(); cause != nil {
@@ -24,8 +22,8 @@ func (db *DB) StopAndWakeReaders(cause error) {
 // not enough: after a failed read, moves already fail while their machine is loaded.
 func (db *DB) stopWithFile() {
 	err := db.fileStopped()
-	committing := db.committer.since.Load() > 0 // If that commit has failed, its error is more exact.
-	if err != nil && !committing && db.committer.stopped.Load() == nil {
+	committing := db.CommitRunning() // If that commit has failed, its error is more exact.
+	if err != nil && !committing && db.Stopped() == nil {
 		db.StopAndWakeReaders(err)
 	}
 }

@@ -106,13 +106,21 @@ func (r *KindRegister) Has(stored string) bool { return r.FindStored(stored) != 
 
 // All returns the registered kinds, in no particular order.
 func (r *KindRegister) All() []*Kind {
-	all, _ := r.Named(nil) // It fails only for a name.
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var all []*Kind
+	for _, known := range r.byName {
+		all = append(all, known.kind)
+	}
 	return all
 }
 
 // Named returns the registered kinds with the given names, or all of them if names is empty. An
 // unregistered name is an error.
 func (r *KindRegister) Named(names []string) (out []*Kind, err error) {
+	if len(names) == 0 {
+		return r.All(), nil
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, name := range names {
@@ -121,11 +129,6 @@ func (r *KindRegister) Named(names []string) (out []*Kind, err error) {
 			return nil, fmt.Errorf("savepoint: kind %q is not registered", name)
 		}
 		out = append(out, known.kind)
-	}
-	if len(names) == 0 {
-		for _, known := range r.byName {
-			out = append(out, known.kind)
-		}
 	}
 	return out, nil
 }

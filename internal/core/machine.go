@@ -36,8 +36,12 @@ type Machine struct {
 	decodedState
 	Seq     uint64
 	Head    record.Head
-	encoded encodedState // the second level of the cache
-	Keys    []KnownKey
+	encoded encodedState  // the second level of the cache
+	Newer   *record.Newer // of record Seq
+
+	// LoadedAt is the seq at which the machine was loaded. This process applied the later records
+	// when it wrote them.
+	LoadedAt uint64
 
 	queueState
 	commitState // starts a 64-byte cache line, as the machine itself does; see commitState
@@ -47,10 +51,6 @@ type Machine struct {
 	// the reason: the state came from a mirror, a backup or a nondeterministic Apply. The next
 	// write then stores a snapshot.
 	dependsOn string
-
-	// LoadedAt is the seq at which the machine was loaded. This process applied the later records
-	// when it wrote them.
-	LoadedAt uint64
 
 	closedAt uint64 // the seq of the snapshot that a round of Shutdown has stored, or 0
 
@@ -63,13 +63,13 @@ type Machine struct {
 	spaced     *spacing    // nil unless the state has been large
 	marks      *WalkMarks  // of Live; nil until an event needs them
 
-	Newer    *record.Newer // of record Seq
-	recorded []byte        // see Replay.Recorded; it usually shares the memory of encoded.state
+	Keys     []KnownKey
+	recorded []byte // see Replay.Recorded; it usually shares the memory of encoded.state
 }
 
 // machineFlags holds the status flags of a machine.
 type machineFlags struct {
-	Known    bool // the machine is loaded: its fields up to Keys are set
+	Known    bool // the machine is loaded: the fields of rule 2 are set
 	compared bool // the state in memory is the latest, even if other processes write
 	gone     bool // evicted: a caller that waited for the lock must look it up again
 	written  bool // this process has added records since the machine entered memory
