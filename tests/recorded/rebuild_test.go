@@ -25,6 +25,15 @@ func TestRebuild_CorrectsOnlyThePresent(t *testing.T) {
 	s.roll(2).requireReplay(1)
 }
 
+func TestRebuild_KeepsTheTaggedStateAfterAnUndo(t *testing.T) {
+	s := newStudio(t).deploy(0).join().roll(3)
+	s.revertTo(savepoint.BeforeLast())
+	dbtest.Must(t)(s.Snapshot(t.Context(), "g", savepoint.Tag("kept")))
+	s.roll(1).deploy(0, withRule(times(2)))
+	dbtest.Rebuild(t, s.Store, "g")
+	s.requireReplay(1)
+}
+
 func TestRebuild_UndoNeedsItsRules(t *testing.T) {
 	s := rebuiltGame(t)
 	for _, scoring := range []rule{noMoreDice, times(3)} {

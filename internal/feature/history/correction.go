@@ -133,8 +133,12 @@ func CorrectIfPossible(ctx context.Context, db *core.DB, k *core.Kind, id string
 func (c *Correction) ReadLog(ctx context.Context, log core.StoredLog) error {
 	c.States, c.older = map[uint64][]byte{}, map[uint64]*record.Snapshot{}
 	var snaps []record.Snapshot
+	inFull := map[uint64]bool{} // the seqs whose state is that of a full-state record
 	head, h, err := log.Read(ctx, log.All(), func(e *machinelog.Entry) error {
 		c.noteRecorded(e)
+		if e.Whole() || (e.Record != nil && e.Record.KeepsState() && inFull[e.Seq-1]) {
+			inFull[e.Seq] = true
+		}
 		if e.Snapshot != nil {
 			snaps = append(snaps, *e.KeepSnapshot())
 		} else if rep, ok := RestoredBy(e); ok {
@@ -153,7 +157,7 @@ func (c *Correction) ReadLog(ctx context.Context, log core.StoredLog) error {
 			c.base, found = s, true
 		case s.Seq < h.Base || s.Version != c.Kind.PackedVersion:
 			c.older[s.Seq] = &s
-		case len(s.Delta) > 0: // It holds what was played, as its record does.
+		case len(s.Delta) > 0 || (inFull[s.Seq] && c.recordedBefore(s.Seq)): // It holds what was played, as its record does.
 			c.older[s.Seq] = &s
 		case len(s.Tags) > 0 || s.RollbackLabel() != "":
 			c.Tagged = append(c.Tagged, s)
