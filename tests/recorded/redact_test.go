@@ -111,6 +111,17 @@ func TestRedact_DoubtsAndRemedies(t *testing.T) {
 	}})
 }
 
+func TestRedact_RehearsalStillFindsAChangedRule(t *testing.T) {
+	s := newStudio(t).deploy(0).join().roll(2)
+	require.NoError(t, s.RedactWith(t.Context(), "g", []uint64{2}, func(*savepoint.Record[dice]) error { return nil },
+		redactOptions{State: func(g *dice, _ savepoint.Meta) error {
+			clear(g.Rolls)
+			return nil
+		}}))
+	require.NoError(t, s.roll(1).deploy(0).DB().Rehearse(t.Context()))
+	require.Error(t, s.deploy(0, withRule(times(2))).DB().Rehearse(t.Context()))
+}
+
 func TestRedact_OnAndOff(t *testing.T) {
 	s := newStudio(t).deploy(0, redactInitials).join().roll(2)
 	s.deploy(0, redactInitials, unrecorded).roll(2).deploy(0, redactInitials).roll(2)

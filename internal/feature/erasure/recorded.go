@@ -106,6 +106,13 @@ func (r *redactedReplay) redactRecorded(e *redactedRecord, previous carry.Pair) 
 	if err != nil {
 		return err
 	}
+	if r.hasOptions() {
+		changed := !r.same(played, redacted) || !r.same(previous.Before, previous.After)
+		reproduced := len(runs) > 0 && r.same(runs[0].After, redacted)
+		if changed && !reproduced { // Verify must not take that for a changed rule.
+			e.now.Reason = reasonRedacted
+		}
+	}
 	stored := storedState{storedPlace{"record", e.Seq}, e.was.Version, e.was.RecordedShape, r.was.Recorded()}
 	if err := r.rewrite(&stored, played, redacted); err != nil {
 		return err

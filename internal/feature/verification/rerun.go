@@ -107,27 +107,21 @@ func (v *Verifier) excusesMove(ctx context.Context, m *rerunMove) bool {
 	if v.Trial == nil && k.Ended(&v.Head) && k.WidensFloats(m.Record.RecordedShape) {
 		return true
 	}
-	return !v.checksAllRules() && (v.declared || m.Seq <= v.excusedUntil(ctx))
+	edited := m.Record.Reason == record.Redacted // Its state need not be what Apply gives.
+	return !v.checksAllRules() && (v.declared || edited || m.Seq <= v.excusedUntil(ctx))
 }
 
 // excusedUntil returns the seq up to which the log itself explains differences. A rollback declares
-// other rules for the records before it, and a redaction may have edited any state.
+// other rules for the records before it.
 func (v *Verifier) excusedUntil(ctx context.Context) uint64 {
 	if v.reruns.excused != nil {
 		return *v.reruns.excused
 	}
-	var until uint64
 	all := machinelog.Records(v.Head.Base, v.Report.Head)
 	// If that fails, the differences stand.
-	redacted, _ := v.DB.LogOf(v.Kind, v.Machine.ID).Last(ctx, all, func(e *machinelog.Entry) bool {
-		if e.Record.HandsBack() {
-			until = max(until, e.Seq)
-		}
-		return e.Record.Reason == record.Redacted
+	until, _ := v.DB.LogOf(v.Kind, v.Machine.ID).Last(ctx, all, func(e *machinelog.Entry) bool {
+		return e.Record.HandsBack()
 	})
-	if redacted > 0 {
-		until = v.Report.Head
-	}
 	v.reruns.excused = &until
 	return until
 }
