@@ -605,6 +605,12 @@ func (r *redactedReplay) redactedSum(version uint64, stored record.StateSum) rec
 func (r *redactedReplay) redactedRecordSum(env *record.Envelope) record.StateSum {
 	k := r.Kind
 	stored := env.State
+	ownState := env.Name == record.Replaced && env.Version == k.PackedVersion && !record.IsStateTail(env.Payload)
+	// dropOlderSums may have removed the digest, but only its shape shows which fields are lost here.
+	if ownState && stored == (record.StateSum{}) && k.LacksFields() {
+		sum, _ := core.SumState(k, k.EncodeOrNil(r.now.State)) // A digest is optional.
+		return sum
+	}
 	sum := r.redactedSum(env.Version, stored)
 	other := k.Fields.OtherState(stored.Shape, k.Shape)
 	if env.Name != record.Replaced || k.Patched != nil || other == nil || sum.Shape != k.Shape {

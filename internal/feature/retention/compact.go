@@ -280,6 +280,14 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 		c.useSnapshot(snaps)
 		return nil
 	}
+	if k.LacksFields() { // After a major rollback, the fields are in what was handed back.
+		if last, _, err := c.db.LogOf(k, c.id).Record(ctx, c.to); err != nil {
+			return core.WrapEngineError(k, c.id, err)
+		} else if last.HandsBack() {
+			c.useSnapshot(snaps)
+			return nil
+		}
+	}
 	r, _, tried, err := c.db.Rebuild(ctx, k, c.id, c.to, 0)
 	if err == nil {
 		err = history.CheckPast(ctx, c.db, k, c.id, r)

@@ -1,0 +1,88 @@
+package rollback_test
+
+import (
+	"log/slog"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/cli"
+)
+
+// This file tests what the previous release leaves of the past of a release with another registered
+// type. Only the newer shelf can hold a goblet.
+type (
+	oldAward interface{ isOld() }
+	newAward interface{ isNew() }
+	rosette  struct{}
+	goblet   struct{ Size int }
+
+	shelf[A any] struct {
+		Owner string
+		Award A
+	}
+	awarded[A any] struct{ To string }
+)
+
+func (rosette) isOld() {}
+func (rosette) isNew() {}
+func (goblet) isNew()  {}
+
+func init() {
+	sp.RegisterType("rosette", rosette{})
+	sp.RegisterType("goblet", goblet{})
+}
+
+func (e awarded[A]) Apply(s *shelf[A], _ sp.Meta) error {
+	s.Owner = e.To
+	s.Award, _ = any(goblet{1}).(A)
+	return nil
+}
+
+func shelfKind[A any]() sp.Kind[shelf[A]] {
+	return sp.Kind[shelf[A]]{Name: "shelf", Events: sp.Events[shelf[A]]{"awarded": awarded[A]{}}}
+}
+
+// shelfRolledBack returns the path of a file in which record 3 of "g" hands a goblet back.
+func shelfRolledBack(t *testing.T, newer sp.Kind[shelf[newAward]]) string {
+	path := shortPath(t)
+	games := served(t, path, newer)
+	must(games.Save(t.Context(), "g", shelf[newAward]{"Mirabel", goblet{2}}))
+	must(games.Append(t.Context(), "g", awarded[newAward]{"Zebulon"}))
+	rollBack(t, path, cli.Kind(shelfKind[oldAward]()))
+	require.NoError(t, games.DB().Close())
+	return path
+}
+
+func TestPrevious_RedactKeepsThePastReadable(t *testing.T) {
+	ctx, path := t.Context(), shelfRolledBack(t, shelfKind[newAward]())
+	old := served(t, path, shelfKind[oldAward]())
+	must(old.Append(ctx, "g", awarded[oldAward]{}))
+	require.NoError(t, old.Redact(ctx, "g", []uint64{1}, func(r *sp.Record[shelf[oldAward]]) error {
+		r.Event = &sp.Replaced[shelf[oldAward]]{}
+		return nil
+	}))
+	require.NoError(t, old.DB().Close())
+
+	st, err := served(t, path, shelfKind[newAward]()).At(ctx, "g", sp.AtSeq(2))
+	require.NoError(t, err)
+	require.Equal(t, "Zebulon", st.Value.Owner)
+}
+
+func TestPrevious_CompactKeepsWhatWasHandedBack(t *testing.T) {
+	newer := shelfKind[newAward]()
+	newer.Version = v2
+	newer.Migrations = []sp.Migration{{From: v1, To: v2, Up: unchanged, Down: unchanged}}
+	ctx, path := t.Context(), shelfRolledBack(t, newer)
+	db := must(sp.Open(path, &sp.Options{Archive: archive.Dir(t.TempDir()), Logger: slog.New(slog.DiscardHandler)}))
+	defer db.Close()
+	old := must(sp.Register(db, shelfKind[oldAward]()))
+	must(old.Append(ctx, "g", awarded[oldAward]{"Zebulon"}))
+	must(old.Compact(ctx, "g", sp.AtSeq(3)))
+	must(old.Unarchive(ctx, "g"))
+	require.NoError(t, db.Close())
+
+	require.Equal(t, goblet{1}, must(served(t, path, newer).At(ctx, "g", sp.AtSeq(3))).Value.Award)
+}
