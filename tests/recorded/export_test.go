@@ -95,6 +95,17 @@ func TestExport_OtherFields(t *testing.T) {
 	require.Equal(t, exportedStates.FindAllString(text, -1), exportedStates.FindAllString(s.exportText(), -1))
 }
 
+// The importing release has a new field that Apply sets, and the same version.
+func TestExport_AddedField(t *testing.T) {
+	s := newStudio(t).deploy(0, unrecorded, exportNoSnapshots).join().deploy(0, exportNoSnapshots).roll(3)
+	text := strings.ReplaceAll(s.exportText(), `"Banner":"",`, "")
+	cheering := func(g *dice, player string, die int) error {
+		g.Banner = "well done"
+		return times(1)(g, player, die)
+	}
+	s.exportInto(text, 0, withRule(cheering)).requireVerified().requireReplay(1)
+}
+
 func TestExport_Resumed(t *testing.T) {
 	s := newStudio(t).deploy(0).join().roll(4)
 	text := s.exportText()

@@ -6,6 +6,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/core/compare"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // These comparisons ignore the differences between a replay and a stored state that no rule has
@@ -26,6 +27,12 @@ func sameInStoredFields(k *core.Kind, payload []byte, decoded, replayed any) boo
 	full, errFull := codec.Document(k.EncodeOrNil(decoded))
 	other, errOther := codec.Document(k.EncodeOrNil(replayed))
 	return errors.Join(errStored, errFull, errOther) == nil && DropLacked(stored, full, other) && codec.Equal(full, other)
+}
+
+// SameAsImported reports whether replayed equals the recorded state that r has just taken from e,
+// except in fields that were added since. It is for imported states, whose shape is unknown.
+func SameAsImported(k *core.Kind, r *core.Replay, e *record.Envelope, replayed any) bool {
+	return e.RecordedShape == 0 && sameInStoredFields(k, r.Recorded(), r.State, replayed)
 }
 
 // DropLacked removes the fields that stored lacks from the documents full and other, and reports

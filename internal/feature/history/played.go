@@ -305,6 +305,10 @@ func (c *playedCheck) compareRecorded(e *machinelog.Entry) error {
 	if err := r.Next(e); err != nil {
 		return err
 	}
+	if SameAsImported(c.log.Kind, r, e.Record, replayed) {
+		c.note(e.Seq, core.SumEqual)
+		return nil
+	}
 	c.compareStates(e.Seq, replayed, r.State, e.Record.RecordedShape)
 	return nil
 }

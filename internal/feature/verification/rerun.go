@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/core/compare"
+	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -91,7 +92,8 @@ func (v *Verifier) differenceOf(m *rerunMove) (string, error) {
 	if m.err != nil {
 		return fmt.Sprintf("Apply fails: %v", m.err), nil
 	}
-	if same, how := v.Kind.CompareCommon(m.after, v.replay.State, m.Record.RecordedShape); !same {
+	same, how := v.Kind.CompareCommon(m.after, v.replay.State, m.Record.RecordedShape)
+	if !same && !history.SameAsImported(v.Kind, &v.replay, m.Record, m.after) {
 		return firstOf(how), nil
 	}
 	phase, err := v.DB.PhaseOfRebuilt(v.Kind, v.Machine.ID, &v.replay.State)
