@@ -109,7 +109,7 @@ type appliedEvent struct {
 func (d *Draft) stateBefore(t *EventType) []byte {
 	k := d.Machine.Kind
 	if t.again.unsteady.Load() {
-		if !savepoint.KeepsEvents(k.Strategy) || k.Recorded {
+		if !savepoint.KeepsEvents(k.Strategy) {
 			return nil
 		}
 	} else if !d.sampleSecondRun(t) {
@@ -241,18 +241,14 @@ func (db *DB) reportNondeterministic(k *Kind, a *appliedEvent, again []byte, fai
 	l.again.Event = a.typ.Name
 	l.again.Field = field
 	l.mu.Unlock()
-	consequence := "the full state is stored with each such event"
-	if k.Recorded {
-		consequence = "Rebuild and rehearsals cannot repeat such events"
-	}
 	if fails != nil {
-		db.Log.Error(fmt.Sprintf("Apply of %s/%s fails when run a second time, so %s: make Apply depend only on the state, the event and its Meta",
-			k.Name, a.typ.Name, consequence),
+		db.Log.Error(fmt.Sprintf("Apply of %s/%s fails when run a second time, so the full state is stored with each such event: make Apply depend only on the state, the event and its Meta",
+			k.Name, a.typ.Name),
 			"kind", k.Name, "id", a.id, "record", a.seq, "error", fails)
 		return
 	}
-	db.Log.Error(fmt.Sprintf("Apply of %s/%s produces a different %s when run a second time, so %s: use Meta.Time and Meta.Rand instead of clocks and random sources, and iterate over maps in sorted order",
-		k.Name, a.typ.Name, cmp.Or(field, "state"), consequence), "kind", k.Name, "id", a.id, "record", a.seq)
+	db.Log.Error(fmt.Sprintf("Apply of %s/%s produces a different %s when run a second time, so the full state is stored with each such event: use Meta.Time and Meta.Rand instead of clocks and random sources, and iterate over maps in sorted order",
+		k.Name, a.typ.Name, cmp.Or(field, "state")), "kind", k.Name, "id", a.id, "record", a.seq)
 }
 
 // findNondeterministic looks for the event that makes the replays of a machine differ, by applying

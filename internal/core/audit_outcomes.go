@@ -24,7 +24,8 @@ import (
 // Store.At, undo, Fork, export and import use the outcomes too. Verify still reports the events.
 // Redact carries its change into them. Only Store.Rebuild runs Apply again. Under SnapshotOnly
 // nothing is reported, because only events from Go that are still in memory are ever replayed. They
-// are protected in the same way.
+// are protected in the same way. A recorded event needs no outcome to be read, but gets one so that a
+// rehearsal can tell nondeterminism from a changed rule.
 
 // maxOutcomeBytes limits how large a write grows by storing a snapshot after each nondeterministic
 // event. Above this size, each new snapshot replaces the previous one; see makeRoomForOutcome.
@@ -137,8 +138,7 @@ func (m *Machine) rescue() {
 		return
 	}
 	m.rescued = known
-	stored := m.Seq == m.Head.Snapshot || m.Head.Recorded
-	if !m.written || stored || k.CheckDecodable(k.Value(m.Live)) != nil {
+	if !m.written || m.Seq == m.Head.Snapshot || k.CheckDecodable(k.Value(m.Live)) != nil {
 		return
 	}
 	if enc := k.EncodeOrNil(m.Live); enc != nil {

@@ -39,7 +39,7 @@ func (d *Draft) Append(ev any) error {
 	if err != nil {
 		return err
 	}
-	if t.again.unsteady.Load() && !k.Recorded { // The digest in this very record may have revealed it.
+	if t.again.unsteady.Load() { // The digest in this very record may have revealed it.
 		d.storeOutcome(before)
 	}
 	return d.checkGrowth()

@@ -233,7 +233,9 @@ func (db *DB) tryInOrder(ctx context.Context, t rebuildTarget) (res rebuildResul
 	if IsOutage(err) {
 		return res, err
 	}
-	if ctx.Err() == nil && savepoint.KeepsEvents(t.kind.Strategy) && !IsDamagedHead(first) {
+	independentOfNew := found.Record != nil && found.Record.Recorded()
+	triesNew := savepoint.KeepsEvents(t.kind.Strategy) && !IsDamagedHead(first) && !independentOfNew
+	if ctx.Err() == nil && triesNew {
 		state, err := a.fromNew(ctx)
 		if err == nil {
 			return res.withState(state), nil

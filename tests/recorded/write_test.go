@@ -62,6 +62,5 @@ func TestWrite_NondeterministicApply(t *testing.T) {
 	}
 	s := newStudio(t).deploy(0, withRule(countsCalls)).join().roll(5)
 	require.Equal(t, "rolled", s.DB().Stats().Nondeterminism.Event)
-	require.LessOrEqual(t, int(s.DB().Stats().Snapshots), 1, "only the base is needed")
 	s.crash().deploy(0).requireReplay(1)
 }

@@ -150,17 +150,13 @@ func (v *Verifier) reportMove(ctx context.Context, m *rerunMove, what string) {
 	v.reruns.reported = append(v.reruns.reported, name)
 	d := report.Divergence{Seq: m.Seq, At: m.Seq, Name: name}
 	d.What = "a replay differs from the recorded state, which stays: " + what
-	varies := v.varies(m)
-	if varies {
+	if v.varies(m) {
 		d.What += notDeterministic
 	} else if v.declared { // See CheckAllRules.
 		d.What += "; if the rule was changed on purpose, test with games that were played under it"
 	}
 	if t := v.Trial; t != nil {
 		t.Replayed = distinct.Append(t.Replayed, name)
-		if varies {
-			t.Outcomes = distinct.Append(t.Outcomes, name)
-		}
 	}
 	v.report(ctx, d)
 }
