@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -30,7 +31,8 @@ func history(ctx context.Context, db *savepoint.DB, kind, id string, r savepoint
 		var last *state
 		lost := false     // no state can be rebuilt until the next stored full state
 		var resume uint64 // the seq of that state, if it is a snapshot that follows a changed rule
-		for rec, err := range db.Events(ctx, kind, id, r) {
+		var stored bridge.Stored
+		for rec, err := range db.Events(bridge.WithStored(ctx, &stored), kind, id, r) {
 			if errors.Is(err, savepoint.ErrUnsupported) { // SnapshotOnly
 				if s, err := states.read(savepoint.Latest()); !errors.Is(err, savepoint.ErrDeleted) {
 					yield(s, err)
@@ -38,7 +40,7 @@ func history(ctx context.Context, db *savepoint.DB, kind, id string, r savepoint
 				return
 			}
 			gap, _ := errors.AsType[*savepoint.GapError](err)
-			unreadable := lost && rec.Name != record.Replaced && rec.Seq != resume
+			unreadable := lost && !stored.Record.Standalone() && rec.Seq != resume
 			if (gap != nil && gap.Why == nil) || (err == nil && (rec.Name == record.Deleted || unreadable)) {
 				states.close()
 				last = nil

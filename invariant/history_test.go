@@ -43,3 +43,29 @@ func TestCheck_ContinuesAfterAChangedRule(t *testing.T) {
 	assert.Equal(t, 1, refusals)
 	assert.Equal(t, []uint64{5}, broken)
 }
+
+func TestCheck_ContinuesAtARecordedState(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "games.db")
+	k := savepoint.Kind[kitty]{Name: "kitty", Events: savepoint.Events[kitty]{"staked": staked{}}}
+	k.Snapshot.OnClose = savepoint.Off
+	db, s := openAt(t, path, k)
+	play(t, s, "g", staked{1}, staked{1})
+	require.NoError(t, db.Close())
+
+	k.Recorded = true
+	db, s = openAt(t, path, k)
+	play(t, s, "g", staked{-3}, staked{3})
+	require.NoError(t, db.Close())
+
+	k.Version, k.Events = savepoint.V(1, 1, 0), savepoint.Events[kitty]{"staked": stakedTwo{}}
+	db, _ = openAt(t, path, k)
+	var broken []uint64
+	for v, err := range written("kitty", "`Chips` is at least 0").Check(t.Context(), db, all) {
+		if err != nil {
+			require.ErrorIs(t, err, savepoint.ErrNoPoint)
+		} else {
+			broken = append(broken, v.Seq)
+		}
+	}
+	assert.Equal(t, []uint64{3}, broken)
+}
