@@ -37,9 +37,10 @@ func (m *Machine) dueAtClose() bool {
 func (m *Machine) snapshotAtClose() bool {
 	k := m.Kind
 	wanted := savepoint.SnapshotsByPolicy(k.Strategy) && k.policy.OnClose == savepoint.On
-	needsReplay := m.written && m.Seq > m.Head.Snapshot && !m.Head.Recorded
+	hasNewRecords := m.written && m.Seq > m.Head.Snapshot
+	useful := !m.Head.Recorded || k.Mirrored
 	// An import writes records of other versions too.
-	return wanted && needsReplay && k.CanSnapshot(&m.Head)
+	return wanted && hasNewRecords && useful && k.CanSnapshot(&m.Head)
 }
 
 // SumAtClose reports whether Close has to store a digest of the machine's state. That includes a

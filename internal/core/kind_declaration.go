@@ -178,6 +178,7 @@ func (k *Kind) examineTypes() []string {
 func (k *Kind) SetDefaults(o *config.Options) (problems []string) {
 	config.OrDefault(&k.Strategy, o.Strategy)
 	k.Recorded = k.Recorded && k.ReplaysApply()
+	k.Mirrored = len(o.Mirrors) > 0
 	k.spread = k.policy.Keep == 0 && o.DefaultKeep && savepoint.KeepsEvents(k.Strategy)
 	k.adaptive = k.policy.Events == 0 && o.DefaultEvents
 	k.policy = k.policy.Or(o.Snapshot)

@@ -39,11 +39,20 @@ func (m Machines) MayStore(h *heads.Stored) bool {
 // only if its state can be confirmed.
 func (m Machines) mayStore(stored *engine.Head, h *record.Head) bool {
 	k := m.Kind
-	if !tails.Has(h, stored.Seq) || !k.CanSnapshot(h) || k.DropsFieldsOf(h) {
+	if !m.lacksSnapshot(h, stored.Seq) || !k.CanSnapshot(h) || k.DropsFieldsOf(h) {
 		return false
 	}
 	confirmable := h.StateSeq == stored.Seq || m.ownMove(stored)
 	return confirmable || !k.Ended(h)
+}
+
+// lacksSnapshot reports whether the next release or a mirror needs a snapshot of a machine with the
+// head h at seq.
+func (m Machines) lacksSnapshot(h *record.Head, seq uint64) bool {
+	if m.Kind.Mirrored && h.Recorded {
+		return h.Snapshot < seq && !h.Deleted
+	}
+	return tails.Has(h, seq)
 }
 
 // ownMove reports whether this process has played or imported a machine's latest record.
@@ -143,7 +152,7 @@ func (m Machines) Store(ctx context.Context, ids []string) ([]tails.Verdict, err
 // endTail adds a snapshot to the draft if its machine has a tail and can be loaded from a snapshot.
 func (m Machines) endTail(ctx context.Context, d *core.Draft) error {
 	db, k := m.DB, m.Kind
-	if !tails.Has(&d.Head, d.Seq) || !d.CanSnapshot() {
+	if !m.lacksSnapshot(&d.Head, d.Seq) || !d.CanSnapshot() {
 		return nil
 	}
 	if err := k.CheckDecodable(d.Value()); err != nil {
