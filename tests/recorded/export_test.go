@@ -2,6 +2,7 @@ package recorded_test
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"regexp"
 	"strings"
@@ -168,4 +169,18 @@ func TestExport_ForeignEvents(t *testing.T) {
 	require.Contains(t, notes, "allowed only in an export")
 	s.exportTool(0, newRelease(0), line+"}", "import", s.path)
 	require.Contains(t, exportedStates.FindString(s.exportText()), "Odile")
+}
+
+// The export starts with a state that still has the mistake.
+func TestExport_CompactedBeforeRebuild(t *testing.T) {
+	for _, seq := range []uint64{5, 8} {
+		t.Run(fmt.Sprint(seq), func(t *testing.T) {
+			s := rebuiltGame(t)
+			dbtest.Must(t)(s.Compact(t.Context(), "g", savepoint.AtSeq(seq)))
+			other := s.exportInto(s.exportText(), 0, withRule(times(2))).requireReplay(seq)
+			require.Error(t, dbtest.Revert(t, other.Store, "g", savepoint.AtSeq(seq)))
+			_, err := other.Rebuild(t.Context(), "g", savepoint.RebuildOptions{})
+			dbtest.AssertError(t, err, savepoint.ErrCompacted, "Rebuild in record 9")
+		})
+	}
 }

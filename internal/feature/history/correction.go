@@ -95,7 +95,7 @@ func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.
 	c.States[s.Seq] = nil
 	err = c.ReplayTo(ctx, log, rebuilt)
 	rejected := core.IsProgramError(err) && c.recordedBefore(rebuilt)
-	if rejected || (err == nil && c.unrepeated > 0 && c.base.Removed == 0) {
+	if rejected || (err == nil && c.unrepeated > 0 && !c.base.FollowsRemoved()) {
 		return fmt.Errorf("%w: the state after record %d predates the Rebuild in record %d, which this release does not reproduce: call Store.Rebuild again, or choose a later point",
 			core.ErrOtherRules, s.Seq, rebuilt)
 	}

@@ -17,10 +17,17 @@ import (
 // noteRecorded updates c.firstRecorded for an entry of the log.
 func (c *Correction) noteRecorded(e *machinelog.Entry) {
 	inRecord := e.Record != nil && e.Record.Recorded()
-	inSnapshot := e.Snapshot != nil && len(e.Snapshot.Delta) > 0
+	inSnapshot := e.Snapshot != nil && c.mayBeRecorded(e.Snapshot)
 	if (inRecord || inSnapshot) && !c.recordedBefore(e.Seq) {
 		c.firstRecorded = e.Seq
 	}
+}
+
+// mayBeRecorded reports whether s may hold a recorded state. An export does not say so of the base
+// of a compacted log.
+func (c *Correction) mayBeRecorded(s *record.Snapshot) bool {
+	importedBase := s.Removed == record.Unmarked && s.FollowsRemoved()
+	return len(s.Delta) > 0 || (importedBase && c.Kind.Recorded)
 }
 
 // recordedBefore reports whether the log has a recorded state before record seq.
@@ -52,7 +59,7 @@ func (c *Correction) compareRecorded(e *machinelog.Entry) {
 // CheckBase returns ErrCompacted if the replay may have brought back mistakes that an earlier
 // Rebuild corrected, because a compaction has made a recorded state the base.
 func (c *Correction) CheckBase(ctx context.Context, log core.StoredLog) error {
-	if c.unrepeated == 0 || c.base.Removed == 0 {
+	if c.unrepeated == 0 || !c.base.FollowsRemoved() {
 		return nil
 	}
 	return fmt.Errorf("%w: the log starts with the state that was played at record %d, so a replay may undo the Rebuild in record %d: compact the log up to that record first%s",
