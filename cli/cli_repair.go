@@ -29,7 +29,7 @@ func (d *database) repairer() repair.Repairer {
 }
 
 // olderServer applies if a running server makes the repair, with its own version of the kind.
-var olderServer = remedy{savepoint.ErrNewer, "the running server cannot read what a newer release wrote: choose a point that its own release wrote"}
+var olderServer = remedy{savepoint.ErrNewer, "the running server cannot read what a newer release wrote: choose records that its own release wrote, or deploy a release that lists the missing events and fields"}
 
 // repair is like change, but also works through a running server. It sets q's kind and ID, and
 // calls look, which may complete q. If the user confirms, it executes q and calls done.

@@ -22,8 +22,9 @@ func verifyCommand() *command {
 	return &command{name: "verify", args: "<file.db> [machine]", group: groupCheck, summary: "replay machines and compare with their stored states", opens: true,
 		text: `
 Replay one machine or all machines, and compare the results with the stored
-states. A difference means that an Apply method has changed, or is not
-deterministic.
+states. A difference means that an Apply method has changed without a new minor
+version, or is not deterministic. States that were stored with Kind.Recorded
+stay readable in either case.
 
 A kind with its own events requires your Go types; games of the packages keep
 and document do not.`,

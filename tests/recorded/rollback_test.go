@@ -105,6 +105,12 @@ func TestRollback_EveryChange(t *testing.T) {
 				require.NoError(t, newer.Close())
 
 				s.deploy(0, noParty).requireReplay(1).requireVerified().roll(1)
+				s.update(func(m *savepoint.Machine[dice]) error {
+					undo, err := m.Preview(savepoint.AtSeq(4))
+					require.NoError(t, err)
+					require.Equal(t, "cheered", undo.Undone[len(undo.Undone)-1].Name)
+					return nil
+				})
 				require.Equal(t, s.seen[5], s.revertTo(savepoint.AtSeq(5)))
 				s.roll(1).requireReplay(1).requireVerified()
 

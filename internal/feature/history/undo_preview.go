@@ -107,5 +107,10 @@ func readRecord(ctx context.Context, d *core.Draft, seq uint64) (savepoint.AnyRe
 		return savepoint.AnyRecord{}, core.Corrupt(k, id, "event", seq, err)
 	}
 	env.Joint = env.Joint && seq <= d.Machine.Seq // In the draft it is only a guess.
-	return (&core.Upcaster{Kind: k, ID: id}).Record(seq, pos, &env)
+	rec, err := (&core.Upcaster{Kind: k, ID: id}).Record(seq, pos, &env)
+	if err != nil && env.Recorded() && k.NewerEvent(env.Name) != nil { // RevertTo does not need the event.
+		rec.Event = k.Unchanged()
+		return rec, nil
+	}
+	return rec, err
 }
