@@ -332,6 +332,10 @@ func (v *Verifier) compareHead(ctx context.Context) error {
 	if v.replay.Digest() != v.Head.Digest {
 		return v.wrongDigest("head", seq, v.Head.Digest)
 	}
+	onlyRecordedBase := seq == v.from.Seq && v.recorded != nil && v.Report.States == 0
+	if onlyRecordedBase && !v.upcast && !v.unreadable { // It is what was played, so no digest is stored.
+		v.Report.States++
+	}
 	if seq == v.from.Seq && seq == v.Head.StateSeq && v.Report.States == 0 && !v.upcast { // no record was compared with it
 		return v.compareSum(ctx, seq, v.Head.Version, v.Head.State)
 	}
