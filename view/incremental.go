@@ -26,8 +26,8 @@ import (
 // a func, a channel, or a reference in an unexported field or map key; a time.Time is allowed.
 //
 // The state is still copied after the machine has left the cache, and after each snapshot, and thus
-// always under SnapshotOnly. It is also copied once the kind is found to have a nondeterministic
-// Apply, a function that mutates states, or a false Kind.Normalized.
+// always under SnapshotOnly and with Kind.Recorded. It is also copied once the kind is found to have
+// a nondeterministic Apply, a function that mutates states, or a false Kind.Normalized.
 func NewIncremental[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) V) *View[S, V] {
 	v := New(games, see)
 	v.incremental.Store(true)

@@ -153,7 +153,7 @@ var looks = map[string]func(t *testing.T, s *savepoint.Store[cards]) error{
 
 // notLooks lists the other methods, which either write on purpose or do not involve machines.
 var notLooks = map[string][]string{
-	"Store": {"DB", "Delete", "DeleteSnapshot", "Fork", "Go", "Kind", "Mark", "Purge", "Redact", "Ref", "RunTimers", "Save", "Snapshot", "Unarchive"},
+	"Store": {"DB", "Delete", "DeleteSnapshot", "Fork", "Go", "Kind", "Mark", "Purge", "Redact", "RedactWith", "Ref", "RunTimers", "Save", "Snapshot", "Unarchive"},
 	"Ref":   {"Append", "Go", "GoUpdate"},
 	"DB": {"Backup", "BackupFile", "Close", "Downtime", "FeedPos", "ForgetDamages", "Health", "KeyUse", "OpenReport", "Outcome", "ParsePosition", "Path", "Pause", "PositionText",
 		"Quarantined", "Rekey", "SaveFeedPos", "Shutdown", "Stats", "Vacuum"},

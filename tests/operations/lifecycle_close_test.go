@@ -130,6 +130,10 @@ func TestDB_Close_EveryMethod(t *testing.T) {
 			"Redact": func() error {
 				return s.Redact(ctx, "g", []uint64{1}, func(*savepoint.Record[table.State]) error { t.Error("it ran"); return nil })
 			},
+			"RedactWith": func() error {
+				edit := func(*savepoint.Record[table.State]) error { t.Error("it ran"); return nil }
+				return s.RedactWith(ctx, "g", []uint64{1}, edit, savepoint.RedactOptions[table.State]{Everywhere: true})
+			},
 			"Ref":        func() error { _ = s.Ref("g"); return savepoint.ErrClosed },
 			"Recover":    func() error { _, err := s.Recover(ctx, "g", savepoint.RecoverOptions{}); return err },
 			"Recoveries": func() error { return dbtest.OnlyError(s.Recoveries(ctx, "g")) },
