@@ -332,8 +332,9 @@ func (c *Cache) EvictUnwritten(k *Kind, ids []string) {
 			continue
 		}
 		if m.tryLock() {
-			if !m.written && m.slot.level != nil {
-				c.evictLocked(m)
+			unwritten := !m.written && m.slot.level != nil
+			if unwritten && c.evictLocked(m) {
+				c.expired++ // A larger cache would not have kept it.
 			}
 			m.Unlock()
 		}
