@@ -43,6 +43,7 @@ when they are read.
 If a log does not begin with record 1, the states kept from before its start are
 printed as _replaced events with the reason "base". Later snapshots are printed
 as _snapshot events, so that a changed rule does not change what was played.
+Kinds that have only the events of package document need none for that.
 Corrupt records are omitted and reported. So are records lost in a salvage; the
 snapshot that follows them is printed, so that the imported machine has the same
 latest state, but not the idempotency keys of the lost records. If no snapshot
@@ -106,7 +107,7 @@ type exporter struct {
 
 	last     uint64            // the last position to print
 	versions map[string]uint64 // by kind: the version that is likely to import its machines
-	keeps    map[string]bool   // the kinds of package keep, whose patches do not depend on rules
+	fixed    map[string]bool   // the kinds whose rules cannot change; see hasFixedRules
 	renamed  map[string]string // the application's names for kinds whose stored names it no longer lists
 }
 
@@ -128,9 +129,9 @@ func (e *exporter) begin(ctx context.Context) (err error) {
 		return err
 	}
 	e.versions, e.renamed = map[string]uint64{}, map[string]string{}
-	e.keeps = map[string]bool{}
+	e.fixed = map[string]bool{}
 	for _, k := range kinds {
-		_, e.keeps[k.Name] = keepKindVersion(ctx, e.d.DB, &k)
+		e.fixed[k.Name] = e.hasFixedRules(ctx, &k)
 		for v := range k.Versions {
 			e.versions[k.Name] = max(e.versions[k.Name], jsonl.PackVersion(v))
 		}

@@ -1,0 +1,60 @@
+package document_test
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/document"
+)
+
+// These events have the application's own rules.
+type (
+	ownFields  struct{ Points int }
+	sameFields document.Update
+)
+
+func (ownFields) Apply(*savepoint.Doc, savepoint.Meta) error  { return nil }
+func (sameFields) Apply(*savepoint.Doc, savepoint.Meta) error { return nil }
+
+func TestExport_HasSnapshotsOnlyIfRulesCanChange(t *testing.T) {
+	for name, c := range map[string]struct {
+		name      string
+		event     savepoint.Event[savepoint.Doc]
+		typed     bool // the command has the kind
+		snapshots int
+	}{
+		"plain":             {"update", document.Update{}, false, 0},
+		"plain, with types": {"update", document.Update{}, true, 0},
+		"another event":     {"scored", ownFields{}, false, 1},
+		"other fields":      {"update", ownFields{}, false, 1},
+		"another type":      {"update", sameFields{}, true, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "games.db")
+			db, err := savepoint.Open(path, nil)
+			require.NoError(t, err)
+			defer db.Close()
+			kind := document.Kind("room")
+			kind.Events[c.name] = c.event
+			rooms, err := savepoint.Register(db, kind)
+			require.NoError(t, err)
+			_, err = rooms.Append(t.Context(), "r", c.event)
+			require.NoError(t, err)
+			require.NoError(t, db.Close())
+
+			var options []cli.Option
+			if c.typed {
+				options = append(options, cli.Kind(kind))
+			}
+			var out strings.Builder
+			require.Zero(t, cli.Run(t.Context(), []string{"export", path}, nil, &out, &out, options...), "%s", &out)
+			assert.Equal(t, c.snapshots, strings.Count(out.String(), `"_snapshot"`), "%s", &out)
+		})
+	}
+}
