@@ -67,6 +67,7 @@ func Register(db *core.DB, spec *core.KindSpec, newStore func(*core.Kind) any) (
 	addToTails(db, k)
 	adoptPrepared(db, k)
 	registration.NoteProcessor(db, k)
+	registration.NoteFinal(db, k)
 	db.Kinds.Add(k, s)
 	if k.IsNew {
 		registration.WarnIfNew(db, k)

@@ -3,6 +3,7 @@ package registration
 import (
 	"context"
 	"errors"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -37,7 +38,22 @@ func WarnIfNew(db *core.DB, k *core.Kind) {
 // newKindGrace is how long WarnIfNew waits for the application to register its other kinds.
 const newKindGrace = 5 * time.Second
 
-// WarnUnregistered logs the unregistered kinds that have machines in the file.
+// NoteFinal stores the final phases of a kind, so that a release without the kind can tell whether
+// any of its machines is in play.
+func NoteFinal(db *core.DB, k *core.Kind) {
+	// Commands register the kinds of packages keep and document without the application's Final.
+	plainDocument := len(k.Final) == 0 && k.StateType == reflect.TypeFor[savepoint.Doc]()
+	if k.Untyped() || plainDocument || db.Writable() != nil {
+		return
+	}
+	if err := k.Catalog.StoreFinal(db.Background); err != nil {
+		db.Log.Info("cannot record the final phases of a kind, which matter only once it is no longer registered",
+			"kind", k.Name, "error", err)
+	}
+}
+
+// WarnUnregistered logs the unregistered kinds that have machines in the file. It reports those that
+// may have machines in play to Stats and Health.
 func WarnUnregistered(ctx context.Context, db *core.DB) error {
 	all, err := db.KindInfos(ctx)
 	if err != nil {
@@ -51,14 +67,31 @@ func WarnUnregistered(ctx context.Context, db *core.DB) error {
 		if db.LeftByRollback(ctx, k.Name) {
 			db.Log.Info("the database has machines of a kind that was rolled back",
 				"kind", k.Name, "machines", k.Machines)
-		} else {
-			names = append(names, k.Name)
-			db.Log.Warn("the database has machines of a kind that is not registered: was it renamed without Kind.FormerNames?",
-				"path", db.Path, "kind", k.Name, "machines", k.Machines)
+			continue
 		}
+		ended := allEnded(ctx, db, &k)
+		if !ended {
+			names = append(names, k.Name)
+		}
+		db.Log.Warn("the database has machines of a kind that is not registered: was it renamed without Kind.FormerNames?",
+			"path", db.Path, "kind", k.Name, "machines", k.Machines, "may_be_in_play", !ended)
 	}
 	db.Kinds.ReportUnregistered(names)
 	return nil
+}
+
+// allEnded reports whether every machine of an unregistered kind is known to be finished or deleted.
+func allEnded(ctx context.Context, db *core.DB, k *savepoint.KindInfo) bool {
+	final, err := db.Kinds.FindOrStub(k.Name).Catalog.StoredFinal(ctx)
+	counted := k.Machines+k.Deleted > 0 // A kind whose note is too new to read has no counts.
+	if err != nil || !counted {
+		return false
+	}
+	var finished int64
+	for _, phase := range final {
+		finished += k.Phases[phase]
+	}
+	return finished == k.Machines
 }
 
 // rejections is attached to a database, so that a rehearsal can say why a kind is not registered.

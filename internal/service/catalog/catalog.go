@@ -13,6 +13,7 @@
 //	census.go                     the check that this index lacks no machine
 //	derived.go survey.go          phases and labels of machines that an older version wrote
 //	finished.go                   finished machines that are listed as stored, and their check
+//	final.go                      the final phases, stored for programs that lack the kind
 //	advice.go                     the warning about a large kind without FinalAsStored
 //	stale.go                      heads whose stored phase or labels are out of date
 //	progress.go corrected.go      how far background passes and the correction of phases have got

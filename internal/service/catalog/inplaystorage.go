@@ -123,12 +123,6 @@ func (k *Kind) readPlayNotes(ctx context.Context) (first playNote, base []string
 	return first, base, stored, err
 }
 
-// StoredFinal returns the final phases that the kind had when its playSet was last stored.
-func (k *Kind) StoredFinal(ctx context.Context) ([]string, error) {
-	note, _, _, err := k.readPlayNotes(ctx)
-	return note.Final, err
-}
-
 // FormerlyInPlay returns the IDs of the stored playSet if Kind.Final has changed since the set was
 // stored, and nil otherwise. After such a change, finding all machines in play can take long, and
 // these IDs are a quick way to find most of them.
