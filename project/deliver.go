@@ -166,7 +166,7 @@ func (r *run) reject(ctx context.Context, it *item) error {
 	case projection.Decoded:
 		why = r.failure.err
 	}
-	if err := r.setAside(ctx, it.Record, why); err != nil {
+	if err := r.setAside(ctx, it.Record, why); err != nil && !errors.Is(err, fault.ErrLogged) {
 		return err
 	}
 	r.Logger.Warn("a projection has set a record aside and continues: Options.Aside has accepted the error", "error", describe(&it.Record.Meta, why))

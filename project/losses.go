@@ -2,6 +2,7 @@ package project
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
@@ -51,11 +52,15 @@ func (r *run) reportCompacted(ctx context.Context, first savepoint.AnyRecord) er
 	removed := removal{max(base, first.Seq), head.(savepoint.Head).Pos}
 	why := fmt.Errorf("%w: the machine's records up to seq %d were removed before the projection had read them all: "+
 		"restore them with Store.Unarchive, or return nil from Options.Aside to skip them", savepoint.ErrCompacted, removed.lastSeq)
-	if err := r.setAside(ctx, first, why); err != nil {
+	switch err := r.setAside(ctx, first, why); {
+	case err == nil:
+		r.countLoss(lostRecords, describe(&first.Meta, why))
+	case errors.Is(err, fault.ErrLogged):
+		r.source.Report(func(s *projection.Status) { s.Losses++ })
+	default:
 		return err
 	}
 	r.compacted[machine{first.Kind, first.ID}] = removed
-	r.countLoss(lostRecords, describe(&first.Meta, why))
 	return nil
 }
 

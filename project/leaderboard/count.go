@@ -130,6 +130,10 @@ func (b *Board) hasChanged(ctx context.Context, id string, lives bridge.Lives) b
 // life is one of lives.
 func (b *Board) moveWin(ctx context.Context, markerID string, lives *bridge.Lives, life bridge.Life, winner Player) error {
 	to := b.scoreID(winner.ID)
+	if to != "" {
+		b.rising.begin(to)
+		defer b.rising.end(to)
+	}
 	return b.db.Update(ctx, func(tx *savepoint.Tx) error {
 		m, err := b.markers.In(tx, markerID)
 		if err != nil || m.State().Seq >= life.Last {

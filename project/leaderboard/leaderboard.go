@@ -35,7 +35,8 @@
 // first start on a database with archived games. The latest game under each ID still counts. To
 // count earlier ones, the leaderboard calls Store.Unarchive. Without an archive they are lost, and
 // it cannot tell a new game from one that it has counted under the same ID. It then takes no win
-// away, and adds one only if the winner is another player.
+// away, and adds one only if the winner is another player. The log has at most one such warning
+// an hour.
 package leaderboard
 
 import (
@@ -52,7 +53,8 @@ import (
 type Player struct {
 	// ID identifies the player, and may be any string. It is empty if nobody has won, as in a draw.
 	ID string
-	// Name is what [Board.Top] shows. A score keeps the name from its latest win that had one.
+	// Name is what [Board.Top] shows. A score keeps the name from the last counted win that had one.
+	// That may be an older game, if [Board.Count] has counted a later one ahead of [Board.Run].
 	Name string
 }
 
@@ -70,6 +72,7 @@ type Board struct {
 
 	scores  *savepoint.Store[Score]
 	markers *savepoint.Store[Marker]
+	rising  risingScores
 }
 
 // New returns the leaderboard of games, and registers the two [Kinds] in which it is stored. If

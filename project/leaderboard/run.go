@@ -2,7 +2,9 @@ package leaderboard
 
 import (
 	"context"
+	"errors"
 	"sync"
+	"time"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/projection"
@@ -27,13 +29,32 @@ func (b *Board) Run(ctx context.Context) error {
 	return project.Run(ctx, b.db, b.names.Projection, b.handle, &project.Options{
 		Kinds:  []string{b.games.Kind()},
 		Logger: b.log,
-		Aside: func(r savepoint.AnyRecord, _ error) error {
-			if r.ID == "" { // A purge, a restore or an import leaves the scores correct.
-				return nil
-			}
-			return b.updateScoresOrSkip(ctx, r.ID) // The result may be readable without the record.
-		},
+		Aside:  b.newAside(ctx),
 	})
+}
+
+// newAside returns the function for project.Options.Aside. A new leaderboard meets every archived
+// game, so the function limits the warnings about them.
+func (b *Board) newAside(ctx context.Context) func(savepoint.AnyRecord, error) error {
+	var warned time.Time
+	return func(r savepoint.AnyRecord, why error) error {
+		if r.ID == "" { // A purge, a restore or an import leaves the scores correct.
+			return nil
+		}
+		// The result may be readable without the record.
+		if err := b.updateScoresOrSkip(ctx, r.ID); err != nil {
+			return err
+		}
+		if !errors.Is(why, savepoint.ErrCompacted) {
+			return nil
+		}
+		if time.Since(warned) >= time.Hour {
+			warned = time.Now()
+			b.log.Warn("games have lost records to compaction or archiving before a leaderboard read them: they still count, but an earlier game under a reused ID needs an archive; this is logged at most once an hour",
+				"name", b.names.Projection, "kind", r.Kind, "first", r.ID)
+		}
+		return fault.ErrLogged
+	}
 }
 
 // handle updates the scores for each game whose result the records may have changed.

@@ -26,12 +26,15 @@ type Standing struct {
 // Players with equal wins are in the order of Store.List. A corrupt score is omitted, and the
 // database reports it like any corrupt machine. Top loads only the best scores, however many
 // players there are.
+//
+// A player who wins during the call has the old score or the new one. With savepoint.Options.Shared,
+// the player may be missing from that one result if another process counts the win.
 func (b *Board) Top(ctx context.Context, n int, viewer string) ([]Standing, error) {
 	if n < 0 {
 		return nil, b.wrap(fmt.Errorf("Top was asked for %d players: pass 0 or more", n))
 	}
 	r := ranking{Board: b, n: n, viewer: b.scoreID(viewer), best: []Standing{}, seen: map[string]bool{}}
-	if err := r.search(ctx, ""); err != nil {
+	if err := r.fill(ctx); err != nil {
 		return nil, b.wrap(err)
 	}
 	// The highest scores share their labels, and any score can change during the search.
@@ -46,6 +49,21 @@ type ranking struct {
 	viewer string
 	best   []Standing
 	seen   map[string]bool // the IDs of the scores in best
+}
+
+// fill adds the best scores, and those that may have risen past the search.
+func (r *ranking) fill(ctx context.Context) error {
+	stop := r.rising.watch()
+	defer stop()
+	if err := r.search(ctx, ""); err != nil {
+		return err
+	}
+	for _, id := range stop() {
+		if err := r.add(ctx, id); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // search adds the best scores whose padded number of wins starts with prefix; see scoreLabels.
@@ -72,17 +90,28 @@ func (r *ranking) collect(ctx context.Context, label string) error {
 		if err != nil {
 			return err
 		}
-		score, err := r.scores.Load(ctx, id)
-		if unlessGone(err) != nil && !isCorrupt(err) {
+		if err := r.add(ctx, id); err != nil {
 			return err
-		}
-		if score.Value.Wins > 0 && !r.seen[id] {
-			r.seen[id] = true
-			r.best = append(r.best, Standing{Name: score.Value.Name, Wins: score.Value.Wins, You: id == r.viewer})
 		}
 		if tied && len(r.best) >= r.n {
 			break
 		}
+	}
+	return nil
+}
+
+// add adds a score, unless it has been added before, has no wins or is corrupt.
+func (r *ranking) add(ctx context.Context, id string) error {
+	if r.seen[id] {
+		return nil
+	}
+	score, err := r.scores.Load(ctx, id)
+	if unlessGone(err) != nil && !isCorrupt(err) {
+		return err
+	}
+	if score.Value.Wins > 0 {
+		r.seen[id] = true
+		r.best = append(r.best, Standing{Name: score.Value.Name, Wins: score.Value.Wins, You: id == r.viewer})
 	}
 	return nil
 }

@@ -56,3 +56,45 @@ func TestTop_LoadsOnlyTheBest(t *testing.T) {
 	assert.Equal(t, "b:100 a:99 e:1", l.best())
 	assert.Len(t, maps.Collect(loaded.Range), 3)
 }
+
+func TestTop_IncludesAScoreThatRisesPastTheSearch(t *testing.T) {
+	for _, beginsFirst := range []string{"search", "win"} {
+		t.Run(beginsFirst, func(t *testing.T) {
+			path := tempFile(t)
+			l := openLeague(t, path)
+			l.ok(l.scores.Save(l.ctx, "ann", Score{Name: "ANN", Wins: 2}))
+			l.play("first", "bob count")
+			l.play("second", "bob")
+			l.close()
+
+			// The search pauses when it loads Ann's score, and the win when it loads Bob's.
+			paused := make(chan bool, 2)
+			resume := map[string]chan bool{"ANN": make(chan bool), "BOB": make(chan bool)}
+			var loaded sync.Map
+			quiet := setup{options: savepoint.Options{NoVerify: true, NoRecoverAll: true}}
+			l = openWithScores(t, quiet, path, func(s *Score) {
+				if _, again := loaded.LoadOrStore(s.Name, true); !again && resume[s.Name] != nil {
+					paused <- true
+					<-resume[s.Name]
+				}
+			})
+			best := make(chan string, 1)
+			counted := make(chan error, 1)
+			calls := []func(){
+				func() { best <- l.best() },
+				func() { counted <- l.Count(l.ctx, "second") },
+			}
+			if beginsFirst == "win" {
+				slices.Reverse(calls)
+			}
+			for _, call := range calls {
+				go call()
+				<-paused
+			}
+			close(resume["BOB"])
+			assert.NoError(t, <-counted)
+			close(resume["ANN"])
+			assert.Equal(t, "ANN:2 BOB:2", <-best)
+		})
+	}
+}

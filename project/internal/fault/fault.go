@@ -62,3 +62,7 @@ func Transient(err error) bool {
 	}
 	return true
 }
+
+// ErrLogged is a result of Options.Aside for compacted records. Like nil, it makes Run count the loss
+// and continue, but Run leaves the logging to Aside.
+var ErrLogged = errors.New("the loss has been logged")
