@@ -27,7 +27,7 @@ import (
 func init() { admintime.Relax() }
 
 // serve starts a server for an engine that contains one machine with three records.
-func serve(t *testing.T, path string) (*Server, engine.Engine) {
+func serve(t testing.TB, path string) (*Server, engine.Engine) {
 	t.Helper()
 	long.SkipOnWindows(t, "the admin socket")
 	e := memory.New()
@@ -236,4 +236,18 @@ func TestRemoteError_Advice(t *testing.T) {
 	}
 	damage := &engine.Damage{Part: "event", Why: errs.ErrSalvage}
 	require.ErrorIs(t, toRemote(damage).local(), errs.ErrSalvage)
+}
+
+// BenchmarkClient_Load measures one call, in the client and the server together.
+func BenchmarkClient_Load(b *testing.B) {
+	path := filepath.Join(b.TempDir(), "games.db")
+	s, _ := serve(b, path)
+	defer s.Close()
+	c, err := Dial(b.Context(), path)
+	require.NoError(b, err)
+	b.ReportAllocs()
+	for b.Loop() {
+		_, err := c.Load(b.Context(), "m", engine.LoadRange{Events: true, To: engine.All}, func(engine.Item) error { return nil })
+		require.NoError(b, err)
+	}
 }

@@ -20,7 +20,7 @@ func (s *Server) call(ctx context.Context, q *request, w *frameWriter) (any, err
 		return e.Load(ctx, q.Machine, q.Load, func(it engine.Item) error {
 			sent := item{Item: it, Damage: toRemote(it.Err)}
 			sent.Err = nil
-			return w.send(&frame{Items: []item{sent}}, false)
+			return w.send(&itemFrame{Items: []item{sent}}, false)
 		})
 	case "scan":
 		return nil, e.Scan(ctx, q.prefix(), q.After, q.Limit, func(machine string, h engine.Head) error {

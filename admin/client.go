@@ -121,7 +121,7 @@ func (c *Client) begin(ctx context.Context, q *request) (*response, error) {
 			return nil, err
 		}
 		if err = r.conn.SetDeadline(deadline); err == nil {
-			err = gob.NewEncoder(&proofConn{r.conn, q.proof}).Encode(q)
+			err = gob.NewEncoder(&proofConn{r.conn, q.proof}).Encode(q.message())
 		}
 		if err == nil {
 			_, err = r.buf.Peek(1)
@@ -148,7 +148,7 @@ func (c *Client) connect(ctx context.Context) (*response, error) {
 		return nil, errors.Join(context.Cause(ctx), fmt.Errorf("%w: %w", engine.ErrUnavailable, err))
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	return &response{conn, bufio.NewReaderSize(conn, 64<<10), func() { stop(); conn.Close() }}, nil
+	return &response{conn, bufio.NewReaderSize(conn, bufferBytes), func() { stop(); conn.Close() }}, nil
 }
 
 // transportError returns the error for a call whose connection has failed with err.

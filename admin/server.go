@@ -158,10 +158,10 @@ func (s *Server) serve(conn *net.UnixConn) {
 		_, _ = conn.Read(make([]byte, 1))
 		cancel()
 	}()
-	w := &frameWriter{conn: conn, buf: bufio.NewWriterSize(timedWriter{conn}, 64<<10)}
+	w := &frameWriter{conn: conn, buf: bufio.NewWriterSize(timedWriter{conn}, bufferBytes)}
 	w.enc = gob.NewEncoder(w.buf)
 	defer w.keepAlive()()
-	last := frame{Last: true}
+	last := lastFrame{Last: true}
 	if q.Protocol != protocol {
 		last.Err = toRemote(fmt.Errorf("%w: the server uses admin protocol version %d, but the client uses %d: use the command-line tool from the server's release", engine.ErrUnsupported, protocol, q.Protocol))
 	} else {
@@ -213,7 +213,8 @@ func (w *frameWriter) keepAlive() (stop func()) {
 	return func() { close(ended) }
 }
 
-func (w *frameWriter) send(f *frame, now bool) error {
+// send sends a *frame, *itemFrame or *lastFrame.
+func (w *frameWriter) send(f any, now bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	err := w.enc.Encode(f)
