@@ -125,7 +125,8 @@ func TestLive_ConnectionLost(t *testing.T) {
 		code, want, errs := runUpgraded(t, line)
 		require.Zero(t, code, "%s: %s", line, errs)
 		calls, failed := r.calls.Load()-start, 0
-		for n := int64(3); n <= calls; n++ { // after the two calls of admin.Dial
+		step := long.Pick(1+calls/6, 1)
+		for n := int64(3); n <= calls; n += step { // after the two calls of admin.Dial
 			r.cut.Store(r.calls.Load() + n)
 			code, out, errs := runUpgraded(t, line)
 			about := fmt.Sprintf("%s, call %d of %d: %s", line, n, calls, errs)
