@@ -1,12 +1,9 @@
 package admin
 
 import (
-	"bufio"
 	"context"
-	"encoding/gob"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"time"
@@ -16,7 +13,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/service/repair"
-	"github.com/liap-tui/savepoint/internal/sys/unixsocket"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -25,14 +21,15 @@ import (
 // [engine.Backuper]. To use it, call savepoint.Open with Options.Engine set to the Client and
 // Options.ReadOnly set to true.
 //
-// A Client is safe for concurrent use. Each method call uses its own connection, and waits its turn
-// if the server is busy. If the connection fails, the error matches [engine.ErrUnavailable].
+// A Client is safe for concurrent use. Concurrent calls use separate connections, and wait their
+// turn if the server is busy. If a connection fails, the error matches [engine.ErrUnavailable].
 type Client struct {
 	socket  string
 	others  []string // sockets to try if that one does not connect
 	limits  engine.Limits
 	opened  engine.OpenReport
 	pending chan struct{} // holds a value for each call that is waiting for its response to begin
+	idle    idleConns
 	repairSlot
 }
 
@@ -60,9 +57,11 @@ func Dial(ctx context.Context, path string) (*Client, error) {
 	c := &Client{socket: sockets[0], others: sockets[1:], pending: make(chan struct{}, maxPending)}
 	unexported.Set[repair.Repairer](c, remoteRepairer{c, path})
 	if err := c.get(ctx, &request{Call: "limits"}, &c.limits); err != nil {
+		c.idle.close()
 		return nil, err
 	}
 	if err := c.get(ctx, &request{Call: "opened"}, &c.opened); err != nil && !errors.Is(err, engine.ErrUnsupported) { // Not every engine is a Reporter.
+		c.idle.close()
 		return nil, err
 	}
 	return c, nil
@@ -75,16 +74,19 @@ func (c *Client) call(ctx context.Context, q *request, fn func(*frame) error) (a
 	if err != nil {
 		return nil, err
 	}
-	defer r.close()
-	for dec := gob.NewDecoder(r.buf); ; {
-		var f frame
+	var f frame
+	reusable := false
+	defer func() { c.release(r, reusable) }()
+	for {
+		f = frame{}
 		if err = r.conn.SetReadDeadline(time.Now().Add(admintime.Silence)); err == nil {
-			err = dec.Decode(&f)
+			err = r.dec.Decode(&f)
 		}
 		switch {
 		case err != nil:
 			return nil, transportError(ctx, err)
 		case f.Last:
+			reusable = f.KeptOpen
 			return f.Value, f.Err.local()
 		}
 		if err := fn(&f); err != nil {
@@ -93,19 +95,12 @@ func (c *Client) call(ctx context.Context, q *request, fn func(*frame) error) (a
 	}
 }
 
-// A response is a connection on which the server has begun to respond.
-type response struct {
-	conn  *net.UnixConn
-	buf   *bufio.Reader
-	close func()
-}
-
 // begin sends a request and waits for the start of the response.
 //
-// Servers of earlier releases close a connection without reading it when they are busy, so begin
-// repeats a request that gets no response at all, for up to admintime.Silence. If the server has
-// stopped instead, the next attempt cannot connect, which ends the call.
-func (c *Client) begin(ctx context.Context, q *request) (*response, error) {
+// A server closes a connection that has been idle, and one of an earlier release closes a new one
+// unread when it is busy. So begin repeats a request that gets no response at all, for up to
+// admintime.Silence. If the server has stopped instead, an attempt to connect ends the call.
+func (c *Client) begin(ctx context.Context, q *request) (*clientConn, error) {
 	select {
 	case c.pending <- struct{}{}:
 		defer func() { <-c.pending }()
@@ -113,15 +108,17 @@ func (c *Client) begin(ctx context.Context, q *request) (*response, error) {
 		return nil, context.Cause(ctx)
 	}
 	q.Protocol = protocol
+	q.KeepOpen = true
 	deadline := time.Now().Add(admintime.Silence)
 	pauses := pace.Backoff{First: time.Millisecond, Max: longestPause}
 	for {
-		r, err := c.connect(ctx)
+		r, err := c.acquire(ctx)
 		if err != nil {
 			return nil, err
 		}
 		if err = r.conn.SetDeadline(deadline); err == nil {
-			err = gob.NewEncoder(&proofConn{r.conn, q.proof}).Encode(q.message())
+			r.proof = q.proof
+			err = r.enc.Encode(q.message())
 		}
 		if err == nil {
 			_, err = r.buf.Peek(1)
@@ -129,26 +126,17 @@ func (c *Client) begin(ctx context.Context, q *request) (*response, error) {
 		if err == nil {
 			return r, nil
 		}
-		r.close()
+		c.release(r, false)
 		if !time.Now().Before(deadline) {
 			return nil, transportError(ctx, err)
+		}
+		if r.reused {
+			continue
 		}
 		if err := pauses.Rest(ctx); err != nil {
 			return nil, err
 		}
 	}
-}
-
-// connect opens a connection, which is closed when ctx is done.
-func (c *Client) connect(ctx context.Context) (*response, error) {
-	dialing, cancel := context.WithTimeout(ctx, admintime.Dial)
-	defer cancel()
-	conn, err := unixsocket.DialAny(dialing, c.socket, c.others...)
-	if err != nil {
-		return nil, errors.Join(context.Cause(ctx), fmt.Errorf("%w: %w", engine.ErrUnavailable, err))
-	}
-	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	return &response{conn, bufio.NewReaderSize(conn, bufferBytes), func() { stop(); conn.Close() }}, nil
 }
 
 // transportError returns the error for a call whose connection has failed with err.

@@ -40,16 +40,28 @@ func (c *Client) SwapNote(context.Context, string, []byte, []byte) (bool, error)
 // Load implements [engine.Engine]. It returns the head of one machine, and calls fn for its
 // snapshots and events in the given range.
 func (c *Client) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
+	stopped := false
+	skipped := 0
 	v, err := c.call(ctx, &request{Call: "load", Machine: machine, Load: want}, func(f *frame) error {
 		for _, it := range f.Items {
+			if stopped {
+				skipped += len(it.Bytes)
+				continue
+			}
 			it.Err = it.Damage.local()
-			if err := fn(it.Item); err != nil {
+			err := fn(it.Item)
+			stopped = errors.Is(err, engine.Stop)
+			if err != nil && !stopped {
 				return err
 			}
 		}
+		// Skipping a short remainder is cheaper than abandoning the connection.
+		if skipped > bufferBytes {
+			return engine.Stop
+		}
 		return nil
 	})
-	if errors.Is(err, engine.Stop) { // The head is in the last frame, so fetch it separately.
+	if stopped && err != nil { // The head is in the last frame, so fetch it separately.
 		return c.Load(ctx, machine, engine.LoadRange{}, nil)
 	}
 	head, _ := v.(engine.Head)
@@ -106,9 +118,11 @@ func (c *Client) Size(ctx context.Context) (s engine.Size, err error) {
 	return s, err
 }
 
-// Close implements [engine.Engine]. It does nothing, because no connection stays open between
-// calls.
-func (c *Client) Close() error { return nil }
+// Close implements [engine.Engine]. It closes the connections that are kept open between calls.
+func (c *Client) Close() error {
+	c.idle.close()
+	return nil
+}
 
 // OpenReport implements [engine.Reporter]. It returns the report that was made when the server
 // opened the database.

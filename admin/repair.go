@@ -44,17 +44,15 @@ type remoteRepairer struct {
 
 // Repair implements repair.Repairer.
 func (r remoteRepairer) Repair(ctx context.Context, asked repair.Request) (_ repair.Result, err error) {
-	q := &request{Protocol: protocol, Call: "repair", Repair: asked}
+	q := &request{Protocol: protocol, Call: "repair", Repair: asked, KeepOpen: true}
 	unknown := repair.ErrOldServer
 	if asked.IsLookup() { // An earlier release would take it for a repair that needs write access.
 		q.Call, unknown = "look up", repair.ErrNoLookups
 	}
-	var encoded bytes.Buffer
-	if err := gob.NewEncoder(&encoded).Encode(q); err != nil {
-		return repair.Result{}, err
-	}
-	if encoded.Len() > requestBytes {
-		return repair.Result{}, fmt.Errorf("the request has %d bytes, and a running server accepts %d: make the change in several parts", encoded.Len(), requestBytes)
+	if asked.Op != repair.Segment { // That request is small, and a search makes one for each machine.
+		if err := checkSize(q); err != nil {
+			return repair.Result{}, err
+		}
 	}
 	if asked.Writes() {
 		if !canProve {
@@ -84,4 +82,16 @@ func (r remoteRepairer) Repair(ctx context.Context, asked repair.Request) (_ rep
 		err = fmt.Errorf("%w; nothing was changed, so run the command again", err)
 	}
 	return result, err
+}
+
+// checkSize returns an error if q is too large for a server.
+func checkSize(q *request) error {
+	var encoded bytes.Buffer
+	if err := gob.NewEncoder(&encoded).Encode(q); err != nil {
+		return err
+	}
+	if encoded.Len() > requestBytes {
+		return fmt.Errorf("the request has %d bytes, and a running server accepts %d: make the change in several parts", encoded.Len(), requestBytes)
+	}
+	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"runtime"
@@ -14,7 +13,6 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/bridge/admintime"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/internal/sys/unixsocket"
 	"github.com/liap-tui/savepoint/report"
@@ -59,7 +57,7 @@ type Server struct {
 
 // These limits keep the admin server from interfering with the game.
 const (
-	maxConnections = 16 // served concurrently, not counting those that wait for changes
+	maxConnections = 16 // served concurrently, not counting those that are idle or wait for changes
 	requestBytes   = 64 << 10
 	writeTime      = 30 * time.Second // how long a write waits for the client to read
 )
@@ -121,59 +119,73 @@ func (s *Server) accept(socket unixsocket.Socket) {
 			}
 			continue
 		}
-		select {
-		case s.slots <- struct{}{}:
-			s.running.Go(func() { s.serve(conn) })
-		case <-s.ctx.Done():
+		if !s.takeSlot(s.ctx) {
 			conn.Close()
+			return
+		}
+		s.running.Go(func() { s.serve(conn) })
+	}
+}
+
+// takeSlot waits for a free slot. It returns false if ctx is done first.
+func (s *Server) takeSlot(ctx context.Context) bool {
+	select {
+	case s.slots <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// serve handles the requests of a connection, one after another. Each needs a slot, and the caller
+// has taken that of the first.
+func (s *Server) serve(conn *net.UnixConn) {
+	ctx, cancel := context.WithCancel(s.ctx)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	r := newRequestReader(conn)
+	defer r.close()
+	w := &frameWriter{buf: bufio.NewWriterSize(timedWriter{conn}, bufferBytes)}
+	w.enc = gob.NewEncoder(w.buf)
+	for s.serveCall(ctx, cancel, r, w) {
+		r.wait()
+		if ctx.Err() != nil || !s.takeSlot(ctx) {
 			return
 		}
 	}
 }
 
-// serve handles one request, and frees the slot that the caller has taken for it.
-func (s *Server) serve(conn *net.UnixConn) {
+// serveCall handles one request, and frees its slot. It reports whether another may follow.
+func (s *Server) serveCall(ctx context.Context, disconnected func(), r *requestReader, w *frameWriter) bool {
 	free := sync.OnceFunc(func() { <-s.slots })
 	defer free()
-	ctx, cancel := context.WithCancel(s.ctx)
-	defer cancel()
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	_ = conn.SetReadDeadline(time.Now().Add(admintime.Request)) // Any error resurfaces in the next read.
-	var q request
-	in := &proofConn{conn: conn}
-	err := gob.NewDecoder(io.LimitReader(in, requestBytes)).Decode(&q)
-	q.proof = in.proof
+	q, err := r.read()
+	if err != nil {
+		return false // No client is waiting for a response.
+	}
 	if q.proof != nil {
 		defer q.proof.Close()
 	}
-	if err != nil {
-		return // No client is waiting for a response.
-	}
-	_ = conn.SetReadDeadline(time.Time{})
 	if q.Call == "changes" { // It lasts as long as its client, whose other calls need a slot.
 		free()
 	}
-	go func() { // Cancel the call when the client disconnects.
-		_, _ = conn.Read(make([]byte, 1))
-		cancel()
-	}()
-	w := &frameWriter{conn: conn, buf: bufio.NewWriterSize(timedWriter{conn}, bufferBytes)}
-	w.enc = gob.NewEncoder(w.buf)
-	defer w.keepAlive()()
-	last := lastFrame{Last: true}
+	r.watch(disconnected)
+	last := lastFrame{Last: true, KeptOpen: q.KeepOpen}
 	if q.Protocol != protocol {
 		last.Err = toRemote(fmt.Errorf("%w: the server uses admin protocol version %d, but the client uses %d: use the command-line tool from the server's release", engine.ErrUnsupported, protocol, q.Protocol))
 	} else {
-		value, err := s.call(ctx, &q, w)
+		stop := w.keepAlive()
+		value, err := s.call(ctx, q, w)
+		stop()
 		// On shutdown, just close the connection. Otherwise the client would mistake the server's
 		// canceled context for its own.
 		if err != nil && s.ctx.Err() != nil {
-			return
+			return false
 		}
 		last.Value, last.Err = value, toRemote(err)
 	}
-	_ = w.send(&last, true) // The client may have disconnected.
+	err = w.send(&last, true)
+	return err == nil && last.KeptOpen
 }
 
 // timedWriter fails a write if the client stops reading.
@@ -188,14 +200,14 @@ func (w timedWriter) Write(b []byte) (int, error) {
 
 // frameWriter sends frames, batching small ones.
 type frameWriter struct {
-	conn *net.UnixConn
-	mu   sync.Mutex // guards the fields below
-	buf  *bufio.Writer
-	enc  *gob.Encoder
+	mu  sync.Mutex // guards the fields below
+	buf *bufio.Writer
+	enc *gob.Encoder
 }
 
 // keepAlive sends empty keep-alive frames until stop is called, because a client abandons a call
-// that stays silent.
+// that stays silent. None is sent after stop has returned, when it would pass for the start of the
+// next response.
 func (w *frameWriter) keepAlive() (stop func()) {
 	ended := make(chan struct{})
 	tick := time.NewTicker(keepAliveInterval)
@@ -210,7 +222,7 @@ func (w *frameWriter) keepAlive() (stop func()) {
 			}
 		}
 	}()
-	return func() { close(ended) }
+	return func() { ended <- struct{}{} }
 }
 
 // send sends a *frame, *itemFrame or *lastFrame.

@@ -3,6 +3,7 @@ package cli_test
 import (
 	"fmt"
 	"io"
+	"iter"
 	"net"
 	"os"
 	"regexp"
@@ -23,7 +24,7 @@ import (
 type relay struct {
 	calls  atomic.Int64
 	cut    atomic.Int64 // the number of the call whose response is cut off
-	refuse atomic.Bool  // close every other connection unread, as a busy server of an earlier release does
+	refuse atomic.Bool  // close the connection at every other call, as a busy server of an earlier release does
 }
 
 // relayed starts a server for db/games.db, and puts a relay at its socket.
@@ -48,31 +49,52 @@ func relayed(t *testing.T) *relay {
 	})
 	all.Go(func() {
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			n := r.calls.Add(1)
-			all.Go(func() { r.pass(conn, n) })
+			all.Go(func() { r.pass(conn) })
 		}
 	})
 	return r
 }
 
-func (r *relay) pass(client net.Conn, n int64) {
+func (r *relay) pass(client net.Conn) {
 	defer client.Close()
-	if r.refuse.Load() && n%2 == 0 {
-		return
-	}
 	server, err := net.Dial("unix", "server")
 	if err != nil {
 		return
 	}
 	defer server.Close()
+	var asking, cut atomic.Bool
 	go func() {
-		_, _ = io.Copy(server, client)
-		server.Close()
+		defer server.Close()
+		for b := range chunks(client) {
+			if !asking.Swap(true) { // A call begins.
+				n := r.calls.Add(1)
+				if r.refuse.Load() && n%2 == 0 {
+					return
+				}
+				cut.Store(n == r.cut.Load())
+			}
+			_, _ = server.Write(b)
+		}
 	}()
-	if n == r.cut.Load() {
-		_, _ = io.CopyN(client, server, 1)
-	} else {
-		_, _ = io.Copy(client, server)
+	for b := range chunks(server) {
+		asking.Store(false)
+		if cut.Load() {
+			_, _ = client.Write(b[:1])
+			return
+		}
+		_, _ = client.Write(b)
+	}
+}
+
+// chunks yields the result of each read, until one fails.
+func chunks(r io.Reader) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for b := make([]byte, 4096); ; {
+			n, err := r.Read(b)
+			if err != nil || !yield(b[:n]) {
+				return
+			}
+		}
 	}
 }
 
@@ -95,8 +117,7 @@ func runUpgraded(t *testing.T, line string) (code int, stdout, stderr string) {
 
 var durations = regexp.MustCompile(` in [0-9][^:]*:| \(\d+ \w+ ago\)`)
 
-// TestLive_Busy runs all commands concurrently against a server that refuses half of the
-// connections.
+// TestLive_Busy runs all commands concurrently against a server that refuses half of the calls.
 func TestLive_Busy(t *testing.T) {
 	r := relayed(t)
 	want := map[string]string{}
