@@ -68,9 +68,10 @@ type recordDecoder func(kind, id string, seq, pos uint64, env *record.Envelope) 
 
 // pageCollector collects one page of a query.
 type pageCollector struct {
-	db     *core.DB
-	q      *Query
-	decode recordDecoder
+	db      *core.DB
+	q       *Query
+	decode  recordDecoder
+	unpaged bool // the query neither takes nor returns a cursor
 
 	low, high int64  // bounds of the time, both inclusive
 	after     cursor // where the page starts; pos 0 = at the first record
@@ -201,9 +202,12 @@ func (c *pageCollector) readMachine(ctx context.Context) error {
 		key = k.KeyOf(q.ID)
 	}
 	log := c.db.LogAt(key)
-	head, err := log.Head(ctx)
-	if err != nil && !errors.Is(err, engine.ErrDamaged) {
-		return err
+	if !c.unpaged { // Only a cursor needs the machine's number.
+		head, err := log.Head(ctx)
+		if err != nil && !errors.Is(err, engine.ErrDamaged) {
+			return err
+		}
+		c.last.number = head.Number
 	}
 	after, to := uint64(0), engine.All
 	passed := func(seq, last uint64) {
@@ -213,10 +217,9 @@ func (c *pageCollector) readMachine(ctx context.Context) error {
 			after = last
 		}
 	}
-	if c.after.pos > 0 && c.after.number == head.Number {
+	if c.after.pos > 0 && c.after.number == c.last.number {
 		passed(c.after.seq, c.after.seq)
 	}
-	c.last.number = head.Number
 	for limit := q.Limit; ; limit = min(4*limit, maxQueryBatch) {
 		n := 0
 		batch := machinelog.Records(after, to).Backward(q.Newest).Limit(limit).Raw().DespiteHead()

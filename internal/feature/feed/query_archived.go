@@ -24,7 +24,7 @@ func SearchWithArchived(ctx context.Context, db *core.DB, q Query) (page savepoi
 	q.Newest = false
 	q.Cursor = ""
 	err = core.RetryRewritten(ctx, func() error {
-		c := pageCollector{db: db, q: &q, decode: db.DecodeRecord}
+		c := pageCollector{db: db, q: &q, decode: db.DecodeRecord, unpaged: true}
 		head, h, err := log.ReadHead(ctx)
 		if err != nil {
 			return err
