@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -178,6 +180,34 @@ func TestErasure(t *testing.T) {
 			assert.NotContains(t, all+command("export", ""), "leaver")
 			assert.Empty(t, inArchive())
 		})
+	}
+}
+
+// TestErasure_EscapedName runs the text searches of docs/PRIVACY.md for a name that JSON escapes.
+func TestErasure_EscapedName(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("jq"); err != nil {
+		t.Skip("jq is not installed")
+	}
+	const name = "Zoë \"Z\" \\o/ <&>\u200f"
+	path := filepath.Join(t.TempDir(), "games.db")
+	s := openClubs(t, path, clubs, savepoint.Options{})
+	enroll(t, s, "first", "Dr. "+name)
+	enroll(t, s, "second", "Zoë")
+
+	page := string(must(os.ReadFile("../docs/PRIVACY.md")))
+	function := regexp.MustCompile(`(?m)^containing\(\).*\n`).FindString(page)
+	searches := regexp.MustCompile(`(?m)^savepoint (\w+) games\.db(.*?) \| (.*)'Bot 1'$`).FindAllStringSubmatch(page, -1)
+	require.Len(t, searches, 2)
+	for _, search := range searches {
+		code, out, errs := run(t, append([]string{search[1], path}, strings.Fields(search[2])...)...)
+		require.Zero(t, code, errs)
+		filter := exec.Command("sh", "-c", function+search[3]+`"$1"`, "sh", name)
+		filter.Stdin = strings.NewReader(out)
+		found, err := filter.CombinedOutput()
+		require.NoError(t, err, "%s: %s", search[0], found)
+		assert.Contains(t, string(found), `"id":"first"`, search[0])
+		assert.NotContains(t, string(found), `"id":"second"`, search[0])
 	}
 }
 

@@ -36,6 +36,7 @@ var notRun = []struct{ command, why string }{
 	{`GOARCH=\w+ go build -o server \.$`, "belongs to the module examples/websocket: make drill runs the same line of its Dockerfile"},
 	{`^(ln -f|mv) server\b|\./server(\.\w+)? `, "needs two releases of the reader's server: TestDeploy of examples/websocket deploys and rolls back its own"},
 	{`^(deploy/install\.sh$|dicectl )`, "needs systemd: make drill runs it"},
+	{`^containing\(\) |\| containing `, "needs jq: TestErasure_EscapedName of package cli"},
 	{`^go tool savepoint-copy `, "needs PostgreSQL: TestCommand of engine/postgres"},
 }
 
