@@ -290,7 +290,13 @@ func ExampleStore_Rebuild() {
 	for _, dry := range []bool{true, false} {
 		for g, err := range games.List(ctx, savepoint.ListOptions{}) {
 			must(err)
-			rep, err := games.Rebuild(ctx, g.ID, savepoint.RebuildOptions{DryRun: dry, Reason: "half of the gold was missing"})
+			options := savepoint.RebuildOptions{DryRun: dry, Reason: "half of the gold was missing"}
+			rep, err := games.Rebuild(ctx, g.ID, options)
+			if errors.Is(err, savepoint.ErrCompacted) { // Some of its moves are archived.
+				_, err = games.Unarchive(ctx, g.ID)
+				must(err)
+				rep, err = games.Rebuild(ctx, g.ID, options)
+			}
 			must(err)
 			fmt.Println(g.ID, rep.Differences, "record", rep.Rebuilt)
 		}

@@ -291,6 +291,9 @@ func (a *action) rebuild(ctx context.Context) (out outcome, err error) {
 		out = outcomef("The rebuilt state is the same. It is stored as a snapshot.")
 	}
 	out.Differences = append(r.Differences, r.Uncorrected...)
+	if err == nil && r.From > 0 {
+		out.Differences = append(out.Differences, fmt.Sprintf("The moves up to %d are not stored, so their mistakes remain.", r.From))
+	}
 	return out, err
 }
 

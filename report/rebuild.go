@@ -6,7 +6,7 @@ import "time"
 type Rebuild struct {
 	Kind, ID string
 	DryRun   bool
-	From     uint64 // seq of the log's first snapshot, where the replay started
+	From     uint64 // seq of the log's first snapshot, where the replay started; records up to it are not corrected
 	Head     uint64 // seq of the latest record before the rebuild
 	Replayed int    // records replayed
 	// Differences lists the first 10 differences between the latest state and the result of the

@@ -9,6 +9,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
+// remedy ends an error about archived records.
+const remedy = `bring them back with Store.Unarchive or the command "compact -undo"`
+
 // CompactedError returns the error for a read of records at or before base, where the log starts.
 func CompactedError(ctx context.Context, l core.StoredLog, base uint64) error {
 	return fmt.Errorf("%w: the log starts after record %d%s",
@@ -18,7 +21,6 @@ func CompactedError(ctx context.Context, l core.StoredLog, base uint64) error {
 // UnarchiveAdvice returns the end of an error about the records up to base. It is empty unless they
 // may be in an archive.
 func UnarchiveAdvice(ctx context.Context, l core.StoredLog, base uint64) string {
-	const remedy = `bring them back with Store.Unarchive or the command "compact -undo"`
 	s, err := l.Snapshot(ctx, base)
 	baseUnknown := err != nil || s == nil
 	switch {

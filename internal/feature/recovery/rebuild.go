@@ -9,6 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/core/compare"
+	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/timers"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -40,6 +41,10 @@ func Rebuild(ctx context.Context, db *core.DB, k *core.Kind, id string, o Rebuil
 	}
 	if err != nil {
 		return r.rep, savepoint.Outwardf("rebuild %s %.60q: %w", k.Name, id, err)
+	}
+	if r.rep.From > 0 {
+		db.Log.Warn("Rebuild could not replay the first moves of a machine, because they are neither in its log nor in the archive: their mistakes remain, so check the machine and correct it with set",
+			"kind", k.Name, "id", id, "from", r.rep.From)
 	}
 	return r.rep, nil
 }
@@ -77,6 +82,9 @@ func (r *rebuilder) rebuildHeld(ctx context.Context, m *core.Machine) (*core.Ack
 		return nil, err
 	}
 	r.rep.From, r.rep.Head = r.Head.Base, r.Top
+	if err := archiving.CheckGone(ctx, r.db, log, r.Head.Base); err != nil {
+		return nil, log.ExplainHeld(ctx, latest.LogVersion(), err)
+	}
 	err = r.ReplayTo(ctx, log, r.Top)
 	r.rep.Replayed = r.Replayed
 	if err != nil {
