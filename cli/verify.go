@@ -26,6 +26,10 @@ states. A difference means that an Apply method has changed without a new minor
 version, or is not deterministic. States that were stored with Kind.Recorded
 stay readable in either case.
 
+The command also counts the machines whose past can no longer be replayed. After
+a new minor version, that alone does not change the exit status. A server with
+savepoint 0.7.0 or earlier does not report them.
+
 A kind with its own events requires your Go types; games of the packages keep
 and document do not.`,
 		run: func(ctx context.Context, c *call) error {
@@ -87,6 +91,8 @@ type verification struct {
 	wrong    int      // machines with problems
 	unproven int      // machines without a state to compare
 	skipped  []string // kinds without types
+
+	unreplayable int // machines; see report.Verify
 }
 
 // all verifies all machines of all kinds.
@@ -163,6 +169,9 @@ func (v *verification) machine(ctx context.Context, m verifier, h savepoint.Head
 		problems = append(problems, d.String())
 	}
 	v.events, v.states = v.events+rep.Events, v.states+rep.States
+	if rep.Unreplayable {
+		v.unreplayable++
+	}
 	if len(problems) == 0 {
 		if rep.States == 0 && rep.Upcast == 0 {
 			v.unproven++
@@ -200,6 +209,7 @@ func (v *verification) end() error {
 			fmt.Fprintf(v.c.out, "%s no stored state to compare with\n", term.Count(v.unproven, "machine")+" had")
 		}
 	}
+	v.c.printUnreplayable(v.unreplayable, term.Count(v.looked.Done.Load(), "machine"))
 	switch {
 	case v.wrong > 0:
 		return problemsf("found differences in %s", term.Count(v.wrong, "machine"))
@@ -207,4 +217,17 @@ func (v *verification) end() error {
 		return fmt.Errorf("%w %s", errNoTypes, term.Quoted(v.skipped))
 	}
 	return nil
+}
+
+// printUnreplayable says that n machines cannot be replayed, unless n is 0. tried describes the
+// machines among which they were found.
+func (c *call) printUnreplayable(n int, tried string) {
+	const format = "%s of %s cannot be replayed in full, because a rule has changed; a branch on Meta.Version can keep the old rule"
+	switch {
+	case n == 0:
+	case c.json:
+		c.note(format, term.Thousands(n), tried)
+	default:
+		fmt.Fprintf(c.out, format+"\n", term.Thousands(n), tried)
+	}
 }

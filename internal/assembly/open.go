@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/erasure/shredding"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/extract"
 	"github.com/liap-tui/savepoint/internal/run/budget"
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/task"
@@ -103,6 +104,9 @@ func openEngine(ctx context.Context, db *core.DB) error {
 			return savepoint.Outward(err)
 		}
 		db.Engine = e
+	}
+	if db.Options.ReadOnly && db.FileEngine() != nil { // The file may be an extract.
+		db.Engine = extract.WithSample(ctx, db.Engine, memory.New())
 	}
 	return nil
 }

@@ -169,7 +169,7 @@ func TestRules_OnlyAMinorVersionDeclaresAChange(t *testing.T) {
 			require.NoError(t, err)
 			assert.True(t, rep.NewRules)
 			require.Len(t, rep.Warnings, 1)
-			dbtest.AssertError(t, rep.Warnings[0].Err, nil, "version 1.1.0 replays the moves of version 1.0.0 differently in 5 machines",
+			dbtest.AssertError(t, rep.Warnings[0].Err, nil, "version 1.1.0 replays the moves of version 1.0.0 differently in 5 of 6 machines",
 				`"g0" (record 2: Points: 4 != 2)`, `"g2"`, "Meta.Version")
 			assert.NotContains(t, rep.Warnings[0].Err.Error(), `"g3"`)
 
@@ -204,7 +204,7 @@ func TestRules_TheWarningSeparatesTheVersions(t *testing.T) {
 	rep, err := rehearseClub(t, path, newRule, func(k *rallyKind) { k.Version = savepoint.V(1, 2, 0) })
 	require.NoError(t, err)
 	require.Len(t, rep.Warnings, 1)
-	assert.ErrorContains(t, rep.Warnings[0].Err, `of version 1.0.0 differently in 1 machine, such as "old"`)
+	assert.ErrorContains(t, rep.Warnings[0].Err, `of version 1.0.0 differently in 1 of 2 machines in play, such as "old"`)
 	assert.False(t, rep.NewRules, "the running release has the same rule")
 
 	rep, err = rehearseClub(t, path, newRule)

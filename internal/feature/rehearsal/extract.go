@@ -26,6 +26,7 @@ import (
 // the current games; see [Rehearse]. The file contains:
 //   - the machines in play of all registered kinds, encrypted as they are in this database;
 //   - a snapshot of each machine's latest state, so that the test also checks the latest moves;
+//   - a sample of recently finished machines, which earlier releases do not see;
 //   - the notes that Register and a replay need;
 //   - an [extract.Manifest].
 //
@@ -81,6 +82,9 @@ func (x *extractor) run(ctx context.Context) error {
 	}
 	for _, k := range db.Kinds.All() {
 		if err := x.kind(ctx, k); err != nil {
+			return err
+		}
+		if err := x.sample(ctx, k); err != nil {
 			return err
 		}
 		x.manifest.Unsteady[k.StoredName] = k.NondeterministicEvents()
@@ -168,6 +172,17 @@ func (x *extractor) machine(ctx context.Context, k *core.Kind, id string) error 
 			return err
 		}
 	}
+}
+
+// sample copies the recently finished machines of one kind that the running release can load.
+func (x *extractor) sample(ctx context.Context, k *core.Kind) error {
+	return eachSampled(ctx, x.db, k, recentlyFinished, func(m *sampled) error {
+		latest, err := latestSnapshot(ctx, x.db, k, m.id, m.stored.Seq, &m.head)
+		if err != nil {
+			return err
+		}
+		return x.out.Sample(ctx, &extract.Machine{Key: k.KeyOf(m.id), Kind: k.Number, Latest: latest, Token: m.stored.Token})
+	})
 }
 
 // noteClosing adds a machine to the manifest if Close will not store its state.

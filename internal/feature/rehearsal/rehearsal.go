@@ -26,7 +26,7 @@ func Rehearse(ctx context.Context, db *core.DB, rep *findings.Report) error {
 	if db.Closed.Load() {
 		return savepoint.ErrClosed
 	}
-	r := rehearser{db: db, rep: rep}
+	r := rehearser{db: db, rep: rep, sample: recentlyFinished}
 	err := db.Callbacks.Check() // The workers could not detect a callback.
 	if err == nil {
 		err = r.run(ctx)
@@ -46,6 +46,7 @@ type rehearser struct {
 	rep      *findings.Report
 	unsteady map[string][]string // see extract.Manifest
 	closing  extract.Closing
+	sample   sampler
 }
 
 func (r *rehearser) run(ctx context.Context) error {
@@ -55,6 +56,7 @@ func (r *rehearser) run(ctx context.Context) error {
 	}
 	if m != nil {
 		r.unsteady, r.closing = m.Unsteady, m.Closing
+		r.sample = sampledIn
 		for _, o := range m.Omitted {
 			r.skip(o.Kind, o.ID, errors.New(o.Why))
 		}
@@ -74,7 +76,7 @@ func (r *rehearser) run(ctx context.Context) error {
 		}
 	}
 	r.db.Log.Info("rehearsal finished", "machines", r.rep.Machines, "problems", len(r.rep.Problems), "skipped", len(r.rep.Skipped),
-		"uncompared", r.rep.Uncompared)
+		"uncompared", r.rep.Uncompared, "finished", r.rep.Finished, "unreplayable", r.rep.Unreplayable)
 	return nil
 }
 
@@ -97,7 +99,7 @@ func (r *rehearser) unregistered(ctx context.Context, info *savepoint.KindInfo) 
 	return nil
 }
 
-// registered rehearses the machines in play of one kind.
+// registered rehearses the machines in play of one kind, and then the finished ones.
 func (r *rehearser) registered(ctx context.Context, k *core.Kind) error {
 	if hidden := k.Fields.Hidden; len(hidden) > 0 {
 		r.problem(k.Name, "", fmt.Errorf("this release would lose %s: unset %s (Options.AcceptLostFields) to see how to keep the values, "+
@@ -139,7 +141,10 @@ func (r *rehearser) registered(ctx context.Context, k *core.Kind) error {
 	if err != nil {
 		return err
 	}
-	r.judge(k, ids, trials, unsteady)
+	inPlay := r.judge(k, ids, trials, unsteady)
+	if err := r.replayFinished(ctx, k, inPlay, unsteady); err != nil {
+		return err
+	}
 	return r.finished(ctx, k)
 }
 
@@ -162,8 +167,10 @@ func (r *rehearser) finished(ctx context.Context, k *core.Kind) error {
 }
 
 // judge adds the results for the machines of one kind to the report. trials[i] is the result for
-// ids[i], and unsteady holds the names of the events that are known to be nondeterministic.
-func (r *rehearser) judge(k *core.Kind, ids []string, trials []trial, unsteady map[string]bool) {
+// ids[i], and unsteady holds the names of the events that are known to be nondeterministic. It
+// returns the stored versions of the machines that count as rehearsed, by ID.
+func (r *rehearser) judge(k *core.Kind, ids []string, trials []trial, unsteady map[string]bool) map[string]uint64 {
+	tried := map[string]uint64{}
 	var keyless []int
 	withKey := 0
 	advised := map[string]bool{} // Many machines usually share one cause.
@@ -181,6 +188,10 @@ func (r *rehearser) judge(k *core.Kind, ids []string, trials []trial, unsteady m
 			continue
 		}
 		r.rep.Machines++
+		tried[ids[i]] = t.version
+		if t.unreplayable {
+			r.rep.Unreplayable++
+		}
 		if t.sealed {
 			withKey++
 		}
@@ -197,15 +208,16 @@ func (r *rehearser) judge(k *core.Kind, ids []string, trials []trial, unsteady m
 			r.rep.Uncompared++
 		}
 	}
-	r.warnOfRules(k, ids, trials)
+	r.warnOfRules(k, ids, trials, len(tried))
 	if len(keyless) > withKey {
 		r.problem(k.Name, "", fmt.Errorf("the encryption keys of %d of %s in play cannot be read; check Options.KeyStore or KEY_STORE_URL: %w",
 			len(keyless), plural.Count(len(keyless)+withKey, "machine"), trials[keyless[0]].err))
-		return
+		return tried
 	}
 	for _, i := range keyless {
 		r.skip(k.Name, ids[i], trials[i].err)
 	}
+	return tried
 }
 
 // remedy says what to do about err, the result of verdict. It returns "" if err already says so.

@@ -73,10 +73,14 @@ func (r *rehearser) unstoredRemedy(k *core.Kind) string {
 // maxExamples is how many machines the warning of a changed rule names.
 const maxExamples = 3
 
+// declaredEffect ends the warning of a changed rule.
+const declaredEffect = "their states stay as they were played, " +
+	"but replays and undo can stop at those moves, unless a branch on Meta.Version keeps the old rule"
+
 // warnOfRules says how many machines replay differently because a version has declared other rules.
 // It warns for each version that has played such moves, the latest first, so that an accident
-// stands out from the changes of earlier releases.
-func (r *rehearser) warnOfRules(k *core.Kind, ids []string, trials []trial) {
+// stands out from the changes of earlier releases. tried is how many machines were rehearsed.
+func (r *rehearser) warnOfRules(k *core.Kind, ids []string, trials []trial, tried int) {
 	var running uint64 // the latest version that has played a machine
 	var recordedChange uint64
 	var exposed []string
@@ -99,9 +103,9 @@ func (r *rehearser) warnOfRules(k *core.Kind, ids []string, trials []trial) {
 	r.reportExposed(k, exposed, newRules)
 	r.warnOfPanic(k, ids, trials, running)
 	for _, version := range slices.Backward(slices.Sorted(maps.Keys(changed))) {
-		err := fmt.Errorf("version %s replays the moves of version %s differently in %s, such as %s (replayed != stored): their states stay as they were played, "+
-			"but replays and undo can stop at those moves, unless a branch on Meta.Version keeps the old rule",
-			k.Version, savepoint.UnpackVersion(version), plural.Count(len(changed[version]), "machine"), examplesOf(changed[version], ids, trials))
+		err := fmt.Errorf("version %s replays the moves of version %s differently in %d of %s in play, such as %s (replayed != stored): %s",
+			k.Version, savepoint.UnpackVersion(version), len(changed[version]), plural.Count(tried, "machine"),
+			examplesOf(changed[version], ids, trials), declaredEffect)
 		r.rep.Warnings = append(r.rep.Warnings, findings.Problem{Kind: k.Name, Err: err})
 		r.db.Log.Warn("the rehearsal found that this release changes a rule", "kind", k.Name, "problem", err)
 	}

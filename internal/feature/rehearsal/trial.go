@@ -27,6 +27,8 @@ type trial struct {
 	stale   bool                           // err is about the stored phase or labels, and includes its remedy
 	cause   verification.SuspectDivergence // what verdict has found
 	version uint64                         // of the kind, as stored in the head
+
+	unreplayable bool // see report.Verify
 }
 
 // run rehearses a machine. It returns ErrNotFound if the machine is not in play, and a
@@ -84,24 +86,7 @@ func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id strin
 		return fmt.Errorf("after record %d: %w", s.Seq, functionError{err})
 	}
 	if savepoint.KeepsEvents(k.Strategy) {
-		err = core.RetryRewritten(ctx, func() error {
-			*t = trial{
-				version:       h.Version,
-				TrialFindings: verification.TrialFindings{Closing: r.storesAtClose(k, id, &h)},
-			}
-			v := verification.Verifier{
-				DB:     db,
-				Kind:   k,
-				Report: &report.Verify{Kind: k.Name, ID: id},
-				Trial:  &t.TrialFindings,
-			}
-			err := v.Verify(ctx)
-			t.Uncompared = t.Uncompared || v.Agreed < v.Report.Head
-			if err == nil && v.Agreed < v.Report.Head && len(t.Differences) == 0 {
-				r.compareTail(k, id, s, t)
-			}
-			return err
-		})
+		err = t.verify(ctx, r, k, id, &h, s)
 	}
 	if err != nil || len(t.Differences) > 0 || !feed.CanBeStale(k, &s.Head) || s.Seq != s.Stored.Seq {
 		return err
@@ -113,6 +98,31 @@ func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id strin
 		}
 	}
 	return nil
+}
+
+// verify replays the log of a machine with the head h. latest is its latest state, or nil if the
+// machine is finished.
+func (t *trial) verify(ctx context.Context, r *rehearser, k *core.Kind, id string, h *record.Head, latest *core.RebuiltState) error {
+	return core.RetryRewritten(ctx, func() error {
+		*t = trial{
+			version:       h.Version,
+			TrialFindings: verification.TrialFindings{Closing: r.storesAtClose(k, id, h)},
+		}
+		v := verification.Verifier{
+			DB:     r.db,
+			Kind:   k,
+			Report: &report.Verify{Kind: k.Name, ID: id},
+			Trial:  &t.TrialFindings,
+		}
+		err := v.Verify(ctx)
+		t.Uncompared = t.Uncompared || v.Agreed < v.Report.Head
+		t.unreplayable = v.Report.Unreplayable
+		openTail := v.Agreed < v.Report.Head && len(t.Differences) == 0
+		if err == nil && openTail && latest != nil {
+			r.compareTail(k, id, latest, t)
+		}
+		return err
+	})
 }
 
 // intact reports whether the base, all snapshots and all records of a machine can be read, without

@@ -116,6 +116,9 @@ func (v *Verifier) replayTo(ctx context.Context, s *record.Snapshot) error {
 			added = addedSince(v.Kind, s.Shape, replayed)
 		}
 	}
+	if !same {
+		v.doubt(s.Seq - 1)
+	}
 	if !same && v.differs { // A digest has shown it first, but could not tell what differs.
 		v.noteChange(s.Seq, how...)
 	}
@@ -190,6 +193,7 @@ func (v *Verifier) next(ctx context.Context, r *core.Replay, e *machinelog.Entry
 		if e.Record.Recorded() {
 			return v.nextRecorded(ctx, e)
 		}
+		v.doubtCopied(e)
 	}
 	if !e.Record.Recorded() {
 		v.meet(v.Kind, e.Record)
@@ -198,6 +202,8 @@ func (v *Verifier) next(ctx context.Context, r *core.Replay, e *machinelog.Entry
 		err := r.Next(e)
 		v.unreadable = core.IsUnknownVersion(err)
 		if !v.unreadable && core.IsProgramError(err) {
+			v.doubt(e.Seq - 1)
+			v.doubts = append(v.doubts, e.Seq) // It may be the first event of the replay.
 			v.unreadable = v.excuseDifference(ctx, e.Seq)
 			v.noteChange(e.Seq, "Apply rejects the move")
 		}
@@ -309,6 +315,9 @@ func (v *Verifier) compareSum(ctx context.Context, seq, version uint64, stored r
 	v.Report.States++
 	if match == core.SumEqual && !v.differs {
 		v.Agreed = seq
+	}
+	if match == core.SumDiffers {
+		v.doubt(seq)
 	}
 	if match == core.SumEqual || v.differs {
 		return nil

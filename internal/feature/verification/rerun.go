@@ -71,7 +71,9 @@ func (v *Verifier) compareMove(ctx context.Context, m *rerunMove) error {
 	if what == "" {
 		return err
 	}
-	if !m.unconfirmed { // No earlier record can be the cause.
+	if m.unconfirmed {
+		v.doubts = append(v.doubts, m.Seq-1)
+	} else { // No earlier record can be the cause.
 		v.rulesMet = rulesMet{}
 		v.forgetReplayed()
 	}

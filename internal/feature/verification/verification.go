@@ -1,6 +1,7 @@
 package verification
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,6 +70,7 @@ type Verifier struct {
 
 	recorded []byte // the recorded state at the replay's seq, or nil
 	reruns   reruns
+	doubts   []uint64 // see doubt
 }
 
 // Verify verifies the machine and fills in the report. If the log may have been rewritten during
@@ -93,7 +95,8 @@ func (v *Verifier) Verify(ctx context.Context) (err error) {
 	for _, g := range v.Head.Gaps {
 		v.Report.Gaps = append(v.Report.Gaps, report.Gap{From: g.From, To: g.To})
 	}
-	if err := v.CompareAll(ctx, snaps); err != nil {
+	err = v.CompareAll(ctx, snaps)
+	if err := cmp.Or(err, v.checkDoubts(ctx)); err != nil {
 		return err
 	}
 	if err := v.compareCopies(ctx, snaps[0].Seq); err != nil {

@@ -1,6 +1,6 @@
 // Package extract defines the format of an extract: a copy of a database that contains only the
 // machines in play, on which a release is rehearsed. [NewWriter] creates one, and [ReadManifest]
-// reads what it says about its source.
+// reads what it says about its source. A sample of finished machines is kept apart; see [WithSample].
 package extract
 
 import (

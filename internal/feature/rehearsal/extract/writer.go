@@ -22,12 +22,15 @@ type Writer struct {
 	from, to engine.Engine
 	steps    []engine.Step
 	bytes    int
+
+	sample      []Finished
+	sampleBytes int
 }
 
 // NewWriter returns a Writer that copies into an empty engine.
 func NewWriter(from, to engine.Engine) *Writer { return &Writer{from: from, to: to} }
 
-// A Machine describes a machine for Writer.Copy to copy.
+// A Machine describes a machine for Writer.Copy or Writer.Sample to copy.
 type Machine struct {
 	Key     string
 	Kind    uint32
@@ -140,7 +143,7 @@ func (w *Writer) flush(ctx context.Context) error {
 }
 
 // Finish completes the extract. It commits the buffered machines, copies the named notes if the
-// source database has them, and stores the manifest m.
+// source database has them, and stores the sample and the manifest m.
 func (w *Writer) Finish(ctx context.Context, names []string, m *Manifest) error {
 	if err := w.flush(ctx); err != nil {
 		return err
@@ -151,6 +154,11 @@ func (w *Writer) Finish(ctx context.Context, names []string, m *Manifest) error 
 			err = w.to.SetNote(ctx, name, value)
 		}
 		if err != nil && !errors.Is(err, engine.ErrDamaged) && !errors.Is(err, engine.ErrCorrupt) {
+			return err
+		}
+	}
+	if len(w.sample) > 0 {
+		if err := sampleNote.Write(ctx, notes.Store{Engine: w.to}, w.sample); err != nil {
 			return err
 		}
 	}

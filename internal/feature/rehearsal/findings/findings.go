@@ -11,11 +11,14 @@ import (
 type Report struct {
 	Running    bool      // set by the caller if the data is the backup of a server that has yet to close
 	NewRules   bool      // the release changes a rule, so the running one must store all states
-	Machines   int       // that were rehearsed
+	Machines   int       // in play that were rehearsed
 	Uncompared int       // of those, the ones with moves that had no stored state to compare with
 	Skipped    []Problem // machines that are corrupt or have no key
 	Warnings   []Problem // they do not fail the rehearsal
 	Problems   Problems
+
+	Finished     int // finished machines that were replayed as a sample
+	Unreplayable int // of Machines and Finished, the ones with past states that the release cannot read
 }
 
 // A Problem is an error that a rehearsal found in one machine, or in an entire kind if ID is empty.

@@ -1,0 +1,116 @@
+package extract
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/notes"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// sampleNote holds the finished machines of an extract. As ordinary machines, they could make
+// Register or the rehearsal of an earlier release reject a deploy, and a warm start might load them.
+var sampleNote = notes.Declare[[]Finished](notes.Spec{Name: record.NoteSample, What: "the sample of finished machines", IfCorrupt: notes.Ignore})
+
+// maxSampleBytes limits the records and snapshots in sampleNote.
+const maxSampleBytes = 16 << 20
+
+// Finished is a machine of the sample, with the bytes that its source has stored. As in a
+// [Manifest], the fields must not change.
+type Finished struct {
+	Key       string
+	Kind      uint32
+	Seq       uint64
+	Head      []byte
+	Records   [][]byte // consecutive, up to Seq
+	Snapshots map[uint64][]byte
+}
+
+// Sample adds a finished machine to the sample, unless its log has a gap or does not fit.
+func (w *Writer) Sample(ctx context.Context, m *Machine) error {
+	f := Finished{Key: m.Key, Kind: m.Kind, Snapshots: map[uint64][]byte{}}
+	size := w.sampleBytes
+	usable := true
+	all := machinelog.Snapshots(engine.All).AndRecords(engine.All).Raw()
+	head, err := machinelog.Log{Source: w.from, Key: m.Key}.Walk(ctx, all, func(it *machinelog.Entry) error {
+		size += len(it.Bytes)
+		followsGap := !it.IsSnapshot && f.Seq > 0 && it.Seq != f.Seq+1
+		switch {
+		case it.Err != nil || followsGap || size > maxSampleBytes:
+			usable = false
+			return engine.Stop
+		case it.IsSnapshot:
+			f.Snapshots[it.Seq] = bytes.Clone(it.Bytes)
+		default:
+			f.Seq = it.Seq
+			f.Records = append(f.Records, bytes.Clone(it.Bytes))
+		}
+		return nil
+	})
+	if err != nil || !usable || head.Number == 0 || head.Seq != f.Seq {
+		return err
+	}
+	if m.takesLatest(&head) {
+		f.Snapshots[m.Latest.Seq] = m.Latest.Bytes
+		size += len(m.Latest.Bytes)
+	}
+	f.Head = head.Bytes
+	w.sample = append(w.sample, f)
+	w.sampleBytes = size
+	return nil
+}
+
+// ReadSample returns the finished machines of an extract. There are none in an ordinary database,
+// or if the source has savepoint 0.7.0 or earlier.
+func ReadSample(ctx context.Context, e engine.Engine) ([]Finished, error) {
+	return sampleNote.Read(ctx, notes.Store{Engine: e})
+}
+
+// WithSample returns e, with a Load that also finds the machines of its sample, if it has a readable
+// one. Scans and counts still omit them. They are kept in scratch, an empty engine in memory.
+func WithSample(ctx context.Context, e, scratch engine.Engine) engine.Engine {
+	sample, err := ReadSample(ctx, e)
+	if err != nil || len(sample) == 0 {
+		return e
+	}
+	steps := make([]engine.Step, len(sample))
+	for i := range sample {
+		steps[i].Writes = []engine.Write{sample[i].write()}
+	}
+	// A machine that cannot be stored is not found, and so not counted as rehearsed.
+	_ = scratch.Commit(ctx, steps, make([]engine.Result, len(steps)))
+	return &sampleLayer{Engine: e, sample: scratch}
+}
+
+func (f *Finished) write() engine.Write {
+	w := engine.Write{Machine: f.Key, Kind: f.Kind, Seq: f.Seq, Head: f.Head}
+	for _, b := range f.Records {
+		w.Events = append(w.Events, engine.Event{Bytes: b})
+	}
+	for _, seq := range slices.Sorted(maps.Keys(f.Snapshots)) {
+		w.Snapshots = append(w.Snapshots, engine.Snapshot{Seq: seq, Bytes: f.Snapshots[seq]})
+	}
+	return w
+}
+
+// sampleLayer implements contract.Layer.
+type sampleLayer struct {
+	engine.Engine
+	sample engine.Engine
+}
+
+func (l *sampleLayer) Inner() engine.Engine { return l.Engine }
+
+func (l *sampleLayer) Around(_, ability any) any { return ability }
+
+func (l *sampleLayer) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
+	head, err := l.Engine.Load(ctx, machine, want, fn)
+	if err != nil || head.Number != 0 {
+		return head, err
+	}
+	return l.sample.Load(ctx, machine, want, fn)
+}

@@ -1,0 +1,76 @@
+package rehearsal
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
+	"github.com/liap-tui/savepoint/internal/text/plural"
+)
+
+// replayFinished replays a sample of a kind's finished machines, because no machine in play has
+// reached the final scoring. What it finds is only a warning. inPlay holds the versions of the
+// machines that were rehearsed already, by ID, and unsteady is as in judge.
+func (r *rehearser) replayFinished(ctx context.Context, k *core.Kind, inPlay map[string]uint64, unsteady map[string]bool) error {
+	var ids []string
+	var trials []trial
+	err := eachSampled(ctx, r.db, k, r.sample, func(m *sampled) error {
+		if _, ok := inPlay[m.id]; ok {
+			return nil
+		}
+		var t trial
+		err := r.db.Callbacks.Run(func() error { return t.verify(ctx, r, k, m.id, &m.head, nil) })
+		if err != nil && !core.IsProgramError(err) {
+			return err
+		}
+		t.err = err
+		for _, name := range t.Outcomes {
+			unsteady[name] = true
+		}
+		ids = append(ids, m.id)
+		trials = append(trials, t)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	var running uint64 // the latest version that has played a machine
+	for _, version := range inPlay {
+		running = max(running, version)
+	}
+	var faulty, declared []int
+	for i := range trials {
+		t := &trials[i]
+		running = max(running, t.version)
+		r.rep.Finished++
+		if t.unreplayable {
+			r.rep.Unreplayable++
+		}
+		if t.verdict(unsteady) != nil {
+			faulty = append(faulty, i)
+		} else if t.unreplayable && t.Change != nil {
+			declared = append(declared, i)
+		}
+	}
+	tried := plural.Count(len(trials), "recently finished machine")
+	if len(faulty) > 0 {
+		t := &trials[faulty[0]]
+		cause := t.verdict(unsteady)
+		if remedy := r.remedy(k, t, cause); remedy != "" {
+			cause = fmt.Errorf("%w; what to do: %s", cause, remedy)
+		}
+		r.warnOfFinished(k, fmt.Errorf("this release replays %d of %s differently, such as %.60q: %w",
+			len(faulty), tried, ids[faulty[0]], cause))
+	}
+	if len(declared) > 0 && !k.SameRules(running) {
+		r.warnOfFinished(k, fmt.Errorf("version %s replays %d of %s differently, such as %s (replayed != stored): %s",
+			k.Version, len(declared), tried, examplesOf(declared, ids, trials), declaredEffect))
+	}
+	return nil
+}
+
+func (r *rehearser) warnOfFinished(k *core.Kind, err error) {
+	r.rep.Warnings = append(r.rep.Warnings, findings.Problem{Kind: k.Name, Err: err})
+	r.db.Log.Warn("the rehearsal found that this release replays finished machines differently", "kind", k.Name, "problem", err)
+}

@@ -1,0 +1,140 @@
+package rehearsal
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/extract"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// The bounds of the sample of a kind's finished machines.
+const (
+	sampleWindow   = 100_000 // the latest records of the database, among which the machines have finished
+	samplePerPhase = 20      // machines in each final phase
+	sampleRecords  = 100_000 // in the logs of all those machines
+	sampleHeads    = 10_000  // that finishedByHead reads
+)
+
+// recentlyFinished returns the IDs of the machines that have last entered each final phase.
+func recentlyFinished(ctx context.Context, db *core.DB, k *core.Kind) (ids []string, err error) {
+	querier, ok := contract.As[engine.Querier](db.SealedEngine())
+	if !ok || !k.ReplaysApply() || len(k.Final) == 0 {
+		return nil, nil
+	}
+	last, err := db.Catalog.LastPosition(ctx)
+	if err != nil || last == 0 {
+		return nil, err
+	}
+	q := engine.Query{After: last - min(last, sampleWindow), Newest: true, Kind: k.Number}
+	if k.Erasable {
+		return finishedByHead(ctx, db, k, querier, q)
+	}
+	prefix := k.KeyOf("")
+	for _, phase := range slices.Sorted(maps.Keys(k.Final)) {
+		full := len(ids) + samplePerPhase
+		q.To = phase
+		err := querier.Query(ctx, q, func(r engine.Record) error {
+			id, ofKind := strings.CutPrefix(r.Machine, prefix)
+			terms, _ := record.PeekTerms(r.Bytes)
+			enters := string(terms.To) == phase && string(terms.From) != phase
+			if ofKind && enters && !slices.Contains(ids, id) {
+				ids = append(ids, strings.Clone(id))
+			}
+			return core.StopUnless(len(ids) < full)
+		})
+		if err != nil {
+			return ids, err
+		}
+	}
+	return ids, nil
+}
+
+// finishedByHead is recentlyFinished for machines with their own keys, whose records do not show
+// their phases. It looks at the heads of the machines whose records q selects.
+func finishedByHead(ctx context.Context, db *core.DB, k *core.Kind, querier engine.Querier, q engine.Query) (ids []string, err error) {
+	var written []string
+	seen := map[string]bool{}
+	prefix := k.KeyOf("")
+	err = querier.Query(ctx, q, func(r engine.Record) error {
+		if id, ofKind := strings.CutPrefix(r.Machine, prefix); ofKind && !seen[id] {
+			id = strings.Clone(id)
+			seen[id] = true
+			written = append(written, id)
+		}
+		return core.StopUnless(len(written) < sampleHeads)
+	})
+	if err != nil {
+		return nil, err
+	}
+	taken := map[string]int{} // by phase
+	for _, id := range written {
+		stored, err := machinelog.Log{Source: db.SealedEngine(), Key: k.KeyOf(id)}.Head(ctx)
+		if err != nil && !errors.Is(err, engine.ErrDamaged) {
+			return ids, err
+		}
+		phase, deleted, ok := record.PeekPhase(stored.Bytes)
+		finished := ok && !deleted && k.Final[string(phase)]
+		if finished && taken[string(phase)] < samplePerPhase {
+			taken[string(phase)]++
+			ids = append(ids, id)
+		}
+		if len(ids) == samplePerPhase*len(k.Final) {
+			break
+		}
+	}
+	return ids, nil
+}
+
+// sampledIn returns the IDs of the machines of a kind in the sample of an extract.
+func sampledIn(ctx context.Context, db *core.DB, k *core.Kind) (ids []string, err error) {
+	sample, err := extract.ReadSample(ctx, db.Engine)
+	for i := range sample {
+		if id, ok := strings.CutPrefix(sample[i].Key, k.KeyOf("")); ok {
+			ids = append(ids, id)
+		}
+	}
+	return ids, err
+}
+
+// A sampled is a finished machine with its head.
+type sampled struct {
+	id     string
+	stored engine.Head
+	head   record.Head
+}
+
+// A sampler is recentlyFinished or sampledIn.
+type sampler func(context.Context, *core.DB, *core.Kind) ([]string, error)
+
+// eachSampled calls fn for the machines that find returns, if they are still finished and have
+// moves to replay. The sample must never stop a deploy, so it skips a machine for which fn fails,
+// and returns an error only if ctx is done.
+func eachSampled(ctx context.Context, db *core.DB, k *core.Kind, find sampler, fn func(*sampled) error) error {
+	ids, err := find(ctx, db, k)
+	if err != nil && ctx.Err() == nil {
+		db.Log.Warn("the rehearsal cannot find the recently finished machines, so it may miss changed final scoring",
+			"kind", k.Name, "error", err)
+	}
+	room := uint64(sampleRecords)
+	for _, id := range ids {
+		stored, h, err := db.LogOf(k, id).ReadHead(ctx)
+		finished := err == nil && !h.Deleted && k.Final[h.Phase]
+		if records := stored.Seq - h.Base; finished && records > 0 && records <= room {
+			room -= records
+			err = parallel.Contain(func() error { return fn(&sampled{id, stored, h}) })
+		}
+		if ctx.Err() != nil || core.IsKeyStoreFailure(err) { // Each further machine might wait for a timeout.
+			break
+		}
+	}
+	return context.Cause(ctx)
+}

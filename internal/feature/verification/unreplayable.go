@@ -1,0 +1,47 @@
+package verification
+
+import (
+	"context"
+	"errors"
+
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+)
+
+// Not every difference costs a past state, since that state may be stored too. So a Verifier only
+// collects the states in doubt, and leaves the verdict to the check that a read of them runs.
+
+// doubt notes that the state after record seq may not be what was played, unless it is stored.
+func (v *Verifier) doubt(seq uint64) {
+	if first := v.replay.FirstApplied; first > 0 && first <= seq {
+		v.doubts = append(v.doubts, seq)
+	}
+}
+
+// doubtCopied doubts the state that the undo or rollback e has copied, if it follows other rules.
+// The replay continues from the copy without comparing it.
+func (v *Verifier) doubtCopied(e *machinelog.Entry) {
+	if source, _, ok := history.CopiedFrom(e.Seq, e.Record); ok && v.declared {
+		v.doubt(source)
+	}
+}
+
+// checkDoubts sets Report.Unreplayable, for Store.Verify and a rehearsal.
+func (v *Verifier) checkDoubts(ctx context.Context) error {
+	reported := v.strict || v.Trial != nil
+	if !reported || v.Kind.Patched != nil {
+		return nil
+	}
+	for _, seq := range v.doubts {
+		_, err := history.CheckPlayed(ctx, v.DB, v.Kind, v.Machine.ID, seq, v.Start)
+		if errors.Is(err, core.ErrOtherRules) {
+			v.Report.Unreplayable = true
+			return nil
+		}
+		if err != nil && !core.IsUnreadable(err) {
+			return err
+		}
+	}
+	return nil
+}
