@@ -322,7 +322,7 @@ func (d *Draft) delete() error {
 	case d.Seq == 0:
 		return NotFoundError(d.Machine)
 	}
-	if err := d.storeResultBeforeDeletion(); err != nil {
+	if err := d.StoreOutgoingState(); err != nil {
 		return err
 	}
 	return d.remove()

@@ -95,12 +95,13 @@ func (d *Draft) storeResult() error {
 	return d.Snapshot(record.SnapshotPhase, nil)
 }
 
-// storeResultBeforeDeletion adds a snapshot of a finished machine whose latest record has none. A
-// deleted machine gets none later, so its result would depend on a later Apply.
-func (d *Draft) storeResultBeforeDeletion() error {
+// StoreOutgoingState adds a snapshot of the state that a deletion or a repair is about to replace,
+// unless it has one. It gets none later, so it would depend on a later Apply.
+func (d *Draft) StoreOutgoingState() error {
 	m := d.Machine
 	k := m.Kind
-	if !k.Final[d.Head.Phase] || d.Head.Snapshot == d.Seq || !k.StoresResults() {
+	recordSuffices := d.Head.Recorded && !k.Final[d.Head.Phase] // Results are read from snapshots.
+	if recordSuffices || d.Head.Snapshot == d.Seq || !k.StoresResults() {
 		return nil
 	}
 	ownState := d.Head.Version == k.PackedVersion && !k.DropsFieldsOf(&d.Head)
@@ -108,7 +109,7 @@ func (d *Draft) storeResultBeforeDeletion() error {
 		return nil
 	}
 	if err := d.EncodeState(); err != nil {
-		return nil // The deletion does not depend on the snapshot.
+		return nil // The write does not depend on the snapshot.
 	}
 	if !d.hasRoomForResult() {
 		return nil

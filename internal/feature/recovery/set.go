@@ -80,6 +80,9 @@ func setFields(ctx context.Context, d *core.Draft, q *repair.Request, r *repair.
 	if !anyChange || bytes.Equal(before, after) {
 		return nil
 	}
+	if err := d.StoreOutgoingState(); err != nil {
+		return err
+	}
 	own := *d.Options
 	for _, c := range r.Changes {
 		own.Assigned = append(own.Assigned, c.Path)
