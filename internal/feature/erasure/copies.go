@@ -576,7 +576,7 @@ func (r *redactedReplay) checkState(env *record.Envelope) error {
 }
 
 // redactedSum returns what replaces a stored digest of the current state. One that the original log
-// does not reproduce stays, so that Verify still reports it.
+// does not reproduce stays, so that Verify still reports it, unless a changed rule explains that.
 func (r *redactedReplay) redactedSum(version uint64, stored record.StateSum) record.StateSum {
 	if stored == (record.StateSum{}) {
 		return stored
@@ -592,6 +592,9 @@ func (r *redactedReplay) redactedSum(version uint64, stored record.StateSum) rec
 	case unchanged && !losesFields:
 		return stored
 	case !r.broken && k.Patched == nil && k.MatchSum(r.was.State, version, stored) == core.SumDiffers:
+		if !k.SameRules(version) && r.now.Seq <= r.head.Snapshot { // Not even the old rule would match it again.
+			return record.StateSum{}
+		}
 		return stored
 	case k.Upcasts(version) || (version != k.PackedVersion && k.Patched != nil):
 		return record.StateSum{}
