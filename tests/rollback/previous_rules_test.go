@@ -120,7 +120,7 @@ func (e faultyBet) Apply(p *pot, m sp.Meta) error {
 	return bet(e).Apply(p, m)
 }
 
-// An abandoned rollback declares no other rules, so the states before a faulty record stay readable.
+// An abandoned rollback declares no other rules, but the game loads from its state and needs no repair.
 func TestPrevious_FaultyRecordBeforeAnAbandonedRollback(t *testing.T) {
 	ctx, path := t.Context(), shortPath(t)
 	games := served(t, path, doubling(sp.Hybrid))
@@ -138,9 +138,8 @@ func TestPrevious_FaultyRecordBeforeAnAbandonedRollback(t *testing.T) {
 
 	faulty := potKind(sp.Hybrid)
 	faulty.Events = sp.Events[pot]{"bet": faultyBet{}}
-	past, err := served(t, path, faulty).At(ctx, "g", sp.AtSeq(2))
-	require.NoError(t, err)
-	assert.Equal(t, 3, past.Value.Chips)
+	_, err := served(t, path, faulty).At(ctx, "g", sp.AtSeq(2))
+	assert.ErrorIs(t, err, sp.ErrNoPoint)
 }
 
 func TestPrevious_TwoReleasesBack(t *testing.T) {

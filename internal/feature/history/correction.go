@@ -28,8 +28,9 @@ type Correction struct {
 	Head       record.Head
 	base       record.Snapshot
 	Drop       []uint64                    // the snapshots that a Rebuild removes
+	Outdated   []uint64                    // those of earlier minor versions, which it removes if it corrects anything
 	Tagged     []record.Snapshot           // a Rebuild recomputes them
-	older      map[uint64]*record.Snapshot // the snapshots of other versions and of recorded states, which a Rebuild keeps
+	older      map[uint64]*record.Snapshot // the snapshots of other versions and of recorded states, with which the replay is compared
 	LatestKept uint64                      // the latest snapshot that a Rebuild does not remove
 
 	// States holds, by seq, the encoded states that are needed later, such as the state to which an
@@ -152,14 +153,21 @@ func (c *Correction) ReadLog(ctx context.Context, log core.StoredLog) error {
 	c.Top, c.Head = head.Seq, h
 	found := false
 	for _, s := range snaps {
+		// Such a snapshot holds what was played, as its record does.
+		recorded := len(s.Delta) > 0 || (inFull[s.Seq] && c.recordedBefore(s.Seq))
+		tagged := len(s.Tags) > 0 || s.RollbackLabel() != ""
 		switch {
 		case s.Seq == h.Base:
 			c.base, found = s, true
-		case s.Seq < h.Base || s.Version != c.Kind.PackedVersion:
+		case s.Seq < h.Base || recorded:
 			c.older[s.Seq] = &s
-		case len(s.Delta) > 0 || (inFull[s.Seq] && c.recordedBefore(s.Seq)): // It holds what was played, as its record does.
+		case s.Version != c.Kind.PackedVersion:
 			c.older[s.Seq] = &s
-		case len(s.Tags) > 0 || s.RollbackLabel() != "":
+			earlierMinor := s.Version < c.Kind.PackedVersion && !c.Kind.Upcasts(s.Version)
+			if earlierMinor && !tagged && !c.recordedBefore(s.Seq) {
+				c.Outdated = append(c.Outdated, s.Seq)
+			}
+		case tagged:
 			c.Tagged = append(c.Tagged, s)
 			c.States[s.Seq] = nil
 		default:
@@ -187,6 +195,11 @@ func (c *Correction) ReplayTo(ctx context.Context, log core.StoredLog, to uint64
 	if err := c.keep(c.base.Seq); err != nil {
 		return err
 	}
+	return c.continueTo(ctx, log, to)
+}
+
+// continueTo continues the replay up to the given record.
+func (c *Correction) continueTo(ctx context.Context, log core.StoredLog, to uint64) error {
 	log.Log = log.Paged(core.VerifyPage, nil) // Reading an outcome must not nest in a read of the engine.
 	return c.Replay.Run(ctx, log, c.Replay.UpTo(to).Gaps(c.Head.Gaps), func(e *machinelog.Entry) error {
 		if err := c.next(ctx, e); err != nil {

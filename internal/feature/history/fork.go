@@ -24,7 +24,7 @@ func Fork(
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
 		return savepoint.Head{}, err
 	}
-	r, err := reachPlayed(ctx, db, k, id, p)
+	r, err := reachPlayed(ctx, db, k, id, p, CheckPast)
 	if err != nil {
 		return savepoint.Head{}, err
 	}

@@ -19,12 +19,16 @@ import (
 // if anything stored shows that the players saw another one.
 
 // reachPlayed is like [Reach], but returns ErrOtherRules for a state that is not what was played.
-func reachPlayed(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point) (s *core.RebuiltState, err error) {
+// check is CheckPast or checkForReader.
+func reachPlayed(
+	ctx context.Context, db *core.DB, k *core.Kind, id string, p Point,
+	check func(context.Context, *core.DB, *core.Kind, string, *core.RebuiltState) error,
+) (s *core.RebuiltState, err error) {
 	err = core.RetryRewritten(ctx, func() error {
 		if s, err = Reach(ctx, db, k, id, p); err != nil {
 			return ExplainRejected(ctx, db, k, id, p, err)
 		}
-		return CheckPast(ctx, db, k, id, s)
+		return check(ctx, db, k, id, s)
 	})
 	return s, err
 }
@@ -43,24 +47,31 @@ func ExplainRejected(ctx context.Context, db *core.DB, k *core.Kind, id string, 
 }
 
 // CheckPast returns ErrOtherRules if s is a past state that is not what was played. It returns
-// ErrRewritten if the log has changed since s was rebuilt.
+// ErrRewritten if the log has changed since s was rebuilt. If a Rebuild follows s, the caller must
+// correct s.
 func CheckPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) error {
+	_, err := checkPast(ctx, db, k, id, s)
+	return err
+}
+
+func checkPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) (span PlayedSpan, err error) {
 	if s.Seq == s.Stored.Seq { // Play continues from it, and the rebuild has reported any difference.
-		return nil
+		return span, nil
 	}
 	if s.Head.Deleted { // No read returns that state.
-		return nil
+		return span, nil
 	}
 	first, err := firstOfEarlierRun(ctx, db, k, id, s)
 	fromEvents := s.TailEnd > 0 && k.Patched == nil
 	if err != nil || (first == nil && !fromEvents) {
-		return err
+		return span, err
 	}
-	_, err = CheckPlayed(ctx, db, k, id, s.Seq, s.LogVersion())
+	log := db.LogOf(k, id)
+	span, err = checkState(ctx, log, s.Seq, s.LogVersion())
 	if err == nil && fromEvents && s.TailEnd < s.Seq { // A rollback has copied those events.
-		_, err = CheckPlayed(ctx, db, k, id, s.TailEnd, s.LogVersion())
+		_, err = checkState(ctx, log, s.TailEnd, s.LogVersion())
 	}
-	return err
+	return span, err
 }
 
 // firstOfEarlierRun returns the first event that was applied to compute s, unless this process has
@@ -83,8 +94,8 @@ func LogUnconfirmed(ctx context.Context, db *core.DB, k *core.Kind, id string, s
 	if first == nil {
 		return
 	}
-	span, err := CheckPlayed(ctx, db, k, id, s.Seq, s.LogVersion())
-	if errors.Is(err, core.ErrOtherRules) || (!span.confirmed && k.OtherRules(first)) {
+	span, err := checkState(ctx, db.LogOf(k, id), s.Seq, s.LogVersion())
+	if errors.Is(err, core.ErrOtherRules) || (span.confirmed == 0 && k.OtherRules(first)) {
 		db.WarnUnconfirmed(k, id, s)
 	}
 }
@@ -95,17 +106,46 @@ type PlayedSpan struct {
 	Until     uint64           // the last record
 	end       *record.Snapshot // the state after that record, or nil
 	DiffersAt uint64           // the first record whose state differs, or 0
-	confirmed bool             // something stored at or after the record in question has matched
+	confirmed uint64           // the last state that follows from the one in question and has matched, or 0
+	rebuilt   bool             // the replay differs, but a Rebuild has applied today's rules
 }
 
 // CheckPlayed returns ErrOtherRules if a replay up to record seq does not give what the players
 // saw. It replays from the snapshot before seq to the next one, and compares the result with each
 // stored state and digest on the way. seen is the version of the log that the caller has read.
 func CheckPlayed(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64, seen core.LogVersion) (PlayedSpan, error) {
-	c := playedCheck{log: db.LogOf(k, id), seq: seq, PlayedSpan: PlayedSpan{Until: seq}}
+	return checkUpTo(ctx, db.LogOf(k, id), seq, engine.All, seen)
+}
+
+// checkState is like CheckPlayed for a single state. It ends at the next digest, if that decides.
+func checkState(ctx context.Context, log core.StoredLog, seq uint64, seen core.LogVersion) (PlayedSpan, error) {
+	limit, err := nextDigest(ctx, log, seq)
+	if err != nil {
+		return PlayedSpan{}, err
+	}
+	span, err := checkUpTo(ctx, log, seq, limit, seen)
+	if err == nil && span.confirmed == 0 && span.Until == limit {
+		span, err = checkUpTo(ctx, log, seq, engine.All, seen)
+	}
+	return confirmedPart(span, err)
+}
+
+// confirmedPart shortens a refused span to the states that were confirmed before the difference, if
+// there are any.
+func confirmedPart(span PlayedSpan, err error) (PlayedSpan, error) {
+	differsLater := span.DiffersAt == 0 || span.DiffersAt > span.confirmed
+	if errors.Is(err, core.ErrOtherRules) && span.confirmed > 0 && differsLater {
+		return PlayedSpan{Until: span.confirmed, confirmed: span.confirmed}, nil
+	}
+	return span, err
+}
+
+// checkUpTo is like CheckPlayed, but replays no record after limit.
+func checkUpTo(ctx context.Context, log core.StoredLog, seq, limit uint64, seen core.LogVersion) (PlayedSpan, error) {
+	c := playedCheck{log: log, seq: seq, limit: limit, replacedAt: engine.All, PlayedSpan: PlayedSpan{Until: seq}}
 	err := c.run(ctx, seen)
 	if !errors.Is(err, core.ErrOtherRules) {
-		err = core.WrapEngineError(k, id, err)
+		err = core.WrapEngineError(log.Kind, log.ID, err)
 	}
 	if err = c.log.Explain(ctx, seen, err); core.IsDamaged(err) { // Without the records there is no evidence.
 		err = nil
@@ -116,9 +156,13 @@ func CheckPlayed(ctx context.Context, db *core.DB, k *core.Kind, id string, seq 
 // A playedCheck holds the state of one call of CheckPlayed.
 type playedCheck struct {
 	PlayedSpan
-	log  core.StoredLog
-	seq  uint64
-	head record.Head
+	log   core.StoredLog
+	seq   uint64
+	limit uint64
+	head  record.Head
+	// replacedAt is the first record after seq with a full state. The states from there on do not
+	// follow from the one in question, so they cannot confirm it.
+	replacedAt uint64
 
 	from   *record.Snapshot
 	before record.StateSum // of the state at Until, if a nondeterministic event follows
@@ -139,40 +183,6 @@ func (c *playedCheck) run(ctx context.Context, seen core.LogVersion) error {
 		return err
 	}
 	return c.refuse(ctx)
-}
-
-// findSpan finds the snapshots around the record in question.
-func (c *playedCheck) findSpan(ctx context.Context, seen core.LogVersion) error {
-	var next *record.Snapshot
-	stored, h, err := c.log.Read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
-		switch {
-		case e.Err != nil:
-			return nil
-		case record.IsStateTail(e.Snapshot.State) && !e.Snapshot.Pinned: // Reading it is a replay too.
-			return nil
-		case e.Seq <= c.seq:
-			c.from = e.KeepSnapshot()
-			return nil
-		}
-		next = e.KeepSnapshot()
-		return engine.Stop
-	})
-	if err == nil && seen.Number != 0 {
-		err = seen.Check(&stored, &h)
-	}
-	c.head = h
-	switch {
-	case err != nil || c.from == nil:
-	case c.from.Seq == c.seq:
-		c.end, c.confirmed = c.from, true
-	case next == nil:
-		c.Until = stored.Seq
-	case core.IsOutcome(next.Tags):
-		c.Until, c.before = next.Seq-1, next.Outcome.Before
-	default:
-		c.Until, c.end = next.Seq, next
-	}
-	return err
 }
 
 // replaySpan replays the span until it finds a difference.
@@ -221,7 +231,8 @@ func (c *playedCheck) replaySpan(ctx context.Context) error {
 }
 
 // contradicts reports whether the failure to apply e speaks against the state in question. A faulty
-// record after that state does not, because the states before it are needed to repair it.
+// record that keeps the machine from loading does not, because the states before it are needed to
+// repair it.
 func (c *playedCheck) contradicts(ctx context.Context, e *machinelog.Entry, failure error) (bool, error) {
 	if core.IsUnknownVersion(failure) && (e.Seq <= c.seq || e.Whole()) { // That state was not computed from it.
 		return false, nil
@@ -231,13 +242,13 @@ func (c *playedCheck) contradicts(ctx context.Context, e *machinelog.Entry, fail
 	if e.Seq <= c.seq || byNewerRelease || k.OtherRules(e.Record) {
 		return true, nil
 	}
-	if k.RollbackTime == 0 {
-		return false, nil
+	if e.Seq <= c.head.Snapshot {
+		return true, nil
 	}
-	// After the clock was set back, only the order of the records shows that e precedes a rollback.
-	// A later rollback than the kind's has been abandoned, and declares nothing.
 	return HasRecordAfter(ctx, c.log, e.Seq, func(later *record.Envelope) bool {
-		return later.HandsBack() && later.Time <= k.RollbackTime
+		storesState := later.Standalone() || later.HandsBack()
+		// A rollback covers the last record of each machine, even if the clock was set back after e.
+		return storesState || k.OtherRules(later)
 	})
 }
 
@@ -267,6 +278,9 @@ func (c *playedCheck) compareRecord(ctx context.Context, e *machinelog.Entry) {
 	r := &c.replay
 	env := e.Record
 	source, paused, copied := CopiedFrom(e.Seq, env)
+	if e.Whole() && e.Seq > c.seq {
+		c.replacedAt = min(c.replacedAt, e.Seq)
+	}
 	c.redacted = c.redacted || env.Reason == record.Redacted
 	switch {
 	case copied && c.sources[source] != nil && !k.Upcasts(env.Version):
@@ -342,7 +356,9 @@ func (c *playedCheck) note(seq uint64, match core.SumMatch) {
 	if match == core.SumDiffers {
 		c.DiffersAt = seq
 	}
-	c.confirmed = c.confirmed || (match == core.SumEqual && seq >= c.seq)
+	if match == core.SumEqual && c.seq <= seq && seq < c.replacedAt {
+		c.confirmed = max(c.confirmed, seq)
+	}
 }
 
 // refuse returns the error for a span that replays differently. It returns nil if a Rebuild has
@@ -360,7 +376,7 @@ func (c *playedCheck) refuse(ctx context.Context) error {
 		return err
 	}
 	if later.Reason == record.Rebuilt && c.repeatsRebuild(ctx, last, &later) {
-		c.PlayedSpan = PlayedSpan{Until: last, confirmed: true}
+		c.PlayedSpan = PlayedSpan{Until: last, confirmed: last, rebuilt: true}
 		return nil
 	}
 	err = fmt.Errorf("%w: this release does not replay records %d to %d as they were played; %s",

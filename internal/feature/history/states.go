@@ -121,7 +121,7 @@ func StatesFrom(
 	number := from.Stored.Number
 	return core.RetryRewritten(ctx, func() (err error) {
 		if from == nil {
-			if from, err = reachPlayed(ctx, db, k, head.ID, AtSeq(head.Seq)); err != nil {
+			if from, err = reachPlayed(ctx, db, k, head.ID, AtSeq(head.Seq), checkForReader); err != nil {
 				return err
 			}
 			if from.Stored.Number != number {
@@ -143,6 +143,7 @@ func statesAfter(
 	r := from.Continue(k, head.ID)
 	stored := db.LogOf(k, head.ID).Outcomes()
 	var checked PlayedSpan
+	corrected := correctedPast{log: db.LogOf(k, head.ID), seen: from.LogVersion()}
 	log := db.PagesOf(k, head.ID, core.EventRange{After: head.Seq})
 	log.Check = func(err error) error {
 		switch {
@@ -164,22 +165,29 @@ func statesAfter(
 		if err := before(e); err != nil {
 			return err
 		}
-		unchecked := e.Seq > checked.Until && isEvent(&e.Envelope) && !e.Envelope.Recorded() && k.Patched == nil
-		if unchecked && !playedHere(db, k, e.Pos, e.Envelope.Version) {
-			if checked, err = CheckPlayed(ctx, db, k, head.ID, e.Seq, from.LogVersion()); err != nil {
+		applied := isEvent(&e.Envelope) && !e.Envelope.Recorded() && k.Patched == nil
+		doubtful := applied && !playedHere(db, k, e.Pos, e.Envelope.Version)
+		unchecked := e.Seq > checked.Until
+		if doubtful && unchecked {
+			if checked, err = confirmedPart(CheckPlayed(ctx, db, k, head.ID, e.Seq, from.LogVersion())); err != nil {
 				return err
 			}
 		}
 		copied := record.StateTailEnd(e.Envelope.Payload)
 		if e.Envelope.Name == record.Replaced && copied > 0 && k.Patched == nil {
 			// See CheckPast.
-			if _, err = CheckPlayed(ctx, db, k, head.ID, copied, from.LogVersion()); err != nil {
+			if _, err = checkState(ctx, log.StoredLog, copied, from.LogVersion()); err != nil {
 				return err
 			}
 		}
+		mayBeUncorrected := checked.rebuilt && (unchecked || r.FirstApplied == 0)
 		if e.Envelope.Recorded() {
 			if err := r.Apply(e.Seq, &e.Envelope); err != nil {
 				return core.Corrupt(k, head.ID, "event", e.Seq, err)
+			}
+		} else if doubtful && mayBeUncorrected {
+			if err := corrected.seek(ctx, &r, e.Seq); err != nil {
+				return err
 			}
 		} else if end := checked.end; end == nil || end.Seq != e.Seq || r.Start(end) != nil {
 			err = stored.Apply(ctx, &r, e.Seq, &e.Envelope)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/outdated"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -26,14 +27,16 @@ func RevertTo(b *core.Borrowed, p Point) error {
 // revertError describes why a draft cannot go back to a point.
 func revertError(d *core.Draft, p Point, err error) error {
 	err = fmt.Errorf("revert to %s: %w", p, err)
+	// During a rolling deploy, a retry may reach a server of the newer release.
+	rolledBack := errors.Is(err, savepoint.ErrNewer) && !outdated.Is(err)
 	switch k := d.Machine.Kind; {
-	case nothingTo[p] == nil || !errors.Is(err, savepoint.ErrNoPoint) || !savepoint.KeepsEvents(k.Strategy):
-		return err
-	case errors.Is(err, core.ErrOtherRules):
+	case nothingTo[p] == nil || !savepoint.KeepsEvents(k.Strategy):
+	case rolledBack || errors.Is(err, core.ErrOtherRules):
 		return savepoint.Refusal(k.Name, d.Machine.ID, "", errRulesInTheWay, err)
-	default:
+	case errors.Is(err, savepoint.ErrNoPoint):
 		return savepoint.Refusal(k.Name, d.Machine.ID, "", nothingTo[p], err)
 	}
+	return err
 }
 
 // errRulesInTheWay is the message for a player whose undo or redo would lead to other rules.
@@ -120,7 +123,7 @@ func stateAt(ctx context.Context, d *core.Draft, p Point) (*core.RebuiltState, e
 	m := d.Machine
 	queued, unsaved := m.UnsavedAfter()
 	if !unsaved {
-		return reachPlayed(ctx, d.DB, m.Kind, m.ID, p)
+		return reachPlayed(ctx, d.DB, m.Kind, m.ID, p, CheckPast)
 	}
 	bySeq := p.What == PointSeq || p.What == PointSnapshot
 	atLatestSeq := bySeq && p.Seq == m.Seq

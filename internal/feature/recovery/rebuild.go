@@ -155,6 +155,10 @@ func (r *rebuilder) store(ctx context.Context, m *core.Machine, latest *core.Reb
 			d.AddSnapshot(&s)
 		}
 	}
+	if changed {
+		r.Drop = append(r.Drop, r.Outdated...)
+		slices.Sort(r.Drop)
+	}
 	d.DropSnapshots(r.Drop...)
 	r.rep.Snapshots = len(r.Drop)
 	if changed {
