@@ -270,6 +270,16 @@ func (db *DB) refreshShared(ctx context.Context, m *Machine) error {
 	return db.runOrRelease(m, func() error { return db.load(ctx, m) })
 }
 
+type noMissesKey struct{}
+
+// WithoutMisses returns a context whose loads do not count as cache misses. It is for background
+// work on idle machines, which no cache would hold.
+func WithoutMisses(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noMissesKey{}, true)
+}
+
+func countsMisses(ctx context.Context) bool { return ctx.Value(noMissesKey{}) == nil }
+
 // load loads the live state of a locked machine, from its encoded state or from
 // the engine.
 func (db *DB) load(ctx context.Context, m *Machine) error {
@@ -313,7 +323,7 @@ func (db *DB) load(ctx context.Context, m *Machine) error {
 	}
 	found := err == nil && r.Stored.Number != 0
 	unreadable := err != nil && !errors.Is(err, savepoint.ErrNotFound)
-	if found || unreadable {
+	if (found || unreadable) && countsMisses(ctx) {
 		db.Metrics.misses.Add(1)
 	}
 	if errors.Is(err, savepoint.ErrStopped) {

@@ -41,5 +41,6 @@ func TestCache_BackgroundSnapshotsAreNoPressure(t *testing.T) {
 		cache := s.DB().Stats().Cache
 		assert.EqualValues(t, games, cache.Evicted)
 		assert.Equal(t, cache.Evicted, cache.Expired)
+		assert.Zero(t, cache.Misses)
 	})
 }

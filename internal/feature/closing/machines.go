@@ -136,6 +136,7 @@ func (m Machines) Store(ctx context.Context, ids []string) ([]tails.Verdict, err
 		}
 	}
 	defer db.Cache.EvictUnwritten(k, uncached)
+	ctx = core.WithoutMisses(ctx)
 	err := db.WriteAll(ctx, due, true, func(machine *core.Machine) (*core.Ack, error) {
 		ack := db.Write(ctx, k.At(machine.ID), core.OpFlush, savepoint.DefaultWriteOptions, func(d *core.Draft) error {
 			return m.endTail(ctx, d)
