@@ -102,7 +102,7 @@ func TestDeploy_NewPhaseAfterUndo(t *testing.T) {
 
 func TestDeploy_Nondeterministic(t *testing.T) {
 	s := newStudio(t).deploy(0, withRule(verifyVarying)).join().roll(3).crash()
-	require.Contains(t, deployRehearse(s, newRelease(0, withRule(verifyVarying)), 0), "may go unnoticed")
+	require.Equal(t, deployClean, deployRehearse(s, newRelease(0, withRule(verifyVarying)), 0))
 }
 
 func TestDeploy_MigrationFailsInThePast(t *testing.T) {
