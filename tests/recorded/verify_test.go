@@ -108,6 +108,24 @@ func verifyMajor(r *release) {
 	r.kind.Migrations = []savepoint.Migration{{From: savepoint.V(1, 0, 0), To: r.kind.Version, Up: same, Down: same}}
 }
 
+// Loads do not migrate recorded events, so they do not reveal a migration that fails.
+func TestVerify_UpkeepFindsFailingEventMigration(t *testing.T) {
+	failing := func(r *release) {
+		r.kind.Migrations = append(r.kind.Migrations, savepoint.Migration{
+			From:  savepoint.V(1, 0, 0),
+			To:    r.kind.Version,
+			Event: "rolled",
+			Up:    func(savepoint.Doc) (savepoint.Doc, error) { return nil, errors.New("no such seat") },
+		})
+	}
+	synctest.Test(t, func(t *testing.T) {
+		on := verifyOn(faulty.NewMemory(faulty.KeepOpen()))
+		s := newStudio(t).deploy(0, on).join().roll(1).deploy(0, on, verifyMajor, failing).roll(1)
+		require.Contains(t, verifyInBackground(s, on, verifyMajor, failing), "no such seat")
+		require.NotContains(t, verifyInBackground(s, on, verifyMajor), "cannot replay")
+	})
+}
+
 func TestVerify_Misfit(t *testing.T) {
 	for _, c := range []struct {
 		name, part string

@@ -39,15 +39,16 @@ type reruns struct {
 // nothing is to be compared.
 func (v *Verifier) rerun(e *machinelog.Entry) (*rerunMove, error) {
 	r := &v.replay
+	upkeep := !v.strict && v.Trial == nil
 	switch {
-	case !v.strict && v.Trial == nil:
+	case upkeep && v.Compacts:
 		return nil, nil
 	case v.Kind.Upcasts(e.Record.Version): // The event need not give the migrated state, but must be readable.
 		if v.Trial != nil && v.Kind.Upcasts(v.Head.Version) {
 			v.Trial.Uncompared = true
 		}
 		return nil, r.Upcaster().Check(e)
-	case v.unreadable || v.upcast, v.differs && r.FirstApplied > 0:
+	case upkeep, v.unreadable || v.upcast, v.differs && r.FirstApplied > 0:
 		return nil, nil
 	}
 	r.ContinueAs(0)

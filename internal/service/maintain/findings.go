@@ -75,6 +75,6 @@ func (f *Findings) Corrupt(kind, id string, err error) {
 // once.
 func (f *Findings) Unusable(kind, id string, err error) {
 	if f.logged.First(kind) {
-		f.log.Error("the application cannot replay a machine of this kind, and possibly others: past states cannot be read until the application is fixed", "kind", kind, "id", id, "error", err)
+		f.log.Error("the application cannot replay a machine of this kind, and possibly others: past states or events cannot be read until the application is fixed", "kind", kind, "id", id, "error", err)
 	}
 }
