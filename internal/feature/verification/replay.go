@@ -80,11 +80,15 @@ func (v *Verifier) replayTo(ctx context.Context, s *record.Snapshot) error {
 	if err := v.followFrom(s); err != nil { // Corruption must not be reported as a difference.
 		return err
 	}
+	rejectedMove := v.excused && v.unreadable
+	if rejectedMove && record.IsStateTail(s.State) && s.Seq < v.Head.Snapshot {
+		return nil // Reading s would replay that move again, and no load starts there.
+	}
 	if (v.upcast || v.Kind.Upcasts(s.Version)) && !v.triesMigrations() {
 		return v.startAt(ctx, s)
 	}
 	enc, err := v.replay.Upcaster().State(s.Seq, s.Version, s.State)
-	if core.IsUnknownVersion(err) && v.triesMigrations() {
+	if core.IsUnknownVersion(err) {
 		return v.startAt(ctx, s)
 	}
 	if err != nil {
