@@ -337,7 +337,8 @@ func (r *redactor) canEdit(n *record.Newer) bool {
 }
 
 // followSnapshot reports whether s holds a state that a replay does not reproduce, or one that must
-// stay; see isResult. If so, it redacts that state, and both replays continue from it.
+// stay; see isResult and separatesRules. If so, it redacts that state, and both replays continue
+// from it.
 func (r *redactedReplay) followSnapshot(s *record.Snapshot) bool {
 	stored := r.Kind.NewReplay(r.ID)
 	if r.Kind.Patched != nil {
@@ -348,7 +349,7 @@ func (r *redactedReplay) followSnapshot(s *record.Snapshot) bool {
 	}
 	same, _ := compare.States(r.Kind, r.was.State, stored.State)
 	reproduced := same && !r.broken && !core.IsOutcome(s.Tags)
-	if reproduced && !r.isResult(s) {
+	if reproduced && !r.isResult(s) && !r.separatesRules(s) {
 		return false
 	}
 	if s.Seq >= r.first {
@@ -382,6 +383,17 @@ func (r *redactor) isResult(s *record.Snapshot) bool {
 	}
 	finishes := k.Final[s.Phase] && r.at(s.Seq).was.From != s.Phase
 	return s.Seq == r.head.Snapshot || finishes
+}
+
+// separatesRules reports whether s lies between the moves of two versions. Even if this release can
+// replay the moves before it, one with other rules cannot.
+func (r *redactor) separatesRules(s *record.Snapshot) bool {
+	next := r.at(s.Seq + 1)
+	if next == nil || s.Deleted || r.Kind.Upcasts(s.Version) {
+		return false
+	}
+	rolledBack := next.was.Version < s.Version && next.was.Name != record.Replaced
+	return rolledBack || r.servesRollback(s)
 }
 
 // redactResult redacts s, whose state a replay reproduces, and reports whether that was possible.
