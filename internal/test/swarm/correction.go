@@ -62,6 +62,10 @@ func (w *world) predictsCorrection(n name) bool {
 	if !m.allRecorded() || m.missing() != nil || w.snapshotOnly(n) || w.cannotReplay(m, m.Base) {
 		return false
 	}
+	mayBeArchived := m.Base > m.Floor || m.FloorUnknown || m.BaseUnknown
+	if w.archives() && mayBeArchived { // Rebuild refuses it.
+		return false
+	}
 	for _, r := range m.Records[m.Base-m.First:] {
 		convertedBack := r.NamedBy > r.Version || (r.WentBack && r.Reason == "migrated")
 		olderRepair := r.Repair && r.Version < w.Version
