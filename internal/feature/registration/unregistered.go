@@ -42,7 +42,7 @@ const newKindGrace = 5 * time.Second
 // any of its machines is in play.
 func NoteFinal(db *core.DB, k *core.Kind) {
 	// Commands register the kinds of packages keep and document without the application's Final.
-	plainDocument := len(k.Final) == 0 && k.StateType == reflect.TypeFor[savepoint.Doc]()
+	plainDocument := len(k.Final) == 0 && k.StateType == reflect.TypeOf(db.Doc.Wrap(savepoint.Doc{}))
 	if k.Untyped() || plainDocument || db.Writable() != nil {
 		return
 	}
