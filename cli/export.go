@@ -336,6 +336,7 @@ func (p *printer) machine(h *savepoint.Head) error {
 	var first []lineField
 	var initial map[string]any
 	var newer *record.Newer
+	var replay documentReplay
 	for ; len(snaps) > 0 && snaps[0].Seq <= head.Base; snaps = snaps[1:] {
 		newer = snaps[0].Newer
 		if s := snaps[0]; s.Seq > 0 {
@@ -346,13 +347,19 @@ func (p *printer) machine(h *savepoint.Head) error {
 			initial = map[string]any{"version": versionText(s.Version), "to": s.Phase, "data": doc}
 		} else if !codec.Equal(doc, map[string]any{}) || s.Version != p.versions[h.Kind] {
 			first = []lineField{{"initial", doc}}
+			replay.state = doc
 		}
 		if err != nil {
 			return err
 		}
 	}
 
-	log := logPrinter{printer: p, h: h, head: head, snaps: snaps, first: first, newer: newer}
+	log := logPrinter{printer: p, h: h, head: head, snaps: snaps, first: first, newer: newer, replay: replay}
+	if p.fixed[h.Kind] && head.Base > 0 && h.Seq > head.Base {
+		if log.replay.state, _, err = p.stateOf(h, &record.Snapshot{Seq: head.Base}); err != nil {
+			return err
+		}
+	}
 	return log.print()
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // hasFixedRules reports whether all events of a kind belong to package keep or document. Any import
-// computes the same states from those, so it needs no snapshots.
+// computes the same states from those, so it needs no snapshots. See also documentReplay.
 func (e *exporter) hasFixedRules(ctx context.Context, k *savepoint.KindInfo) bool {
 	if _, ok := keepKindVersion(ctx, e.d.DB, k); ok {
 		return true

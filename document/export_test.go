@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -17,12 +18,20 @@ import (
 type (
 	ownFields  struct{ Points int }
 	sameFields document.Update
+	embedding  struct{ document.Update }
 )
 
 func (ownFields) Apply(*savepoint.Doc, savepoint.Meta) error  { return nil }
 func (sameFields) Apply(*savepoint.Doc, savepoint.Meta) error { return nil }
 
+func (embedding) Apply(d *savepoint.Doc, _ savepoint.Meta) error {
+	(*d)["bonus"] = 10
+	return nil
+}
+
 func TestExport_HasSnapshotsOnlyIfRulesCanChange(t *testing.T) {
+	values := map[string]any{"n": 4, "price": 2.0, "since": time.Unix(9, 0), "bytes": []byte("b"),
+		"hands": map[int]string{1: "7H"}, "rules": map[string]any{"seats": []int{1}}}
 	for name, c := range map[string]struct {
 		name      string
 		event     savepoint.Event[savepoint.Doc]
@@ -31,6 +40,10 @@ func TestExport_HasSnapshotsOnlyIfRulesCanChange(t *testing.T) {
 	}{
 		"plain":             {"update", document.Update{}, false, 0},
 		"plain, with types": {"update", document.Update{}, true, 0},
+		"values":            {"update", document.Update{Set: values}, false, 0},
+		"transition":        {"transition", document.Transition{To: "turn", Update: values}, true, 0},
+		"embedded":          {"update", embedding{}, false, 1},
+		"same fields":       {"update", sameFields{Set: values}, false, 1},
 		"another event":     {"scored", ownFields{}, false, 1},
 		"other fields":      {"update", ownFields{}, false, 1},
 		"another type":      {"update", sameFields{}, true, 1},
@@ -41,6 +54,7 @@ func TestExport_HasSnapshotsOnlyIfRulesCanChange(t *testing.T) {
 			require.NoError(t, err)
 			defer db.Close()
 			kind := document.Kind("room")
+			kind.New = func() savepoint.Doc { return savepoint.Doc{"rules": map[string]any{"rounds": 3}} }
 			kind.Events[c.name] = c.event
 			rooms, err := savepoint.Register(db, kind)
 			require.NoError(t, err)
