@@ -67,9 +67,9 @@ func checkPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *cor
 		return span, err
 	}
 	log := db.LogOf(k, id)
-	span, err = checkState(ctx, log, s.Seq, s.LogVersion())
+	span, err = CheckState(ctx, log, s.Seq, s.LogVersion())
 	if err == nil && fromEvents && s.TailEnd < s.Seq { // A rollback has copied those events.
-		_, err = checkState(ctx, log, s.TailEnd, s.LogVersion())
+		_, err = CheckState(ctx, log, s.TailEnd, s.LogVersion())
 	}
 	return span, err
 }
@@ -94,7 +94,7 @@ func LogUnconfirmed(ctx context.Context, db *core.DB, k *core.Kind, id string, s
 	if first == nil {
 		return
 	}
-	span, err := checkState(ctx, db.LogOf(k, id), s.Seq, s.LogVersion())
+	span, err := CheckState(ctx, db.LogOf(k, id), s.Seq, s.LogVersion())
 	if errors.Is(err, core.ErrOtherRules) || (span.confirmed == 0 && k.OtherRules(first)) {
 		db.WarnUnconfirmed(k, id, s)
 	}
@@ -117,8 +117,8 @@ func CheckPlayed(ctx context.Context, db *core.DB, k *core.Kind, id string, seq 
 	return checkUpTo(ctx, db.LogOf(k, id), seq, engine.All, seen)
 }
 
-// checkState is like CheckPlayed for a single state. It ends at the next digest, if that decides.
-func checkState(ctx context.Context, log core.StoredLog, seq uint64, seen core.LogVersion) (PlayedSpan, error) {
+// CheckState is like CheckPlayed for a single state. It ends at the next digest, if that decides.
+func CheckState(ctx context.Context, log core.StoredLog, seq uint64, seen core.LogVersion) (PlayedSpan, error) {
 	limit, err := nextDigest(ctx, log, seq)
 	if err != nil {
 		return PlayedSpan{}, err

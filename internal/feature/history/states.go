@@ -176,7 +176,7 @@ func statesAfter(
 		copied := record.StateTailEnd(e.Envelope.Payload)
 		if e.Envelope.Name == record.Replaced && copied > 0 && k.Patched == nil {
 			// See CheckPast.
-			if _, err = checkState(ctx, log.StoredLog, copied, from.LogVersion()); err != nil {
+			if _, err = CheckState(ctx, log.StoredLog, copied, from.LogVersion()); err != nil {
 				return err
 			}
 		}

@@ -49,7 +49,7 @@ func (r *rehearser) replayFinished(ctx context.Context, k *core.Kind, inPlay map
 		}
 		if t.verdict(unsteady) != nil {
 			faulty = append(faulty, i)
-		} else if t.unreplayable && t.Change != nil {
+		} else if t.Change != nil {
 			declared = append(declared, i)
 		}
 	}

@@ -3,6 +3,7 @@ package verification
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/history"
@@ -33,8 +34,13 @@ func (v *Verifier) checkDoubts(ctx context.Context) error {
 	if !reported || v.Kind.Patched != nil {
 		return nil
 	}
+	slices.Sort(v.doubts)
+	var checked uint64 // A check may have to repeat an entire Rebuild, but then covers all states before it.
 	for _, seq := range v.doubts {
-		_, err := history.CheckPlayed(ctx, v.DB, v.Kind, v.Machine.ID, seq, v.Start)
+		if seq <= checked {
+			continue
+		}
+		span, err := history.CheckState(ctx, v.DB.LogOf(v.Kind, v.Machine.ID), seq, v.Start)
 		if errors.Is(err, core.ErrOtherRules) {
 			v.Report.Unreplayable = true
 			return nil
@@ -42,6 +48,7 @@ func (v *Verifier) checkDoubts(ctx context.Context) error {
 		if err != nil && !core.IsUnreadable(err) {
 			return err
 		}
+		checked = span.Until
 	}
 	return nil
 }
