@@ -19,6 +19,7 @@ type draftSnapshots struct {
 	asStored []byte           // what the snapshot holds instead; see prepareSnapshot
 	before   *snapshots.Index // the machine's index before the draft
 	current  bool             // a snapshot at the draft's seq is in made
+	outgoing bool             // StoreOutgoingState has added a snapshot
 	optional bool             // the policy's snapshot is skipped if the state violates Kind.Normalized
 	based    bool             // the base of a new log is in made
 	saved    bool             // the snapshot replaces a base that stands for a revision

@@ -115,6 +115,7 @@ func (d *Draft) StoreOutgoingState() error {
 		return nil
 	}
 	d.ensureBase()
+	d.snaps.outgoing = true
 	return d.Snapshot(record.SnapshotPhase, nil)
 }
 

@@ -409,7 +409,7 @@ func (d *Draft) complete(ctx context.Context, w *engine.Write) error {
 			return err
 		}
 	}
-	if d.snaps.current && k.policy.Prunes() {
+	if (d.snaps.current || d.snaps.outgoing) && k.policy.Prunes() {
 		if err := d.prune(ctx); err != nil {
 			return err
 		}
