@@ -370,9 +370,9 @@ func (r *redactedReplay) followSnapshot(s *record.Snapshot) bool {
 }
 
 // isResult reports whether s keeps a machine from depending on a later Apply: it is the one from
-// which loads start, or holds the result of a finished machine. Once a migration has stored the
-// state, the older version's snapshots do not count, because they may have text that the callback
-// cannot see.
+// which loads start, or holds the result of a finished machine, or the state that a deletion or a
+// repair has replaced. Once a migration has stored the state, the older version's snapshots do not
+// count, because they may have text that the callback cannot see.
 func (r *redactor) isResult(s *record.Snapshot) bool {
 	k := r.Kind
 	switch {
@@ -382,7 +382,9 @@ func (r *redactor) isResult(s *record.Snapshot) bool {
 		return s.Seq == r.head.Snapshot && k.Upcasts(r.head.Version)
 	}
 	finishes := k.Final[s.Phase] && r.at(s.Seq).was.From != s.Phase
-	return s.Seq == r.head.Snapshot || finishes
+	next := r.at(s.Seq + 1)
+	outgoing := next != nil && (next.was.Name == record.Deleted || next.was.IsRepairedState())
+	return s.Seq == r.head.Snapshot || finishes || outgoing
 }
 
 // separatesRules reports whether s lies between the moves of two versions. Even if this release can
