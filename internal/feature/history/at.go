@@ -43,7 +43,7 @@ func PlayedAt(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
 		return h, nil, err
 	}
-	if r, err = reachPlayed(ctx, db, k, id, p, checkForReader); err != nil {
+	if r, err = reachPlayed(ctx, db, k, id, p, CheckAndCorrect); err != nil {
 		return h, nil, err
 	}
 	h = core.PublicHead(k, id, r.Seq, &r.Head)

@@ -19,7 +19,7 @@ import (
 // if anything stored shows that the players saw another one.
 
 // reachPlayed is like [Reach], but returns ErrOtherRules for a state that is not what was played.
-// check is CheckPast or checkForReader.
+// check is CheckPast or CheckAndCorrect.
 func reachPlayed(
 	ctx context.Context, db *core.DB, k *core.Kind, id string, p Point,
 	check func(context.Context, *core.DB, *core.Kind, string, *core.RebuiltState) error,
@@ -107,7 +107,7 @@ type PlayedSpan struct {
 	end       *record.Snapshot // the state after that record, or nil
 	DiffersAt uint64           // the first record whose state differs, or 0
 	confirmed uint64           // the last state that follows from the one in question and has matched, or 0
-	rebuilt   bool             // the replay differs, but a Rebuild has applied today's rules
+	rebuiltAt uint64           // the Rebuild that has applied today's rules, if the replay differs or is unconfirmed
 }
 
 // CheckPlayed returns ErrOtherRules if a replay up to record seq does not give what the players
@@ -299,6 +299,11 @@ func (c *playedCheck) compareRecord(ctx context.Context, e *machinelog.Entry) {
 	case r.FirstApplied > 0:
 		c.note(e.Seq, c.log.MatchSum(ctx, e.Seq, r.State, env.Version, c.sumAt(e)))
 	}
+	// A Rebuild removes the snapshots that could have shown a difference.
+	undecided := e.Seq > c.seq && c.confirmed == 0 && c.DiffersAt == 0
+	if undecided && env.Reason == record.Rebuilt && c.repeatsRebuild(ctx, e.Seq, env) {
+		c.rebuiltAt = e.Seq
+	}
 	if _, needed := c.sources[e.Seq]; needed && r.FirstApplied > 0 {
 		c.sources[e.Seq] = k.EncodeOrNil(r.State)
 	}
@@ -376,7 +381,7 @@ func (c *playedCheck) refuse(ctx context.Context) error {
 		return err
 	}
 	if later.Reason == record.Rebuilt && c.repeatsRebuild(ctx, last, &later) {
-		c.PlayedSpan = PlayedSpan{Until: last, confirmed: last, rebuilt: true}
+		c.PlayedSpan = PlayedSpan{Until: last, confirmed: last, rebuiltAt: last}
 		return nil
 	}
 	err = fmt.Errorf("%w: this release does not replay records %d to %d as they were played; %s",

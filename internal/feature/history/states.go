@@ -121,7 +121,7 @@ func StatesFrom(
 	number := from.Stored.Number
 	return core.RetryRewritten(ctx, func() (err error) {
 		if from == nil {
-			if from, err = reachPlayed(ctx, db, k, head.ID, AtSeq(head.Seq), checkForReader); err != nil {
+			if from, err = reachPlayed(ctx, db, k, head.ID, AtSeq(head.Seq), CheckAndCorrect); err != nil {
 				return err
 			}
 			if from.Stored.Number != number {
@@ -180,13 +180,13 @@ func statesAfter(
 				return err
 			}
 		}
-		mayBeUncorrected := checked.rebuilt && (unchecked || r.FirstApplied == 0)
+		mayBeUncorrected := checked.rebuiltAt > 0 && (unchecked || r.FirstApplied == 0)
 		if e.Envelope.Recorded() {
 			if err := r.Apply(e.Seq, &e.Envelope); err != nil {
 				return core.Corrupt(k, head.ID, "event", e.Seq, err)
 			}
 		} else if doubtful && mayBeUncorrected {
-			if err := corrected.seek(ctx, &r, e.Seq); err != nil {
+			if err := corrected.seek(ctx, &r, e.Seq, checked.rebuiltAt); err != nil {
 				return err
 			}
 		} else if end := checked.end; end == nil || end.Seq != e.Seq || r.Start(end) != nil {

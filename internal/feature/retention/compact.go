@@ -290,7 +290,7 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 	}
 	r, _, tried, err := c.db.Rebuild(ctx, k, c.id, c.to, 0)
 	if err == nil {
-		err = history.CheckPast(ctx, c.db, k, c.id, r)
+		err = history.CheckAndCorrect(ctx, c.db, k, c.id, r)
 	}
 	if core.IsProgramError(err) || errors.Is(err, core.ErrOtherRules) {
 		c.contradicted = !core.IsUnknownVersion(err)
