@@ -74,6 +74,11 @@ func (d *Draft) DropSnapshotsBetween(ctx context.Context, after, before uint64) 
 	return nil
 }
 
+// DoubtSumsAfter declares that the digests of the states after record seq may be false.
+func (d *Draft) DoubtSumsAfter(seq uint64) {
+	d.Head.DoubtfulSums = d.Head.DoubtfulSums || d.Head.StateSeq > seq
+}
+
 // SetLatestState replaces the machine's state with r, which was rebuilt at the draft's seq. The
 // draft must have no records yet.
 func (d *Draft) SetLatestState(r *RebuiltState) {

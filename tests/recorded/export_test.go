@@ -139,6 +139,14 @@ func TestExport_AfterUnrecordedMoves(t *testing.T) {
 	}
 }
 
+// The import computes the digest in record 64 by the changed rule.
+func TestExport_ComputedDigestConfirmsNothing(t *testing.T) {
+	s := newStudio(t).deploy(0, unrecorded).join().roll(70)
+	other := s.exportInto(s.exportText(), 0, unrecorded, withRule(times(5))).roll(1)
+	_, err := other.At(t.Context(), "g", savepoint.AtSeq(10))
+	require.ErrorIs(t, err, savepoint.ErrNoPoint)
+}
+
 func TestExport_LostRecord(t *testing.T) {
 	s := newStudio(t).deploy(0).join().roll(4)
 	dbtest.Must(t)(s.Snapshot(t.Context(), "g"))

@@ -297,7 +297,10 @@ func (c *playedCheck) compareRecord(ctx context.Context, e *machinelog.Entry) {
 			c.compareStates(source, st, r.State, env.State.Shape)
 		}
 	case r.FirstApplied > 0:
-		c.note(e.Seq, c.log.MatchSum(ctx, e.Seq, r.State, env.Version, c.sumAt(e)))
+		match := c.log.MatchSum(ctx, e.Seq, r.State, env.Version, c.sumAt(e))
+		if match == core.SumDiffers || !c.head.DoubtfulSums {
+			c.note(e.Seq, match)
+		}
 	}
 	// A Rebuild removes the snapshots that could have shown a difference.
 	undecided := e.Seq > c.seq && c.confirmed == 0 && c.DiffersAt == 0

@@ -50,6 +50,7 @@ func (d importer) continueFrom(ctx context.Context, s *record.Snapshot) error {
 	readable := r.Unknown == nil
 	differs := replayed && readable && k.ReplaysApply() && !k.HasValues(d.Machine.Live, enc)
 	if differs || rejected {
+		d.DoubtSumsAfter(r.Confirmed)
 		r.Differs = differs
 		r.OtherRules = !k.SameRules(d.Head.Version) || k.Upcasts(d.Head.Version)
 		if err := d.DropSnapshotsBetween(ctx, r.Confirmed, d.Seq); err != nil {
@@ -92,7 +93,11 @@ func (d importer) dropComputedSnapshots(ctx context.Context, version uint64) err
 	// A rollback needs the snapshot before it.
 	upgrades := r.Reason == record.Migrated && version > d.Head.Version
 	endsReplay := r.Name == record.Replaced || (d.recorded() && !d.Head.Recorded)
-	if !endsReplay || !d.rulesMayDiffer() || d.Head.Snapshot <= r.Confirmed || upgrades {
+	if !endsReplay || !d.rulesMayDiffer() {
+		return nil
+	}
+	d.DoubtSumsAfter(r.Confirmed)
+	if d.Head.Snapshot <= r.Confirmed || upgrades {
 		return nil
 	}
 	return d.DropSnapshotsBetween(ctx, r.Confirmed, d.Seq+1)

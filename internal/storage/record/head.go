@@ -17,6 +17,9 @@ type Head struct {
 	HandedBack bool
 	// Recorded means that the latest state is a recorded one, so that no Apply has to compute it.
 	Recorded bool
+	// DoubtfulSums means that an import has computed state digests, possibly by other rules than
+	// the players had. A match with one of the machine's digests then confirms nothing.
+	DoubtfulSums bool
 
 	Deleted       bool
 	Origins       Origins // set in a fork; unlike the record that creates one, it outlasts a compaction
@@ -123,6 +126,9 @@ func (h *Head) Append(dst []byte, owner string) []byte {
 	if h.Recorded {
 		list = list.addRecorded(fieldRecorded, h.RecordedShape, nil)
 	}
+	if h.DoubtfulSums {
+		list = list.add(fieldDoubtfulSums, nil)
+	}
 	return seal(list.b, from, owner)
 }
 
@@ -173,6 +179,8 @@ func (h *Head) Parse(b []byte, owner string) error {
 			case fieldRecorded:
 				h.Recorded = true
 				h.RecordedShape, _ = parseRecorded(value)
+			case fieldDoubtfulSums:
+				h.DoubtfulSums = true
 			case fieldOrigins:
 				h.Origins = parseOrigins(value)
 			}
