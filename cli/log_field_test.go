@@ -225,9 +225,13 @@ func TestLogField_ReplayFails(t *testing.T) {
 	db := openLogged(t, path, false)
 	s, err := savepoint.Register(db, kind)
 	require.NoError(t, err)
-	for _, seat := range []int{0, 1, 0} {
+	for i, seat := range []int{0, 1, 0} {
 		_, err = s.Append(t.Context(), "a", trickWon{seat})
 		require.NoError(t, err)
+		if i == 0 { // Otherwise the rejected move puts this state in doubt too.
+			_, err = s.Snapshot(t.Context(), "a")
+			require.NoError(t, err)
+		}
 	}
 	require.NoError(t, db.Close())
 	kind.Events = savepoint.Events[rubber]{"won": trickRefused{}}

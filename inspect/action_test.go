@@ -181,8 +181,8 @@ func TestQuarantine(t *testing.T) {
 	decodeResponse[outcome](t, post(h, `"action":"revert","at":4,"head":7,"reason":"x"`))
 	assert.Equal(t, "{}", diagnosis())
 	f := find(t, h, "where", "pot=20")
-	assert.Equal(t, []uint64{4, 8}, f.moves)
-	assert.Equal(t, 3, f.unread)
+	assert.Equal(t, []uint64{8}, f.moves, "the pot after record 4 was played by other rules")
+	assert.Equal(t, 7, f.unread)
 }
 
 // TestHooks checks that the findings of the application's hooks are shown in the overview, and
