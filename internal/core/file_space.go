@@ -27,6 +27,19 @@ func (db *DB) Buckets(ctx context.Context) (engine.Usage, error) {
 	return u, nil
 }
 
+// diskMargin is the free space that optional data leaves for the writes in the queue and the journal.
+const diskMargin = 16 << 20
+
+// diskLacks reports whether the file's disk has no room for optional data of the given size. In a
+// deletion, that data would use up the reserve that keeps deletions working on a full disk.
+func (db *DB) diskLacks(bytes int64) bool {
+	if db.FileEngine() == nil {
+		return false
+	}
+	size, err := db.Engine.Size(db.CommitContext)
+	return err == nil && size.DiskBytes > 0 && size.DiskFree < 2*bytes+diskMargin
+}
+
 // Vacuum reclaims free space, by replacing the file with a compact copy. It implements DB.Vacuum of
 // the root package.
 func (db *DB) Vacuum(ctx context.Context) (engine.VacuumReport, error) {

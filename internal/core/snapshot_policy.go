@@ -114,6 +114,11 @@ func (d *Draft) StoreOutgoingState() error {
 	if !d.hasRoomForResult() {
 		return nil
 	}
+	if !k.Final[d.Head.Phase] && d.DB.diskLacks(int64(len(d.snaps.encoded))) {
+		d.DB.Log.Warn("the disk is nearly full, so a state that is deleted or repaired gets no snapshot: it may become unreadable if a rule changes",
+			"kind", k.Name, "id", m.ID)
+		return nil
+	}
 	d.ensureBase()
 	d.snaps.outgoing = true
 	return d.Snapshot(record.SnapshotPhase, nil)
