@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/liap-tui/savepoint => ../../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270102183534-c26ec3b3692a
+	github.com/liap-tui/savepoint v0.0.0-20270102223940-ded624a94b5d
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/grpc v1.83.2
 )
