@@ -108,7 +108,8 @@ func readRecord(ctx context.Context, d *core.Draft, seq uint64) (savepoint.AnyRe
 	}
 	env.Joint = env.Joint && seq <= d.Machine.Seq // In the draft it is only a guess.
 	rec, err := (&core.Upcaster{Kind: k, ID: id}).Record(seq, pos, &env)
-	if err != nil && env.Recorded() && k.NewerEvent(env.Name) != nil { // RevertTo does not need the event.
+	lacksOnlyEvent := k.NewerEvent(env.Name) != nil && rec.Version.Major <= k.Version.Major
+	if err != nil && env.Recorded() && lacksOnlyEvent { // RevertTo does not need the event.
 		rec.Event = k.Unchanged()
 		return rec, nil
 	}

@@ -65,6 +65,8 @@ func (d *draft) movesSince(seq, other uint64) (moves []uint64, err error) {
 		case s <= d.Base:
 			err = errors.Join(err, sp.ErrCompacted)
 		case r.maintenance() || r.WentBack:
+		case r.Recorded && r.Version <= d.w.Version: // It is listed even if the release lacks its event.
+			moves = append(moves, s)
 		case d.w.lacks(r) && r.Name != "_deleted":
 			err = errors.Join(err, sp.ErrNewer)
 		default:
