@@ -138,7 +138,7 @@ func (s *Server) takeSlot(ctx context.Context) bool {
 }
 
 // serve handles the requests of a connection, one after another. Each needs a slot, and the caller
-// has taken that of the first.
+// has taken the first one.
 func (s *Server) serve(conn *net.UnixConn) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()

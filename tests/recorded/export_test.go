@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -144,6 +145,22 @@ func TestExport_ComputedDigestConfirmsNothing(t *testing.T) {
 	s := newStudio(t).deploy(0, unrecorded).join().roll(70)
 	other := s.exportInto(s.exportText(), 0, unrecorded, withRule(times(5))).roll(1)
 	_, err := other.At(t.Context(), "g", savepoint.AtSeq(10))
+	require.ErrorIs(t, err, savepoint.ErrNoPoint)
+}
+
+// The redaction cannot check the digest in record 64, and computes it again by the changed rule.
+func TestRedact_ComputedDigestConfirmsNothing(t *testing.T) {
+	s := newStudio(t).deploy(0, unrecorded).join()
+	newer := rollbackKind(0)
+	newer.Recorded = false
+	moves := slices.Repeat([]savepoint.Event[rollbackDice]{rollbackRolled{}}, 70)
+	require.NoError(t, rollbackPlay(s, newer, moves...).DB().Close())
+	s.deploy(0, unrecorded, func(r *release) { r.kind.Without = []string{"Moves"} })
+	require.NoError(t, s.Redact(t.Context(), "g", []uint64{2}, func(r *savepoint.Record[dice]) error {
+		r.Event = joined{"nobody"}
+		return nil
+	}))
+	_, err := s.At(t.Context(), "g", savepoint.AtSeq(10))
 	require.ErrorIs(t, err, savepoint.ErrNoPoint)
 }
 

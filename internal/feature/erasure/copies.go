@@ -613,6 +613,10 @@ func (r *redactedReplay) redactedSum(version uint64, stored record.StateSum) rec
 	case k.Upcasts(version) || (version != k.PackedVersion && k.Patched != nil):
 		return record.StateSum{}
 	}
+	if r.now.FirstApplied > 0 && k.Patched == nil {
+		confirmed := !r.broken && k.MatchSum(r.was.State, version, stored) == core.SumEqual
+		r.head.DoubtfulSums = r.head.DoubtfulSums || !confirmed
+	}
 	return now
 }
 

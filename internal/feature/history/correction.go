@@ -28,7 +28,7 @@ type Correction struct {
 	Head       record.Head
 	base       record.Snapshot
 	Drop       []uint64                    // the snapshots that a Rebuild removes
-	Outdated   []uint64                    // those of earlier minor versions, which it removes if it corrects anything
+	Outdated   []uint64                    // the snapshots of earlier minor versions, which it removes if it corrects anything
 	Tagged     []record.Snapshot           // a Rebuild recomputes them
 	older      map[uint64]*record.Snapshot // the snapshots of other versions and of recorded states, with which the replay is compared
 	LatestKept uint64                      // the latest snapshot that a Rebuild does not remove

@@ -17,8 +17,8 @@ type Head struct {
 	HandedBack bool
 	// Recorded means that the latest state is a recorded one, so that no Apply has to compute it.
 	Recorded bool
-	// DoubtfulSums means that an import has computed state digests, possibly by other rules than
-	// the players had. A match with one of the machine's digests then confirms nothing.
+	// DoubtfulSums means that an import or a redaction has computed state digests, possibly by
+	// other rules than the players had. A match with one of the machine's digests then confirms nothing.
 	DoubtfulSums bool
 
 	Deleted       bool
