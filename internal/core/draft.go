@@ -150,6 +150,16 @@ func (d *Draft) free() {
 	draftPool.Put(d)
 }
 
+// freeBuffers returns only the encoding buffers of d to the pool, in a new draft. It is for a draft
+// that may still be referenced. Without it, the next write would have to grow a buffer to the size
+// of the state again.
+func (d *Draft) freeBuffers() {
+	next := &Draft{made: draftRecords{payload: d.made.payload, delta: d.made.delta}}
+	d.made.payload = nil
+	d.made.delta = nil
+	next.free()
+}
+
 // Value returns the live *S.
 func (d *Draft) Value() any { return d.Machine.Kind.Value(d.Machine.Live) }
 

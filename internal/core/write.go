@@ -70,6 +70,8 @@ func (db *DB) DraftAndQueue(
 		reusable := r.op == OpAppend || r.op == OpGo
 		if d != nil && reusable {
 			d.free()
+		} else if d != nil {
+			d.freeBuffers()
 		}
 		if err := db.awaitPremises(ctx, premises); err != nil {
 			result = RefusedAck(fmt.Errorf("%s %s %q: %w", r.op.phrase(), r.Kind.Name, r.ID, err))
