@@ -204,6 +204,9 @@ var inlined = regexp.MustCompile(`^.+\.(\(\*(?:Store\[\.\.\.\]|View\[\.\.\.\]|DB
 // with the given number. own is the number of callbacks that the caller itself is running, and
 // findNested ignores that many, starting with the innermost.
 func findNested(stack []string, number, own int) error {
+	if !slices.Contains(stack, here+".marked") {
+		return nil
+	}
 	call := ""     // the library method that the application called last
 	function := "" // the application's callback, which made that call
 	found := false // the search for function is over
