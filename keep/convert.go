@@ -15,9 +15,12 @@ type Conversion struct{ conversionSlot }
 type conversionSlot = unexported.Slot[graph.Conversion]
 
 // Convert returns a Conversion that stores each value of type T as a value of the plain type P. It
-// is the way to store a library's tree, state machine or game, and works for any type, including an
-// interface, a function or a channel. P follows the same rules as the fields of a game, so it may
-// point to your players. Only P is stored, so include everything that your rules depend on.
+// works for any type, including an interface, a function or a channel. P follows the same rules as
+// the fields of a game, so it may point to your players.
+//
+// Only P is stored, so include everything that your rules depend on. A library's own notation may
+// omit something, and no save can notice that. For a library's game, try Kind.Packages first.
+// "Types of other libraries" in docs/ADOPTING.md shows how to test that a conversion loses nothing.
 //
 // The conversion applies wherever T occurs: in fields, slices and maps, behind pointers, and in
 // interfaces, for which T need not be registered. A pointer, map or channel that is shared is

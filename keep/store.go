@@ -49,9 +49,8 @@ func Open[T any](path string, k Kind[T]) (_ *Store[T], games map[string]*T, err 
 //
 // Each problem comes with its likeliest remedies, but there are others. Any type can be converted
 // with [Convert]. If an interface holds one of a few global values, you can name those in
-// Kind.External instead of registering their types. If another module's type has only plain data in
-// its unexported fields, you can list its package in Kind.Packages. Stored data that T cannot hold
-// can be converted by a [Migration].
+// Kind.External instead of registering their types. Stored data that T cannot hold can be converted
+// by a [Migration].
 //
 // Some values can be stored, but probably not intact, such as a library's tree whose comparison is
 // an unexported function. They too are an error, unless the kind has an Attach function or games

@@ -32,6 +32,10 @@ const maxMoves = 20_000
 // needs it. After each load, only Kind.Attach repairs the game. If your server does more for a
 // loaded game, do that at the start of move.
 //
+// A value of Kind.Conversions is compared in its plain form, so Restarts misses what a conversion
+// omits unless that later changes something stored. To find such a loss, let move compare the value
+// with a twin that gets the same moves and is never saved, as docs/ADOPTING.md shows.
+//
 // Both functions must do the same each time: use fixed seeds and IDs, sort a deck that you build
 // from a map, and overwrite values that you cannot seed, such as tokens. Times that come from the
 // clock count as equal. The games are played one after the other, so newGame may seed a global

@@ -2,6 +2,7 @@ package librarytest
 
 import (
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -14,14 +15,13 @@ import (
 	"github.com/liap-tui/savepoint/keep/keeptest"
 )
 
-// requireAdvice checks that a message names the field and the cause, and suggests a conversion
-// first, or second for a type in a field of type any. TestRestarts shows that the conversion works.
+// requireAdvice checks that a message names the field and the cause, and suggests a conversion.
+// TestRestarts shows that the conversion works.
 func requireAdvice(t *testing.T, message, cause string) {
 	t.Helper()
-	advice, _, _ := strings.Cut(message, "Kind.Packages")
-	require.Contains(t, advice, "Room.rules")
-	require.Contains(t, advice, cause)
-	require.Regexp(t, `[:;] convert .* with keep.Convert|holds a .*, convert it`, advice)
+	require.Contains(t, message, "Room.rules")
+	require.Contains(t, message, cause)
+	require.Regexp(t, `([:;]|, or) convert .* with keep.Convert|holds a .*, convert it`, message)
 }
 
 func requireRejected[L any](t *testing.T, kind keep.Kind[Room[L]], cause string) {
@@ -63,6 +63,8 @@ func TestRejected(t *testing.T) {
 
 func (l library[L]) testRejected(t *testing.T, cause, causeWithPackages string) {
 	requireRejected(t, l.kind(), cause)
+	_, err := keep.Register(open(t, savepoint.Memory), l.kind())
+	require.Regexp(t, `: list "`+regexp.QuoteMeta(l.module)+`[^"]*" in Kind.Packages .*, or convert `, err.Error())
 	if causeWithPackages != "" {
 		requireRejected(t, l.kind(l.module), causeWithPackages)
 	} else {
@@ -73,7 +75,7 @@ func (l library[L]) testRejected(t *testing.T, cause, causeWithPackages string) 
 	skipping := l.kind()
 	skipping.Skip = []string{"Room.rules"}
 	db := open(t, savepoint.Memory)
-	_, err := keep.Register(db, skipping)
+	_, err = keep.Register(db, skipping)
 	require.NoError(t, err)
 	require.Empty(t, db.Health().Reasons)
 

@@ -48,7 +48,7 @@ func (c *Codec) doubtsIn(start *plan) (doubts []string) {
 			return false
 		case p.op == opLeaf:
 			if lost := p.leaf.NeverRestored(); lost != "" {
-				report("%s is a %v, whose encoding methods do not restore its field %s, so a save would fail: %s, or list %q in Kind.Skip", s, p.typ, lost, convertAdvice(entry), s.own)
+				report("%s is a %v, whose encoding methods do not restore its field %s, so a save would fail: list %q in Kind.Packages to store its fields, or %s; to omit the field, list %q in Kind.Skip", s, p.typ, lost, pkg, convertAdvice(entry), s.own)
 			}
 		case p.op == opStruct && (pkg == "unique" || pkg == "weak"):
 			report("%s is a %v, which means nothing in another process: %s, or list %q in Kind.Skip", s, p.typ, convertAdvice(p.typ), s.own)

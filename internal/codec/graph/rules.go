@@ -127,7 +127,7 @@ func hiddenProblem(t reflect.Type, pkg string) string {
 	if strings.HasPrefix(pkg, "google.golang.org/protobuf/") {
 		return protobufProblem
 	}
-	return fmt.Sprintf("is a %v, whose unexported fields belong to another module: convert it to a plain type with keep.Convert in Kind.Conversions", t)
+	return fmt.Sprintf("is a %v, whose unexported fields belong to another module: list %q in Kind.Packages to store them, or convert it to a plain type with keep.Convert in Kind.Conversions", t, pkg)
 }
 
 const protobufProblem = `is part of a protobuf message; add the import _ "github.com/liap-tui/savepoint/protobuf"`
