@@ -22,7 +22,8 @@
 //     sent twice is applied once.
 //   - page.go routes requests to the tables, and to package inspect, which shows all games.
 //   - serve.go runs the server with package handover, so that a new process can replace it during a
-//     game.
+//     game. restart.go prints how to kill it, and web/restart.go finds the move at which a game
+//     resumed.
 //   - resume.go lists the machines at startup. A head contains the phase and seq, so the unfinished
 //     games are found without replaying any.
 //   - The bots' random choices depend only on the seed, the table, the game and the move number

@@ -37,6 +37,8 @@ type config struct {
 	pace   time.Duration // between two moves of a table
 	clock  web.Clock     // for the tables where people play
 
+	anyPort bool // -http had port 0, and http now has the port that was assigned
+
 	acked func(id string, seq uint64) // called after each durable move; nil except in tests
 }
 

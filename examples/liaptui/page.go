@@ -21,6 +21,9 @@ import (
 // pagePace is how long the bots think when there may be spectators, unless -pace is set.
 const pagePace = 300 * time.Millisecond
 
+// inspector is the path of the inspector.
+const inspector = "/debug/savepoint/"
+
 // pageAddress returns the address that -http specifies, which must belong to this host and defaults
 // to localhost. Anyone who can reach it can use the tables, but the inspector is available only on
 // this host.
@@ -60,9 +63,10 @@ func pageURL(c *config) string {
 	return urlOf(host, port)
 }
 
-// printURLs prints where people can play, on this host and on others.
+// printURLs prints where people can play, on this host and on others, and where the inspector is.
 func printURLs(w io.Writer, c *config) {
-	fmt.Fprintf(w, "play, and see each game at each move: %s\n", pageURL(c))
+	fmt.Fprintf(w, "play at %s\n", pageURL(c))
+	fmt.Fprintf(w, "replay any game in the inspector at %s%s\n", pageURL(c), inspector[1:])
 	host, port, _ := net.SplitHostPort(c.http)
 	if !isUnspecified(host) {
 		return
@@ -85,10 +89,9 @@ func urlOf(host, port string) string { return "http://" + net.JoinHostPort(host,
 
 // routes serves the tables to everyone, and the inspector to the user who runs the server.
 func routes(store *savepoint.Store[game.Game], clock web.Clock) http.Handler {
-	const all = "/debug/savepoint/"
 	tables := web.Handler(store, clock)
 	mux := http.NewServeMux()
-	mux.Handle(all, inspect.Handler(store.DB(), inspect.Options{
+	mux.Handle(inspector, inspect.Handler(store.DB(), inspect.Options{
 		Actions: func(*http.Request) (string, bool) { return "operator", true }, // Only the user who runs the server has access.
 		Views:   []inspect.View{web.Views(store), inspect.PictureOf(web.Picture)},
 	}))
@@ -98,7 +101,7 @@ func routes(store *savepoint.Store[game.Game], clock web.Clock) http.Handler {
 		if strings.Contains(r.Header.Get("Accept"), "text/html") {
 			tables.ServeHTTP(w, r)
 		} else { // Clients other than browsers get all games as JSON.
-			w.Header().Set("Location", "."+all) // Unlike http.Redirect, this keeps a proxy's path prefix.
+			w.Header().Set("Location", "."+inspector) // Unlike http.Redirect, this keeps a proxy's path prefix.
 			w.WriteHeader(http.StatusFound)
 		}
 	})

@@ -102,6 +102,9 @@ func playBots(ctx context.Context, c *config, store *savepoint.Store[game.Game],
 		printURLs(stdout, c)
 	}
 	found.print(stdout)
+	if c.http != "" {
+		printRestart(stdout, c)
+	}
 
 	// After a failed handover, y already counts what this process played before it.
 	found.toPlay += int(y.games.Load())

@@ -84,8 +84,9 @@ func (s *server) withoutHandover(ctx context.Context) error {
 		return err
 	}
 	defer l.Close()
-	host, _, _ := net.SplitHostPort(s.c.http)
+	host, asked, _ := net.SplitHostPort(s.c.http)
 	_, port, _ := net.SplitHostPort(l.Addr().String())
+	s.c.anyPort = asked != port
 	s.c.http = net.JoinHostPort(host, port)
 	db, store, err := open(s.c, false, s.stderr)
 	if err != nil {

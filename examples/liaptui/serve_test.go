@@ -45,7 +45,7 @@ func startServing(t *testing.T, args ...string) *served {
 		s.code = run(ctx, args, &s.out, &s.errs)
 	}()
 	t.Cleanup(func() { <-s.done })
-	s.prints("play, and see each game")
+	s.prints("play at http")
 	return s
 }
 

@@ -1,12 +1,17 @@
 package browsertest
 
 import (
+	"fmt"
+	"os/exec"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 )
 
@@ -42,8 +47,7 @@ func (b *tab) move() {
 	}
 }
 
-// seq returns the latest seq of the tab's table. It asks the inspector, because the seq is not sent
-// to players.
+// seq returns the latest seq of the tab's table, according to the inspector.
 func (b *tab) seq() uint64 {
 	b.t.Helper()
 	return value[uint64](b, `fetch('debug/savepoint/machine' + location.search + '&kind=liaptui').then(r => r.json()).then(m => m.seq)`)
@@ -66,29 +70,39 @@ func next(people []*tab, done ...string) (b *tab, s sight) {
 
 // TestTable_Kill plays a full game against the example server, which is killed three times in the
 // middle of a turn. No page is reloaded, and the file contains exactly the players' moves.
+// The server is killed with the command that it prints, and the pages report the move that was
+// the last in the file.
 func TestTable_Kill(t *testing.T) {
 	m := newMatch(t)
 	host := m.people[0]
 	for _, b := range m.people {
 		b.use(phone)
 	}
-	address, kill := start(t, "liaptui", m.args...)
-	m.sitDown(address)
+	server := launch(t, "liaptui", m.args...)
+	m.sitDown(server.address())
+	host.reads("#restart", invitation)
+	host.review("table-invitation")
 	restart := func(meanwhile func()) {
-		kill()
+		server.killAsPrinted(t)
+		stored := m.storedSeq()
 		for _, b := range m.people {
 			b.sees("#notice", "The server is unreachable")
+			b.sees("#restart", "run its command again")
 		}
 		meanwhile()
-		_, kill = start(t, "liaptui", m.args...)
+		server = launch(t, "liaptui", m.args...)
+		server.address()
 		for _, b := range m.people {
 			b.reads("#notice")
+			b.until(script(`new RegExp(%s).test(restart.textContent)`, fmt.Sprintf(`^The server restarted\. The game resumed at move %d[,;] (the|this) `, stored)))
 		}
 	}
 	m.play(func(b *tab) { // while a player thinks
 		before := b.sight()
 		restart(func() { b.picture("table-away-phone") })
 		require.Equal(t, before, b.sight())
+		b.sees("#restart", "the last move that this page had seen")
+		b.review("table-resumed")
 		b.move()
 	}, func(b *tab) { // the player moves while the server is down
 		restart(b.move)
@@ -97,10 +111,37 @@ func TestTable_Kill(t *testing.T) {
 		restart(func() {})
 	})
 	last := host.seq()
-	host.click("a", "How did this game go?")
+	host.click("a", "Replay in the inspector")
 	host.reads("h1", m.id)
 	host.isAt(last)
 
-	kill()
+	server.kill()
 	m.checkFile()
+}
+
+const invitation = "Try killing the server: its terminal shows the command."
+
+// killAsPrinted runs the command that the server has printed for killing it.
+func (p *process) killAsPrinted(t *testing.T) {
+	t.Helper()
+	words := strings.Fields(p.prints(`(kill -9|taskkill /F /PID) \d+$`))
+	require.Equal(t, strconv.Itoa(p.pid), words[len(words)-1])
+	if words[0] == "kill" { // It may exist only as a builtin of the shell.
+		words = []string{"sh", "-c", strings.Join(words, " ")}
+	}
+	require.NoError(t, exec.Command(words[0], words[1:]...).Run())
+	require.Error(t, p.wait())
+}
+
+// storedSeq returns the game's latest seq in the file. No server may be running.
+func (m *match) storedSeq() uint64 {
+	m.t.Helper()
+	db, err := savepoint.Open(m.path, &savepoint.Options{ReadOnly: true})
+	require.NoError(m.t, err)
+	defer db.Close()
+	for r, err := range db.Events(m.t.Context(), "liaptui", m.id, savepoint.EventRange{Newest: true}) {
+		require.NoError(m.t, err)
+		return r.Seq
+	}
+	return 0
 }

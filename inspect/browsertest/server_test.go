@@ -121,9 +121,11 @@ var build = sync.OnceValues(func() ([]byte, error) {
 
 // A process is a running liaptui or savepoint command.
 type process struct {
-	address func() string // waits for the first URL that it prints
-	kill    func()        // ends it as kill -9 does
-	wait    func() error  // waits for it to exit, and kills it if that takes too long
+	address func() string               // waits for the first URL that it prints
+	prints  func(pattern string) string // waits for further output that matches, and returns the match
+	pid     int
+	kill    func()       // ends it as kill -9 does
+	wait    func() error // waits for it to exit, and kills it if that takes too long
 }
 
 // launch starts liaptui or savepoint, and returns immediately.
@@ -143,16 +145,19 @@ func launch(t *testing.T, program string, args ...string) *process {
 	})
 	p.kill = func() { signal(); _ = p.wait() }
 	t.Cleanup(p.kill)
-	p.address = func() (address string) {
+	p.pid = cmd.Process.Pid
+	lines := bufio.NewScanner(stdout)
+	p.prints = func(pattern string) (match string) {
 		t.Helper()
 		defer time.AfterFunc(*patience, signal).Stop()
-		printed := regexp.MustCompile(`http://\S+/`)
-		for lines := bufio.NewScanner(stdout); address == "" && lines.Scan(); {
-			address = printed.FindString(lines.Text())
+		printed := regexp.MustCompile(pattern)
+		for match == "" && lines.Scan() {
+			match = printed.FindString(lines.Text())
 		}
-		require.NotEmpty(t, address, "%s has printed no address", program)
-		return address
+		require.NotEmpty(t, match, "%s has not printed %s", program, pattern)
+		return match
 	}
+	p.address = func() string { return p.prints(`http://\S+/`) }
 	return p
 }
 

@@ -79,7 +79,7 @@ func TestTable_WithBots(t *testing.T) {
 	b.click("#piece-0", "")
 	b.sees("#do-play:disabled", "Choose 2 pieces")
 	b.click("#piece-1", "")
-	b.sees("a", "How did this game go?")
+	b.sees("a", "Replay in the inspector")
 	b.review("table-turn")
 	b.press(kb.Enter) // plays, though the last click has left the focus on a piece
 	b.shows(".south", hand[:2])

@@ -14,6 +14,10 @@ type message struct {
 	Table
 	Time int64 // milliseconds from the latest move until the next automatic move, if people play
 	Left int64 // milliseconds from now until that move
+
+	Move    uint64 // the seq of the latest move
+	Process string // changes when the server restarts
+	Durable bool   // the game survives a restart
 }
 
 // watch streams a table as server-sent events.
@@ -33,10 +37,10 @@ func (h *handler) look(w http.ResponseWriter, r *http.Request) {
 	send(w, h.message(seen))
 }
 
-// message adds the clock to a table. It reveals when the latest move was made, which is no secret
-// in this game: every move shows on the table.
+// message adds the clock and the move number to a table. They reveal that a move was made, and
+// when, which is no secret in this game: every move shows on the table.
 func (h *handler) message(s savepoint.State[Table]) any {
-	m := message{Table: s.Value}
+	m := message{Table: s.Value, Move: s.Seq, Process: process, Durable: h.durable}
 	if slices.ContainsFunc(m.Seats[:], func(s Seat) bool { return s.Name != "" && !s.Bot }) {
 		from, wait := h.clock.wait(h.games.DB(), s.Updated, &m.Table)
 		m.Time, m.Left = wait.Milliseconds(), max(0, time.Until(from.Add(wait))).Milliseconds()

@@ -4,16 +4,16 @@
 //	kind := stored.Kind()
 //	kind.Timer = clock.Timer(db) // moves for the server, for bots and for players who ran out of time
 //	games, err := savepoint.Register(db, kind)
-//	go games.RunTimers(ctx)
 //	http.Handle("/", web.Handler(games, clock))
+//	go games.RunTimers(ctx)
 //
 // A table has no game loop, and there is nothing to resume after a crash: a game continues because
 // its timer is derived from its state.
 //
 // clock.go schedules the automatic moves, see.go defines what a player sees, player.go identifies
-// players, move.go handles their actions, and stream.go sends them updates. proxy.go explains a
-// misconfigured proxy, and picture.go draws a game for the inspector. page/ contains the HTML, CSS
-// and JavaScript.
+// players, move.go handles their actions, and stream.go sends them updates. restart.go reports where
+// a game resumed, proxy.go explains a misconfigured proxy, and picture.go draws a game for the
+// inspector. page/ contains the HTML, CSS and JavaScript.
 package web
 
 import (
@@ -43,12 +43,17 @@ type handler struct {
 	games  *savepoint.Store[game.Game]
 	tables *view.View[game.Game, Table] // the source of everything that is sent to players
 	clock  Clock
+	start  start
+
+	durable bool // the games survive a restart
 }
 
 // Handler returns the handler for the players' pages, to be mounted at "/". The games' kind must
-// use the Timer of the same clock.
+// use the Timer of the same clock. Call Handler before anything moves, because it records where the
+// games resume.
 func Handler(games *savepoint.Store[game.Game], clock Clock) http.Handler {
-	h := &handler{games: games, tables: view.New(games, see), clock: clock}
+	h := &handler{games: games, tables: view.New(games, see), clock: clock, start: startOf(games.DB())}
+	h.durable = games.DB().Path() != savepoint.Memory
 	files, err := fs.Sub(page, "page")
 	if err != nil {
 		panic(err) // The files are embedded in the binary.
@@ -60,6 +65,7 @@ func Handler(games *savepoint.Store[game.Game], clock Clock) http.Handler {
 	mux.HandleFunc("GET /tables", h.list)
 	mux.HandleFunc("GET /watch", h.watch)
 	mux.HandleFunc("GET /look", h.look)
+	mux.HandleFunc("GET /resumed", h.resumed)
 	mux.HandleFunc("GET /", notFound)
 	mux.HandleFunc("POST /new", h.post(h.open))
 	mux.HandleFunc("POST /sit", h.post(h.sit))

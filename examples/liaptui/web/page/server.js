@@ -10,11 +10,18 @@ const notice = at('notice');
 // available.
 export const isLocal = /^(localhost|127\.[\d.]+|\[::1\])$/.test(location.hostname);
 
+/** @type {(away: boolean) => void} */
+let tell = () => {};
+
+/** @param {typeof tell} fn is called when the server becomes unreachable, and when it answers again */
+export function onAway(fn) { tell = fn; }
+
 function away(is) {
 	if (notice.hidden === !is) return;
 	notice.hidden = !is;
 	put(notice, is && 'The server is unreachable. Retrying …');
 	document.body.classList.toggle('away', is);
+	tell(is);
 }
 
 // ask returns the server's response. It retries if there is none.

@@ -4,6 +4,7 @@ import { piece } from './pieces.js';
 import { watch, isLocal } from './server.js';
 import { status, news, nameAt, setName } from './words.js';
 import { hand } from './hand.js';
+import { noteRestart } from './restart.js';
 
 const id = new URLSearchParams(location.search).get('id') || '';
 const places = ['south', 'west', 'north', 'east']; // in play order, starting with the viewer
@@ -32,6 +33,7 @@ function show(t) {
 	put(at('centre'), centre(t));
 	put(at('last'), last(t));
 	hand(id, t);
+	noteRestart(id, t);
 	tick();
 
 	at('history').hidden = !isLocal || t.Phase !== 'game_over' && t.Seats.some((s, seat) => !s.Bot && seat !== t.You); // it shows all hands
