@@ -119,6 +119,15 @@
 // hand. Keep each connection in its player's struct: one in a field of the game itself stays where
 // it is, even if the players change places. So does a pointer to an element of an array.
 //
+// A seat behind a pointer keeps its connection when Reload or Revert gives it back to an earlier
+// player, and so does a seat whose only name is its number. Give each player a new struct, with a
+// name that identifies the player.
+//
+// A repair or a Reload changes maps, pointer targets and slices of structs or pointers in place,
+// even if other games share them. So does a Revert, if they have names. List shared pointers and
+// maps in Kind.External, and share such a slice only through such a pointer. Clip the slice before
+// you give away the rest of its capacity.
+//
 // # Unsaved games
 //
 // If a Send or Go is refused or fails, and no save or Reload succeeds within a few seconds, an
