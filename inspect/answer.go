@@ -128,7 +128,11 @@ func writeError(w http.ResponseWriter, err error) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = writeJSON(w, map[string]string{"error": plain(err)})
+	answer := map[string]string{"error": plain(err)}
+	if explained, ok := errors.AsType[explainedError](err); ok {
+		answer["why"] = explained.why
+	}
+	_ = writeJSON(w, answer)
 }
 
 // plain returns the message of an error without the "savepoint: " prefix.

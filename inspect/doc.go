@@ -38,6 +38,14 @@
 // list" turns the grid off. Long lists and maps show their start and the parts that changed, and
 // buttons expand the rest.
 //
+// # States that cannot be shown
+//
+// A past state may be unavailable, for example because a rule has changed, its moves were compacted,
+// or a record is corrupt. The inspector then gives the reason in one sentence, with the error
+// messages under "Details", and offers the nearest state that it has verified it can show. That
+// search tries at most 80 states and stops after three seconds, so in a long game it can miss a
+// nearer one.
+//
 // # Timers
 //
 // Deadlines are not stored. The inspector computes one by calling Kind.Timer on the state before
@@ -131,6 +139,7 @@
 //	machine     kind, id, at, from, as, picture, bytes: the state at the point "at", and its
 //	            differences from the state at the point "from"
 //	states      kind, id, at, as, n, picture, bytes: up to 500 consecutive states
+//	nearest     kind, id, at, as: the seq of the nearest state that can be shown, or {}
 //	timeline    kind, id, after or around: up to 10,000 records, as one array per field, and
 //	            the outages between them; for a longer game, also its phase at even intervals
 //	saves       kind, id, after, n: the reason and a summary of the changes of each save among
@@ -151,6 +160,9 @@
 //	            has fallen behind to reload the timeline
 //	action      POST, as application/json: action, reason or dry_run, kind, id, at, new_id
 //	            (for fork), head (for revert; the head that the dry run returned)
+//
+// If a state cannot be shown, the field "why" gives the reason in one sentence, next to the error
+// messages. Its wording may change between releases.
 //
 // Byte strings are encoded in base64, or as lists of numbers if the query has bytes=list. With the
 // parameter "picture", a state includes its SVG in the field "picture", or an error in

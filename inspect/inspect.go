@@ -61,6 +61,7 @@ func Handler(db *savepoint.DB, opts Options) http.Handler {
 		"quarantine": {data: h.quarantine},
 		"action":     {post: true, data: h.action},
 		"states":     {data: h.states},
+		"nearest":    {data: h.nearest},
 		"saves":      {data: h.saves},
 		"deadline":   {data: h.deadline},
 		"timeline":   {data: h.timeline},

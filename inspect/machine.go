@@ -51,7 +51,9 @@ func (h *handler) statesFrom(ctx context.Context, texts *display.Reader, q url.V
 				}
 			}
 			if err == nil {
-				err = h.players[st.Kind].show(h.db, &one, &stored, q.Get("as"))
+				if failed := h.players[st.Kind].show(h.db, &one, &stored, q.Get("as")); failed != nil {
+					err = viewError{failed}
+				}
 			}
 			if err == nil && one.seen == nil && q.Has("picture") { // A picture may show what a player's view hides.
 				one.picture = h.pictures.of(&stored)
@@ -75,7 +77,7 @@ func (h *handler) machine(w http.ResponseWriter, r *http.Request) error {
 	texts := display.NewReader(h.db)
 	st, err := h.stateAt(r.Context(), texts, q, at)
 	if err != nil {
-		return err
+		return h.explain(r.Context(), q, at, err)
 	}
 	b := at.append(h.appendPoint(r.Context(), texts, nil, &st))
 	if from := q.Get("from"); from != "" {
@@ -85,10 +87,11 @@ func (h *handler) machine(w http.ResponseWriter, r *http.Request) error {
 		}
 		before, err := h.stateAt(r.Context(), texts, q, from)
 		if err != nil {
-			return err
+			return h.explain(r.Context(), q, from, err)
 		}
 		if st.Behind+before.Behind > 0 {
-			return fmt.Errorf("%w: kind %q is not registered, so its events cannot be replayed and only stored states can be compared", savepoint.ErrUnsupported, st.Kind)
+			err := fmt.Errorf("%w: kind %q is not registered, so its events cannot be replayed and only stored states can be compared", savepoint.ErrUnsupported, st.Kind)
+			return explainedError{err, whyUnregistered}
 		}
 		b = strconv.AppendUint(append(b[:len(b)-1], `,"from":`...), before.Seq, 10)
 		b = append(b, `,"differences":[`...)
@@ -121,7 +124,7 @@ func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 		case err == nil:
 			b = h.appendPoint(r.Context(), texts, display.JSON{}.Comma(b, given), &st)
 		case given == 0: // an error after the first state only shortens the list
-			if b, err = h.appendProblem(r.Context(), texts, b, q, err); err != nil {
+			if b, err = h.appendProblem(r.Context(), texts, b, q, h.explain(r.Context(), q, at, err)); err != nil {
 				return err
 			}
 		}
@@ -135,10 +138,10 @@ func (h *handler) states(w http.ResponseWriter, r *http.Request) error {
 }
 
 // appendProblem appends a JSON object to b in place of a state that cannot be rebuilt. The argument
-// problem says why the state cannot be rebuilt. The object holds that error, and the record that
-// the parameter "at" names. If that record cannot be read, appendProblem appends nothing and
-// returns problem.
-func (h *handler) appendProblem(ctx context.Context, texts *display.Reader, b []byte, q url.Values, problem error) ([]byte, error) {
+// problem says why the state cannot be rebuilt. The object holds that error, its sentence, and the
+// record that the parameter "at" names. If that record cannot be read, appendProblem appends nothing
+// and returns problem.
+func (h *handler) appendProblem(ctx context.Context, texts *display.Reader, b []byte, q url.Values, problem explainedError) ([]byte, error) {
 	seq, _ := strconv.ParseUint(q.Get("at"), 10, 63) // 0 matches no record
 	rec, ok := h.record(ctx, texts, q.Get("kind"), q.Get("id"), seq)
 	if !ok {
@@ -148,7 +151,8 @@ func (h *handler) appendProblem(ctx context.Context, texts *display.Reader, b []
 		rec.Event = nil
 	}
 	b = display.AppendHead(b, &savepoint.Head{Kind: rec.Kind, ID: rec.ID}, problem)
-	b = strconv.AppendUint(append(b[:len(b)-1], `,"seq":`...), seq, 10)
+	b = display.AppendString(append(b[:len(b)-1], `,"why":`...), problem.why)
+	b = strconv.AppendUint(append(b, `,"seq":`...), seq, 10)
 	return append(display.JSON{}.Record(append(b, `,"record":`...), &rec), '}'), nil
 }
 
@@ -223,6 +227,9 @@ func (h *handler) stateAt(ctx context.Context, texts *display.Reader, q url.Valu
 type moment struct {
 	savepoint.Point
 	time time.Time // zero unless the point was given as a time
+
+	numbered bool // the point was given as seq
+	seq      uint64
 }
 
 // lostPlus matches a time zone offset whose + was not escaped in the URL and so became a space.
@@ -236,13 +243,13 @@ func parsePoint(text string) (moment, error) {
 		return moment{Point: savepoint.Latest()}, nil
 	}
 	if seq, err := strconv.ParseUint(text, 10, 63); err == nil {
-		return moment{Point: savepoint.AtSeq(seq)}, nil
+		return moment{Point: savepoint.AtSeq(seq), numbered: true, seq: seq}, nil
 	}
 	t, err := timeparse.Past(withPlus(text), time.Now())
 	if err != nil {
 		return moment{}, wrongf("%w; a record number is also accepted", err)
 	}
-	return moment{savepoint.AtTime(t), t}, nil
+	return moment{Point: savepoint.AtTime(t), time: t}, nil
 }
 
 // append adds the moment's full time to the JSON object in b, as the member "at", if the moment was

@@ -337,5 +337,5 @@ func (h *handler) missing(ctx context.Context, kind, id string) error {
 	if _, err := h.db.Kinds(ctx); err != nil {
 		return err // the database is closed
 	}
-	return fmt.Errorf("%w: %s %q", savepoint.ErrNotFound, kind, id)
+	return explainedError{fmt.Errorf("%w: %s %q", savepoint.ErrNotFound, kind, id), whyNotFound}
 }

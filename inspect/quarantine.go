@@ -13,6 +13,7 @@ import (
 // machine.
 type diagnosis struct {
 	Cause     string    `json:"cause,omitempty"`
+	Why       string    `json:"why,omitempty"`               // Cause in one sentence
 	Since     time.Time `json:"since,omitzero"`              // start of the quarantine; zero if the application is at fault or has not loaded the machine yet
 	Head      uint64    `json:"head,omitempty"`              // the latest record
 	Good      uint64    `json:"good,omitempty"`              // the last record that can be replayed
@@ -45,6 +46,7 @@ func (h *handler) quarantine(w http.ResponseWriter, r *http.Request) error {
 		return cause
 	}
 	d.Cause, d.Head, d.Good = plain(cause), head.Seq, h.goodPrefix(ctx, &head)
+	d.Why = h.explain(ctx, r.URL.Query(), moment{Point: savepoint.Latest()}, cause).why
 	for _, err := range h.db.Events(ctx, kind, id, savepoint.EventRange{After: d.Good}) {
 		if err == nil {
 			d.Intact++

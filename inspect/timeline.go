@@ -152,7 +152,7 @@ func (h *handler) fill(ctx context.Context, t *timeline, head *savepoint.Head, a
 		case errors.Is(err, savepoint.ErrCorrupt) && rec.Seq == 0: // the head is corrupt; show the records that can be found
 			t.Problem = plain(err)
 		case err != nil && rec.Seq == 0:
-			return err
+			return explainedError{err, whyOf(err)}
 		default: // a record that the application cannot decode still has its Meta
 			t.add(&rec)
 			t.Outages = appendOutages(t.Outages, outages, &rec.Meta)

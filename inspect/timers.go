@@ -59,7 +59,12 @@ func (h *handler) deadline(w http.ResponseWriter, r *http.Request) error {
 	fired := rec.Time.UnixMicro()
 	d, err := bridge.Of(h.db).Deadline(ctx, kind, id, seq, fired)
 	if err != nil {
-		return writeJSON(w, map[string]string{"unknown": plain(err)})
+		answer := map[string]string{"unknown": plain(err)}
+		before := moment{Point: savepoint.AtSeq(seq - 1), numbered: true, seq: seq - 1}
+		if _, err := h.docAt(ctx, kind, id, before.Point); err != nil {
+			answer["why"] = h.explain(ctx, q, before, err).why
+		}
+		return writeJSON(w, answer)
 	}
 	return writeJSON(w, deadline{d.Since, d.Due, fired, d.Added, d.Down})
 }

@@ -103,7 +103,9 @@ func TestPage_Markup(t *testing.T) {
 	b.sees(".foot", "3 records")
 
 	b.open(address + "machine?kind=tally&id=" + url.QueryEscape(text))
-	b.sees(".problem", text[1:])
+	b.reads(".why", "There is no game with this kind and ID.")
+	b.click("summary", "Details")
+	b.sees(".errors", text[1:])
 }
 
 func TestPage_Quarantine(t *testing.T) {
@@ -119,6 +121,8 @@ func TestPage_Quarantine(t *testing.T) {
 	b.sees(".machines", "broken")
 	b.review("page-degraded")
 	b.click("a", "broken")
+	b.sees(".quarantine", "the game's code fails")
+	b.click(".quarantine summary", "Details")
 	b.sees(".quarantine", "<b>no fifth</b>")
 	b.click("button", "Show move 4")
 	b.hasSum(4)

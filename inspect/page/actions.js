@@ -2,6 +2,7 @@
 import { el, put, number } from './dom.js';
 import { ask, post } from './server.js';
 import { changes, changeList } from './state.js';
+import { unshown, failureOf } from './unshown.js';
 
 const names = { snapshot: 'Snapshot', fork: 'Fork from here', revert: 'Take back to here', mark: 'Mark', rebuild: 'Rebuild' };
 
@@ -9,8 +10,8 @@ const names = { snapshot: 'Snapshot', fork: 'Fork from here', revert: 'Take back
 const arrow = line => (line.split(' != ').length === 2 ? line.replace(' != ', ' → ') : line);
 
 // act offers the actions for a move of a game, or a backup if no move is given. It calls then with
-// the result once the dialog is closed.
-export function act(move, then) {
+// the result once the dialog is closed. It calls go if the user picks another move instead.
+export function act(move, then, go) {
 	let action = move ? 'snapshot' : 'backup', asked = 0, head, done, busy = false;
 	const newID = el('input', { name: 'new_id', value: move && `${move.id}-at-${move.at}`, autocomplete: 'off', spellcheck: false, oninput: () => preview() });
 	const reason = el('input', { name: 'reason', required: true, autocomplete: 'off' });
@@ -42,8 +43,20 @@ export function act(move, then) {
 				: a.differences && [el('h3', {}, a.differences.length < 10 ? 'What would change' : 'The first changes'), el('ul', {}, a.differences.map(d => el('li', {}, arrow(d))))]);
 			confirm.disabled = false;
 		} catch (e) {
-			if (mine === asked) put(would, problem(e));
+			const explanation = await explain(e);
+			if (mine === asked) put(would, explanation);
 		}
+	}
+
+	/**
+	 * Returns the reason why a preview has failed, which may be that the move's state is unavailable.
+	 * @param {Error} e
+	 */
+	async function explain(e) {
+		const needsState = action === 'fork' || action === 'revert';
+		const failure = needsState && (await ask('machine', move).then(() => null, failureOf));
+		if (!failure?.why) return problem(e);
+		return unshown({ why: failure.why, problem: e.message }, { point: move, go: seq => { dialog.close(); go(seq); } });
 	}
 
 	async function submit(e) {

@@ -41,10 +41,10 @@ export class Game {
 		const put = (seq, event, actor, phase, time) => { this.seq.push(seq); this.event.push(event); this.actor.push(actor); this.phase.push(phase); this.time.push(time); };
 		const gaps = [...t.gaps];
 		for (const [from, to] of t.runs) {
-			while (gaps.length && gaps[0].from < from) this.gap(gaps.shift(), put, time);
+			while (gaps.length && gaps[0].from < from) this.gap(gaps.shift(), put, time, t.snapshots);
 			for (let seq = from; seq <= to; seq++, i++) put(seq, known.events[t.event[i]], known.actors[t.actor[i]], known.phases[t.phase[i]], (time += t.time[i]));
 		}
-		for (const g of gaps) this.gap(g, put, time);
+		for (const g of gaps) this.gap(g, put, time, t.snapshots);
 		this.snapshots.push(...t.snapshots);
 		this.marks.push(...t.marks);
 		for (const seq of t.timeouts || []) this.timeouts.add(seq);
@@ -56,9 +56,14 @@ export class Game {
 		}
 	}
 
-	gap(g, put, time) {
+	// gap adds an index for unreadable records, and one for each snapshot among them.
+	gap(g, put, time, snapshots) {
 		this.problems.set(g.from, g.to > g.from ? number(g.from) + ' to ' + number(g.to) + ' cannot be read' : 'cannot be read');
 		put(g.from, 0, 0, this.phase.at(-1) ?? 0, time);
+		for (const seq of snapshots.filter(s => s > g.from && s <= g.to)) {
+			this.problems.set(seq, 'only its state is stored');
+			put(seq, 0, 0, this.phase.at(-1), time);
+		}
 	}
 
 	/**

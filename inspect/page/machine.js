@@ -11,6 +11,7 @@ import { isKept, plain, useFields } from './path.js';
 import { Picture } from './picture.js';
 import { byline, deadlineNote, outageNotes } from './timers.js';
 import { report } from './quarantine.js';
+import { unshown, failureOf } from './unshown.js';
 import { state, reveal, changes, changeList, text, unknown } from './state.js';
 
 const speeds = [1, 2, 5, 10, 30, 60]; // moves per second
@@ -21,13 +22,13 @@ const icon = name => el('svg', { viewBox: '0 0 16 16', width: 16, height: 16, 'a
 
 export function machine(main, query, { name, about, visit }) {
 	const { kind, id } = query;
-	let game, reading, at = -1, base = 0, as = query.as || '', follow = !query.at, speed = 5, timer = 0, unlisten, ended = false, asked = 0, drawn = -99, absent = '';
+	let game, reading, at = -1, base = 0, as = query.as || '', follow = !query.at, speed = 5, timer = 0, unlisten, ended = false, asked = 0, drawn = -99;
 	let states = new Map(); // by seq
 	let batch = 2; // how many states to request together, which depends on their size
 
 	const title = el('div', { class: 'title' });
 	const play = el('button', { class: 'play', title: 'Play (Space)', 'aria-label': 'Play', onclick: () => toggle() }, icon('play'));
-	const move = el('input', { type: 'number', min: 0, 'aria-label': 'Move', onchange: () => go(Math.floor(+move.value)) });
+	const move = el('input', { type: 'number', min: 0, 'aria-label': 'Move', onchange: () => goTyped(Math.floor(+move.value)) });
 	const of = el('span', { class: 'of' }), compared = el('button', { onclick: () => compare() }, 'Compare from here');
 	const pace = el('select', { 'aria-label': 'Speed', onchange: () => { speed = +pace.value; if (timer) { toggle(); toggle(); } } }, speeds.map(s => el('option', { value: s, selected: s === speed }, s + ' / s')));
 	const live = el('button', { class: 'live', onclick: () => (follow ? halt() : newest()) }, el('i', {}), 'Follow');
@@ -37,12 +38,13 @@ export function machine(main, query, { name, about, visit }) {
 	const viewer = el('select', { name: 'as', 'aria-label': 'Seen by', hidden: true, onchange: () => { as = viewer.value; states = new Map(); load(); show(); } }, el('option', { value: '' }, 'Whole state'));
 	const actions = el('button', { name: 'actions', hidden: true, title: 'Snapshot, fork, take back, mark, rebuild (A)', onclick: () => offer() }, 'Actions …');
 	const trouble = el('section', { class: 'quarantine', hidden: true });
+	const absent = el('div', { class: 'absent' }); // explains the requested moves that the timeline lacks
 	const tree = el('div', { class: 'tree', tabIndex: 0 }), treeTitle = el('h2', {}), event = el('section', { class: 'event', tabIndex: 0, 'aria-label': 'Record' });
 	const picture = new Picture();
 	const step = (name, title, fn) => el('button', { title, 'aria-label': title, onclick: fn }, icon(name));
 
 	name(id);
-	put(main, title, trouble, whole, timeline.element,
+	put(main, title, trouble, absent, whole, timeline.element,
 		el('div', { class: 'controls' },
 			step('first', 'First move (Home)', () => go(0)), step('back', 'Back (←)', () => by(-1)), play, step('next', 'On (→)', () => by(1)), step('last', 'Newest move (End)', () => newest()),
 			el('label', {}, el('span', {}, 'Move'), move), of, pace, finder.element, el('span', { class: 'compared' }, compared), live, actions),
@@ -71,7 +73,51 @@ export function machine(main, query, { name, about, visit }) {
 		return true;
 	}
 
-	function fail(e) { if (!ended) put(main, el('h1', {}, id || 'No machine'), el('p', { class: 'problem' }, e.message)); }
+	/**
+	 * Replaces the view with the reason why it cannot be shown.
+	 * @param {Error} e
+	 * @param {import('./unshown.js').Offer} [offer]
+	 */
+	function fail(e, offer) { if (!ended) put(main, el('h1', {}, id || 'No machine'), unshown(failureOf(e), offer)); }
+
+	/**
+	 * Returns the seq that a parameter of the URL refers to. If there is no state at that time, it
+	 * explains why, and throws.
+	 * @param {'at' | 'from'} parameter
+	 */
+	async function resolve(parameter) {
+		try {
+			return await recordAt(kind, id, query[parameter]);
+		} catch (e) {
+			const verb = parameter === 'from' ? 'Compare with' : 'Show';
+			fail(e, { point: { kind, id, at: query[parameter], as }, verb, go: seq => visit(address('machine', { ...query, [parameter]: seq })) });
+			throw e;
+		}
+	}
+
+	/**
+	 * Explains why the page shows another move than the requested one, if the timeline lacks that.
+	 * @param {number | undefined} seq
+	 * @param {{go: (seq: number) => void, shown: number, verb?: string}} offer
+	 */
+	async function explainAbsent(seq, offer) {
+		const lacks = seq > game.head.seq || (seq > 0 && game.has(seq) && game.placeOf(seq) < 0);
+		if (!lacks) return;
+		const position = at;
+		const state = await get(seq, 1);
+		if (position !== at) return;
+		const failure = state.why ? state : { why: 'The timeline does not contain this move.', problem: '' };
+		absent.append(unshown(failure, { point: { kind, id, at: seq, as }, ...offer }, 'Move ' + number(seq)));
+	}
+
+	/**
+	 * Shows a move that the user has typed.
+	 * @param {number} seq
+	 */
+	async function goTyped(seq) {
+		await go(seq);
+		if (at >= 0) explainAbsent(seq, { go, shown: game.seq[at] });
+	}
 
 	// take adds records that the server has sent.
 	function take(t) {
@@ -104,7 +150,7 @@ export function machine(main, query, { name, about, visit }) {
 		if (timer) toggle();
 		halt();
 		const seq = game.seq[at];
-		act({ kind, id, at: seq }, a => (a.action === 'fork' ? visit(address('machine', { kind, id: a.new_id })) : again(a.action === 'mark' ? seq : undefined)));
+		act({ kind, id, at: seq }, a => (a.action === 'fork' ? visit(address('machine', { kind, id: a.new_id })) : again(a.action === 'mark' ? seq : undefined)), go);
 	}
 
 	// offerViews adds players whose views can be chosen.
@@ -115,7 +161,7 @@ export function machine(main, query, { name, about, visit }) {
 
 	function describe(t) {
 		const h = game.head;
-		put(title, el('h1', {}, id), t.problem && el('span', { class: 'bad' }, t.problem), h.deleted ? el('span', {}, 'deleted') : h.phase && el('span', { class: 'phase' }, dot(game.phases.indexOf(h.phase)), h.phase),
+		put(title, el('h1', {}, id), t.problem && el('span', { class: 'bad', title: t.problem }, 'corrupt: later moves may be missing'), h.deleted ? el('span', {}, 'deleted') : h.phase && el('span', { class: 'phase' }, dot(game.phases.indexOf(h.phase)), h.phase),
 			el('span', {}, count(h.seq, 'move')), el('span', {}, date(h.created), ', ', clock(h.created), el('small', {}, ' for ', span((new Date(h.updated) - new Date(h.created)) / 1000))),
 			el('span', { class: 'legend' }, game.phases.slice(0, 9).map((p, i) => p && el('span', {}, dot(i), p)),
 				game.timeouts.size > 0 && el('span', {}, el('i', { class: 'dot ring' }), 'timer'), game.outages.size > 0 && el('span', {}, el('i', { class: 'dot down' }), 'outage')));
@@ -136,7 +182,7 @@ export function machine(main, query, { name, about, visit }) {
 		if (!game?.seq.length) return;
 		i = Math.max(0, Math.min(game.seq.length - 1, i));
 		follow = following;
-		absent = '';
+		put(absent);
 		if (i !== at) { at = i; load(); }
 		show();
 	}
@@ -165,17 +211,17 @@ export function machine(main, query, { name, about, visit }) {
 	}
 
 	function compare() { pin(base ? 0 : game.seq[at]); }
-	function pin(seq) { base = seq; load(); show(); }
+	function pin(seq) { base = seq; put(absent); load(); show(); }
 
 	// get returns the state after a record. That state does not change, so it is requested only
 	// once, together with the states that follow: the server rebuilds many consecutive states about
 	// as fast as one. The server cuts a response short if it grows too large.
-	async function get(seq, n) { return (await row(seq, n)) || (await row(seq, 1)) || { seq, problem: 'This state is not stored.' }; }
+	async function get(seq, n) { return (await row(seq, n)) || (await row(seq, 1)) || { seq, problem: 'the server returned no state for this move', why: 'This state is not stored.' }; }
 
 	function row(seq, n) {
 		if (!states.has(seq)) {
 			n = Math.max(1, Math.min(n, game.head.seq - seq + 1));
-			const answer = ask('states', { kind, id, at: seq, n, as, bytes: 'list', picture: 1 }).then(measure, error => [{ seq, problem: error.message }]);
+			const answer = ask('states', { kind, id, at: seq, n, as, bytes: 'list', picture: 1 }).then(measure, error => [{ seq, ...failureOf(error) }]);
 			for (let s = seq; s < seq + n && !states.has(s); s++) {
 				states.set(s, answer.then(list => list.find(x => x.seq === s) || void states.delete(s)));
 				if (states.size > 25 * batch) states.delete(states.keys().next().value);
@@ -232,9 +278,9 @@ export function machine(main, query, { name, about, visit }) {
 		const starts = !base && isNewGame(now.record), is = plain(now.state);
 		const was = starts || old.problem || now.problem || old.behind || now.behind || before === now.seq ? unknown : plain(old.state) || {};
 		put(treeTitle, 'State after move ' + number(now.seq - (now.behind || 0)), now.behind && el('small', {}, 'the latest stored state: later ones require the Go types of the game'),
-			base > 0 && el('small', {}, 'compared with move ' + number(before)), absent && el('small', { class: 'bad' }, absent));
+			base > 0 && el('small', {}, 'compared with move ' + number(before)));
 		picture.show(now);
-		put(tree, now.problem ? el('p', { class: 'problem' }, now.problem) : state(is || {}, was));
+		put(tree, now.problem ? unshown(now, { point: { kind, id, at: now.seq, as }, go }) : state(is || {}, was));
 		tree.scrollTop = scroll;
 		reveal(tree);
 		offerViews(now.viewers || []);
@@ -251,8 +297,24 @@ export function machine(main, query, { name, about, visit }) {
 			game.reasons[now.seq] && el('p', { class: 'note' }, 'Snapshot: ' + game.reasons[now.seq]),
 			!now.problem && el('h3', {}, base > 0 ? 'Different from move ' + number(before) : 'What it changed'),
 			list.length ? changeList(list, 60)
-				: !now.problem && el('p', { class: 'none' }, starts ? 'A new game starts here. Earlier moves belong to another game with this ID.' : was === unknown ? 'The previous state is not stored.' : 'Nothing.'),
+				: !now.problem && noChanges(starts, was !== unknown, old, before),
 			r && el('dl', { class: 'meta' }, meta(r, now.state?.$keep)));
+	}
+
+	/**
+	 * Says why no changes are listed.
+	 * @param {boolean} starts whether the move starts a new game
+	 * @param {boolean} compared whether the two states were compared
+	 * @param {import('./unshown.js').Failure} old the state to compare with, as the server sent it
+	 * @param {number} before its seq
+	 */
+	function noChanges(starts, compared, old, before) {
+		const note = sentence => el('p', { class: 'none' }, sentence);
+		if (starts) return note('A new game starts here. Earlier moves belong to another game with this ID.');
+		if (compared) return note('Nothing.');
+		if (!old.why || before === 0) return note('The previous state is not stored.');
+		const offer = base > 0 ? { point: { kind, id, at: before, as }, verb: 'Compare with', go: pin, shown: game.seq[at] } : undefined;
+		return unshown(old, offer, 'Cannot compare with move ' + number(before));
 	}
 
 	function meta(r, kept) {
@@ -276,15 +338,15 @@ export function machine(main, query, { name, about, visit }) {
 		address_ = setTimeout(() => { if (!ended) history.replaceState(null, '', address('machine', { kind, id, at: follow ? '' : game.seq[at], from: base || '', where: finder.where, as })); }, 200);
 	}
 
-	Promise.all([recordAt(kind, id, query.at), recordAt(kind, id, query.from)]).then(async moments => {
+	Promise.all([resolve('at'), resolve('from')]).then(async moments => {
 		if (ended) return;
 		const [to, from] = moments.map(seq => (seq === undefined || seq === '' ? undefined : +seq));
 		await again(to);
 		if (!game?.seq.length || ended) return;
-		const missing = seq => seq > game.head.seq || (seq !== undefined && game.has(seq) && game.placeOf(seq) < 0);
 		if (from !== undefined) pin(game.has(from) ? game.seq[game.placeOf(from, true)] : Math.min(from, game.head.seq));
-		absent = [from, to].filter(missing).map(seq => 'There is no move ' + seq + '.').join(' ');
-	}, fail);
+		explainAbsent(to, { go, shown: game.seq[at] });
+		explainAbsent(from, { go: pin, shown: base, verb: 'Compare with' });
+	}, () => {}); // resolve has shown the error
 
 	return {
 		end() { ended = true; reading?.abort(); finder.end(); unlisten?.(); clearInterval(timer); timeline.end(); records.end(); },

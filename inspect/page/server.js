@@ -58,7 +58,7 @@ export const recordAt = async (kind, id, at) => (at && !/^\d+$/.test(at) ? (awai
 function answer(r, text) {
 	let a;
 	try { a = read(text); } catch { a = { error: r.headers.get('Content-Type')?.startsWith('text/html') ? `${r.status} ${r.statusText}` : text.trim() }; } // such as a proxy's error page
-	if (!r.ok) throw new Error(a.error || r.statusText);
+	if (!r.ok) throw Object.assign(new Error(a.error || r.statusText), { why: a.why });
 	return a;
 }
 

@@ -1,5 +1,6 @@
 // Describes the events of timers, and outages. All times and durations are in microseconds.
 import { el, span, clock, date, count } from './dom.js';
+import { details } from './unshown.js';
 
 /** @typedef {{seq: number, from: number, to: number, cause: string}} Outage */
 /** @typedef {{since: number, due: number, fired: number, added: number, down: number}} Deadline */
@@ -48,8 +49,9 @@ export function outageNotes(outages = []) {
 	return [outages.length > maxNotes && el('p', { class: 'outage' }, `This move came ${outageSummary(outages)}. The latest follow.`), notes];
 }
 
-/** @param {Deadline | {unknown: string}} d */
+/** @param {Deadline | {unknown: string, why?: string}} d */
 export function deadlineNote(d) {
+	if ('why' in d) return el('div', { class: 'deadline' }, 'The deadline is unknown, because the previous state cannot be rebuilt.', details(d.unknown));
 	if ('unknown' in d) return el('p', { class: 'deadline' }, `The deadline is unknown: ${d.unknown}.`);
 	return el('p', { class: 'deadline' }, el('b', {}, 'Deadline ' + time(d.due, d.fired)),
 		d.due > d.since ? `, ${length(d.due - d.since)} after the previous move.` : '.',
