@@ -36,6 +36,8 @@ func TestTable_Hiccup(t *testing.T) {
 	step := b.sight().Step
 	down.Store(false)
 	b.until(script(`felt.dataset.step !== %s`, step))
+	value[bool](b, `fetch('tables').then(r => r.ok)`) // A request that the page has begun arrives first.
+	value[bool](b, `probe.settled()`)
 	b.reads("#restart", invitation)
 	require.False(t, askedResumed.Load())
 }
