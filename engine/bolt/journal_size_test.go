@@ -71,6 +71,7 @@ func TestJournal_Grows(t *testing.T) {
 		require.Less(t, seq, uint64(100_000), "it does not grow")
 		seq = busy(t, e, seq, 1)
 	}
+	e.journal.checkpointer.stop() // A checkpoint that is still due would empty the memtable.
 	busy(t, e, seq, 5)
 	require.NotEmpty(t, e.memtable.Keys("", ""), "the larger journal is used")
 	path := copyFile(t, e)
