@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // backUpKilled opens a file that was not closed read-only, and backs it up twice to the same path.
@@ -51,6 +52,7 @@ func backUpKilled(t *testing.T, path, want string) {
 func TestBackup_NotClosed(t *testing.T) {
 	for name, o := range map[string]config{"OnePiece": journalConfigs["Small"], "Pieces": {journalBytes: 2 * maxSinglePieceJournal}} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "OnePiece")
 			path := filepath.Join(t.TempDir(), "game.db")
 			e, err := openWith(path, o)
 			require.NoError(t, err)

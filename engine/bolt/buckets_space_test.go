@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // small returns a new file with a grown journal and the given number of machines, each with one
@@ -60,6 +61,7 @@ func usageOf(t *testing.T, e *Engine) (u engine.Usage, values, pages int64) {
 //   - An idle file releases its reserve.
 //   - A closed file has a small journal, and ends after its last used page.
 func TestSpace_SmallMachines(t *testing.T) {
+	long.Sweep(t) // The limits only mean something in a large file.
 	const machines = 10_000
 	e, path := small(t, machines)
 	u, _, _ := usageOf(t, e)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // deferredModes open a small file like a large one with many machines, whose checks are deferred.
@@ -131,7 +132,7 @@ func requireRejected(t *testing.T, path string, c config) {
 // Open reads the branch pages, and otherwise as many pages for an old file as for a young one.
 func TestDeferred_PagesRead(t *testing.T) {
 	c := deferred(64 << 10)
-	for _, killed := range []bool{false, true} {
+	for _, killed := range long.Pick([]bool{true}, []bool{false, true}) {
 		var proven []int
 		for _, machines := range []int{1000, 20_000} {
 			path := crowdedFile(t, machines, c)
@@ -251,6 +252,7 @@ func TestDeferred_ScrubRequestsFullCheck(t *testing.T) {
 		"corrupt event":    {inKey(valueKeyLen + 60), "deferred"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "lost index page")
 			path := crowdedFile(t, 5000, c)
 			test.damage(t, path)
 			e := openCorrupt(t, path, c)
@@ -276,7 +278,7 @@ func TestDeferred_ScrubRequestsFullCheck(t *testing.T) {
 func TestScrub_ComparesAcrossRestarts(t *testing.T) {
 	const machines = 1500
 	for mode, c := range deferredModes {
-		for _, lost := range []int{0, 1} {
+		for _, lost := range long.Pick([]int{1}, []int{0, 1}) {
 			t.Run(fmt.Sprint(mode, "/", lost, " lost"), func(t *testing.T) {
 				path := crowdedFile(t, machines, c)
 				if lost > 0 {
@@ -366,7 +368,7 @@ func TestScrub_ProgressAfterOlderWriter(t *testing.T) {
 func TestScrub_ReadsEachPageOnce(t *testing.T) {
 	const block = 4096 // the unit of reading; the unused end of a larger page is skipped
 	c := deferred(0)
-	path := crowdedFile(t, 20_000, c)
+	path := crowdedFile(t, long.Pick(5000, 20_000), c)
 	size := pageSizeAt(t, path)
 	read := 0
 	blocks := map[int64]bool{}

@@ -14,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
 	"github.com/liap-tui/savepoint/internal/storage/format"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // TestCheckpointParts checks the file that a crash leaves between two parts of a checkpoint.
@@ -63,7 +64,7 @@ func TestCheckpointParts(t *testing.T) {
 func TestCheckpointParts_Snapshots(t *testing.T) {
 	const machines = 4
 	rng := rand.New(rand.NewPCG(1, 2))
-	for full := 1; full <= machines+1; full++ {
+	for full := 1; full <= machines+1; full += long.Pick(2, 1) {
 		path := filepath.Join(t.TempDir(), "test.db")
 		seen := &commits{n: -1}
 		o := journalConfigs["Usual"]
@@ -167,6 +168,7 @@ func TestCheckpointParts_BoundMemory(t *testing.T) {
 		"close": (*Engine).Close,
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "large group")
 			var most int64
 			c := config{journalBytes: 16 << 20, journalSegment: 256 << 10, partMachines: 8, noCompression: true}
 			c.seams.commit = func(tx *txn) error {
