@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -26,11 +27,12 @@ func TestReleases_URL(t *testing.T) {
 	paths, err := filepath.Glob("../../../testdata/compat/*/url/*.zip")
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
+	sample := []string{"v0.3.0/released/old file", "v0.7.0/abandoned/empty disk"}
 	for _, path := range paths {
 		release, condition := filepath.Base(filepath.Dir(filepath.Dir(path))), strings.TrimSuffix(filepath.Base(path), ".zip")
 		for _, disk := range []string{"old file", "empty disk"} {
 			t.Run(release+"/"+condition+"/"+disk, func(t *testing.T) {
-				long.Sample(t, (condition == "released") == (disk == "old file"))
+				long.Sample(t, slices.Contains(sample, release+"/"+condition+"/"+disk))
 				t.Parallel()
 				dir := filepath.Join(t.TempDir(), "db")
 				z, err := zip.OpenReader(path)
