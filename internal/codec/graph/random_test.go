@@ -365,7 +365,7 @@ var noMeta = []byte{0x80}
 func TestRandomGraphs(t *testing.T) {
 	codecs := []*Codec{New(reflect.TypeFor[world](), Options{}), New(reflect.TypeFor[world](), Options{Conversions: conversions})}
 	features, steps, rejected := map[string]int{"written in one pass": 0}, 0, 0
-	for seed := range long.Seeds(t, long.N(t, 20, 1000)) {
+	for seed := range long.Seeds(t, long.N(t, long.Pick(6, 20), 1000)) {
 		c, m, ids := codecs[seed%2], newMutator(seed), new(Identities)
 		require.Empty(t, c.Problems())
 		schema, err := NewSchema([]string{c.Shape()})

@@ -24,13 +24,14 @@ const (
 // loses answers and lists late. A failure names the invariant that was broken.
 func TestSimulation(t *testing.T) {
 	reached := map[string]int{}
-	for seed := range long.Seeds(t, 10_000) {
+	seeds := long.Pick(2000, 10_000)
+	for seed := range long.Seeds(t, seeds) {
 		w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 0)), reached: reached}
 		w.run()
 	}
 	if reached["seed"] > 1 {
 		for _, what := range []string{"restored", "stale", "locked", "expired", "replaced", "early", "unlisted", "own write", "no lease"} {
-			require.Greater(t, reached[what], 100, what)
+			require.Greater(t, reached[what], seeds/100, what)
 		}
 	}
 }
