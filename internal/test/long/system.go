@@ -4,6 +4,8 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"runtime/debug"
+	"slices"
 	"testing"
 )
 
@@ -13,6 +15,13 @@ func SkipOnWindows(t testing.TB, feature string) {
 	if runtime.GOOS == "windows" {
 		t.Skip("not on this system: the test needs " + feature)
 	}
+}
+
+// Race reports whether the race detector is on. "make race" uses the quick sizes, so a test can call
+// Race to keep cases there that it omits from other quick runs.
+func Race() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
 // Emulator returns the program in SAVEPOINT_TEST_EMULATOR, such as qemu-aarch64, which runs a test

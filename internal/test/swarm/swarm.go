@@ -78,7 +78,7 @@ func Run(t *testing.T, c Config) {
 	if c.Engine != nil {
 		s.env.address = c.Engine.Start(t)
 	}
-	if raceDetector() { // it makes a run about ten times slower
+	if long.Race() { // it makes a run about ten times slower
 		c.Full = max(c.Quick, c.Full/10)
 	}
 	first, n := slices.Collect(long.Seeds(t, 1))[0], long.N(t, c.Quick, c.Full)
@@ -112,11 +112,6 @@ func featureList(t *testing.T, list string) []string {
 		}
 	}
 	return names
-}
-
-func raceDetector() bool {
-	info, ok := debug.ReadBuildInfo()
-	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
 func flagIsSet(name string) (set bool) {

@@ -7,11 +7,17 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // TestSwarm runs the swarm on files and on the memory engine.
 func TestSwarm(t *testing.T) {
-	Run(t, Config{Quick: 12, Full: 40_000, Cover: 200})
+	quick := 4
+	if long.Race() {
+		quick = 12
+	}
+	Run(t, Config{Quick: quick, Full: 40_000, Cover: 200})
 }
 
 // TestFeatures_Table checks the assumptions about the tables of features and operations.
