@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // A reading is a command line that must not change db/games.db, with its exit status.
@@ -98,6 +99,7 @@ func runProgram(t *testing.T, line string, options ...cli.Option) (code int, std
 func TestRead_ChangesNothing(t *testing.T) {
 	for _, variant := range []string{"closed", "killed", "killed and encrypted", "killed and encrypted with hidden IDs"} {
 		t.Run(variant, func(t *testing.T) {
+			long.Sample(t, variant == "killed and encrypted" || long.Race())
 			const path, players = "db/games.db", 12 // enough for the learn command
 			killed := strings.Contains(variant, "killed")
 			t.Chdir(t.TempDir())

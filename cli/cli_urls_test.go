@@ -93,6 +93,7 @@ func TestURL_RestoredByHand(t *testing.T) {
 	long.SkipOnWindows(t, "vacuums")
 	for line, elsewhere := range map[string]bool{"check rooms.db": true, "vacuum rooms.db -yes": true, "recover rooms.db ann -to 1 -yes": true} {
 		t.Run(line, func(t *testing.T) {
+			long.Sample(t, line == "vacuum rooms.db -yes" || long.Race())
 			synctest.Test(t, func(t *testing.T) {
 				t.Chdir(t.TempDir())
 				s := site{data: newBucket(t, "data"), keys: newBucket(t, "keys")}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 type square struct{ X, Y int }
@@ -143,7 +144,11 @@ func TestMapping_TypedValues(t *testing.T) {
 func TestMapping_NoNumber(t *testing.T) {
 	t.Parallel()
 	float := typedData(`{"Float":"{v}"}`)
-	for _, v := range []string{"NaN", "-Infinity", "inf", "NA", "n/a", "N.A.", "#N/A", "<NA>", "Null", "None", "nil", "-", "--", "?", "."} {
+	values := []string{"NaN", "n/a", "-", "-Infinity", "inf", "NA", "N.A.", "#N/A", "<NA>", "Null", "None", "nil", "--", "?", "."}
+	if long.Quick() && !long.Race() {
+		values = values[:3]
+	}
+	for _, v := range values {
 		setting := `"null": ["","NULL","\\N","` + v + `"]`
 		checkMapped(t, dataOf, []mappedCase{
 			{mapping: untypedData, input: column(v, "0.5"), err: setting},
