@@ -185,6 +185,9 @@ func (v *server) usage() usage {
 
 // TestYear restarts the server every few days for 200 days, and then leaves it running.
 func TestYear(t *testing.T) {
+	if !long.Race() { // A shorter run would not reach the retention limits.
+		long.Sweep(t)
+	}
 	for seed := range long.Seeds(t, 1) {
 		synctest.Test(t, func(t *testing.T) {
 			v := &server{t: t, rand: rand.New(rand.NewPCG(seed, 0)), path: dbtest.NewPath(t), major: 1, removed: map[string]int{}}
