@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -103,6 +104,7 @@ func TestLargeState_FewPasses(t *testing.T) {
 		"View":            func(s store) { _ = s.View(ctx, "q", func(*savepoint.State[quarry]) error { return nil }) },
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "alternating" || name == "Update" || long.Race())
 			dbtest.Bubble(t, func(t *testing.T, _ context.Context) {
 				k := quarryKind(1 << 20)
 				k.Labels = func(*quarry) []string { return []string{"open"} }

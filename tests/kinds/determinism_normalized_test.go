@@ -115,6 +115,7 @@ func TestNormalized_FalseIsReported(t *testing.T) {
 func TestNormalized_FalseAndKilled(t *testing.T) {
 	for do := range breaches {
 		t.Run(do, func(t *testing.T) {
+			long.Sample(t, do == "share a pointer")
 			path, k := filepath.Join(t.TempDir(), "game.db"), quarryKind(largeQuarry)
 			s := openQuarry(t, path, nil, k)
 			dig(t, s, 20, quarried{})

@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/mirror"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
@@ -86,6 +87,7 @@ func TestOutage_SameResult(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "valid prefix" || name == "load from a mirror")
 			run := func(outage *briefOutage) (result string, err error) {
 				k := tally.Kind("tally", savepoint.Hybrid, savepoint.SnapshotPolicy{Events: 2, Every: -1, OnClose: savepoint.Off})
 				o := savepoint.Options{NoVerify: true, NoRecoverAll: true, Logger: slog.New(slog.DiscardHandler)}

@@ -21,6 +21,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/repair"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/mirror"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
@@ -281,7 +282,7 @@ func (r *markerRun) decoded(id string) string {
 // redacts it, or purges the game. It must be gone from the file, the archive and the mirror, and nothing else may change.
 func TestRedact_Marker(t *testing.T) {
 	used := map[string]int{}
-	for seed := range uint64(32) {
+	for seed := range long.Pick[uint64](8, 32) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			points = func() int { return 1 }
 			r := &markerRun{T: t, rng: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir(), ids: []string{"g"}, used: used}
@@ -314,7 +315,9 @@ func TestRedact_Marker(t *testing.T) {
 			require.Empty(t, grep(t, r.dir, marker))
 		})
 	}
-	require.Len(t, used, 12, "every feature was used")
+	if !long.Quick() {
+		require.Len(t, used, 12, "every feature was used")
+	}
 }
 
 func forgetSpeaker(r *savepoint.Record[salon1]) error {

@@ -18,6 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/hoard"
@@ -165,9 +166,14 @@ func TestRewrite_AfterEachRead(t *testing.T) {
 			return err
 		},
 	}
+	sample := map[string]string{ // each reader and each rewrite once
+		"At": "Compact", "BeforeLast": "Purge and Append", "Events": "Unarchive",
+		"States": "Redact", "Verify": "Compact and Unarchive", "RecoverAll": "Purge",
+	}
 	for readerName, read := range readers {
 		for rewriteName, rewrite := range rewrites {
 			t.Run(readerName+"/"+rewriteName, func(t *testing.T) {
+				long.Sample(t, sample[readerName] == rewriteName)
 				for n, reached := 1, true; reached; n++ {
 					e := faulty.New()
 					s := dbtest.OpenKind(t, "interrupted", savepoint.Options{Engine: e, Archive: archive.Dir(t.TempDir())}, hoard.Kind())

@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
@@ -76,6 +77,7 @@ func (v *server) records(t *testing.T, id string) (n int) {
 func TestRetention_LongLimitsOnABusyServer(t *testing.T) {
 	for name, p := range map[string]savepoint.RetentionPolicy{"MaxAge": {MaxAge: 120 * day}, "ArchiveAfter": {ArchiveAfter: 120 * day}} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "ArchiveAfter" || long.Race())
 			synctest.Test(t, func(t *testing.T) {
 				v := newServer(p, "tally")
 				v.opt.Archive = dbtest.NewShelf()

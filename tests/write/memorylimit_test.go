@@ -76,6 +76,7 @@ func TestMemoryLimit_ChangesNoResult(t *testing.T) {
 
 // A limit of 64 MiB leaves 8 MiB for the changes that wait for the backup.
 func TestMemoryLimit_LargeMoveLeavesNoGap(t *testing.T) {
+	long.Sweep(t)
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(64 << 20))
 	opt := savepoint.Options{MaxEvent: 10 << 20, Backup: backup.Options{Target: backup.Dir(t.TempDir())}}
 	s := dbtest.OpenKind(t, dbtest.NewPath(t), opt, murals)
