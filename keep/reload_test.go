@@ -283,7 +283,7 @@ func (h *parlorHost) move() (again func(*parlor)) {
 func TestReload_AfterCorrectionsEverythingRemains(t *testing.T) {
 	for _, strategy := range []savepoint.Strategy{0, savepoint.SnapshotOnly} {
 		h := newParlorHost(t, savepoint.Options{Strategy: strategy})
-		for seed := range long.Seeds(t, long.N(t, 2, 200)) {
+		for seed := range long.Seeds(t, long.N(t, long.Pick(1, 2), 200)) {
 			h.start(seed)
 			for step := range 8 {
 				switch h.move(); h.IntN(4) {
@@ -361,7 +361,7 @@ func (h *parlorHost) reseat(c *parlor) {
 // Whatever changes who sits where, no channel and no pointer ends up with another player.
 func TestReload_NothingEndsUpWithAnotherPlayer(t *testing.T) {
 	h := newParlorHost(t, savepoint.Options{})
-	for seed := range long.Seeds(t, long.N(t, 8, 400)) {
+	for seed := range long.Seeds(t, long.N(t, long.Pick(3, 8), 400)) {
 		h.start(seed)
 		for step := range 6 {
 			h.reseat(h.parlor)
