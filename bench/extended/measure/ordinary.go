@@ -23,10 +23,16 @@ type Ordinary struct {
 	Finished int // games that ended before the measurement
 	Watchers int // of each game in play, at most cards.Seats
 	Rate     int // moves per second
-	Duration time.Duration
+
+	WarmUp   time.Duration // of play before the measurement
+	Duration time.Duration // of the measurement
 }
 
-func (o Ordinary) moves() int { return max(1, int(float64(o.Rate)*o.Duration.Seconds())) }
+// playBeforeKill is how long a server plays between its last checkpoint and the kill, at most.
+const playBeforeKill = 4 * time.Second
+
+// movesIn returns the number of moves that take the time d.
+func (o Ordinary) movesIn(d time.Duration) int { return max(1, int(float64(o.Rate)*d.Seconds())) }
 
 // Served is what an Ordinary load costs. The figures include the load and the rules. Those that
 // the system does not report are zero.
@@ -75,7 +81,7 @@ func Serve(ctx context.Context, p peer.Peer, dir string, o Ordinary) (r Served, 
 // playUntilKilled fills a new database, measures the load, and passes the result to report. It
 // returns only after an error.
 func playUntilKilled(p peer.Peer, dir string, o Ordinary, report func(Served) error) error {
-	server, err := p.Serve(dir, false)
+	server, err := p.Serve(dir)
 	if err != nil {
 		return err
 	}
@@ -92,13 +98,21 @@ func playUntilKilled(p peer.Peer, dir string, o Ordinary, report func(Served) er
 	if err := server.Checkpoint(); err != nil {
 		return err
 	}
+	debug.FreeOSMemory() // Creating the games at full speed has left garbage.
+	if _, err := players.play(o.movesIn(o.WarmUp)); err != nil {
+		return err
+	}
+	// The measurement ends with a checkpoint, which must not include the work for earlier moves.
+	if err := server.Checkpoint(); err != nil {
+		return err
+	}
 	r, err := measureMoves(players, dir)
 	if err != nil {
 		return err
 	}
 	// The measurement ended with a checkpoint. Leave some moves in the log for the next start, and
 	// make sure that it finds an open game.
-	if _, err := players.play(o.moves() / 4); err != nil {
+	if _, err := players.play(o.movesIn(min(o.Duration, playBeforeKill))); err != nil {
 		return err
 	}
 	if err := players.move(players.newSlot(), time.Hour); err != nil {
@@ -120,9 +134,8 @@ func startProjection(server peer.Server) error {
 
 // measureMoves plays for the duration of the load, and then checkpoints the database.
 func measureMoves(p *players, dir string) (r Served, err error) {
-	moves := p.o.moves()
+	moves := p.o.movesIn(p.o.Duration)
 	perMove := func(n int64) float64 { return float64(n) / float64(moves) }
-	debug.FreeOSMemory()
 	deviceBefore, _ := Written(dir)
 	_, writtenBefore, _ := host.IO()
 	viewsBefore := p.views.Load()
@@ -160,7 +173,7 @@ func liveHeap() int64 {
 func measureStart(p peer.Peer, dir string) (r Served, err error) {
 	start := time.Now()
 	usedBefore := host.ProcessorTime()
-	server, err := p.Serve(dir, true)
+	server, err := p.Serve(dir)
 	if err != nil {
 		return r, err
 	}
@@ -187,7 +200,7 @@ func measureStart(p peer.Peer, dir string) (r Served, err error) {
 // finishedGameSize plays only the finished games in a new database, closes it, and returns its
 // bytes per game.
 func finishedGameSize(p peer.Peer, dir string, o Ordinary) (float64, error) {
-	server, err := p.Serve(dir, false)
+	server, err := p.Serve(dir)
 	if err != nil {
 		return 0, err
 	}

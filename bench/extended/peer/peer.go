@@ -72,9 +72,9 @@ type Peer struct {
 	Volatile bool // it cannot be reopened
 	Open     opener
 
-	// Serve opens a server of card games in dir. restart is set if dir already has its games. The
-	// peers of Servers have Serve instead of Open.
-	Serve func(dir string, restart bool) (Server, error)
+	// Serve opens a server of card games in dir, which may already have its games. The peers of
+	// Servers have Serve instead of Open.
+	Serve func(dir string) (Server, error)
 
 	// withPolicy returns an Open that follows the given snapshot policy. It is set if Typed is.
 	withPolicy func(savepoint.SnapshotPolicy) opener

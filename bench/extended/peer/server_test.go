@@ -16,7 +16,7 @@ func TestServers_DoTheSameWork(t *testing.T) {
 	for _, p := range Servers() {
 		t.Run(p.Name, func(t *testing.T) {
 			dir := t.TempDir()
-			s, err := p.Serve(dir, false)
+			s, err := p.Serve(dir)
 			require.NoError(t, err)
 			play := func(id string, first, end int) {
 				for n := first; n < end; n++ {
@@ -32,7 +32,7 @@ func TestServers_DoTheSameWork(t *testing.T) {
 			play("over", 0, cards.Length)
 			require.NoError(t, s.Close())
 
-			s, err = p.Serve(dir, true)
+			s, err = p.Serve(dir)
 			require.NoError(t, err)
 			defer func() { require.NoError(t, s.Close()) }()
 			for player, want := range map[string]string{"": "open", "bob": "playing"} {

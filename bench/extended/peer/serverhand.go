@@ -48,8 +48,8 @@ type storedMove struct {
 }
 
 // serveByHand returns a function that runs a roomServer on the log that open returns.
-func serveByHand(open func(dir string) (gameLog, error)) func(string, bool) (Server, error) {
-	return func(dir string, _ bool) (Server, error) {
+func serveByHand(open func(dir string) (gameLog, error)) func(string) (Server, error) {
+	return func(dir string) (Server, error) {
 		log, err := open(dir)
 		if err != nil {
 			return nil, err

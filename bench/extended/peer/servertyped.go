@@ -16,8 +16,7 @@ import (
 )
 
 // typedServer is a Server on savepoint's typed API. It uses the default options, except that it
-// logs only errors, and that its first process neither verifies nor scrubs: that work belongs to
-// an hour or a day, and would distort a measurement of seconds.
+// logs only errors.
 type typedServer struct {
 	db     *savepoint.DB
 	games  *savepoint.Store[cards.Game]
@@ -50,20 +49,16 @@ var cardsKind = savepoint.Kind[cards.Game]{
 	},
 }
 
-func serveTyped(dir string, restart bool) (Server, error) { return serveKind(cardsKind, dir, restart) }
+func serveTyped(dir string) (Server, error) { return serveKind(cardsKind, dir) }
 
-func serveRecorded(dir string, restart bool) (Server, error) {
+func serveRecorded(dir string) (Server, error) {
 	k := cardsKind
 	k.Recorded = true
-	return serveKind(k, dir, restart)
+	return serveKind(k, dir)
 }
 
-func serveKind(k savepoint.Kind[cards.Game], dir string, restart bool) (Server, error) {
+func serveKind(k savepoint.Kind[cards.Game], dir string) (Server, error) {
 	o := savepoint.Options{Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))}
-	if !restart {
-		o.NoVerify = true
-		o.ScrubEvery = -1
-	}
 	db, err := savepoint.Open(filepath.Join(dir, "games.db"), &o)
 	if err != nil {
 		return nil, err
@@ -135,8 +130,8 @@ type projectedServer struct{ *typedServer }
 
 const projectionName = "scores"
 
-func serveProjected(dir string, restart bool) (Server, error) {
-	s, err := serveTyped(dir, restart)
+func serveProjected(dir string) (Server, error) {
+	s, err := serveTyped(dir)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/liap-tui/savepoint/bench/extended/measure"
 	"github.com/liap-tui/savepoint/bench/extended/peer"
@@ -32,7 +33,14 @@ var ordinaryColumns = []struct {
 // ordinary measures what entire game servers cost at a rate that is far from their limit.
 func (s *session) ordinary() error {
 	games := min(ordinaryGames, slices.Max(s.machines))
-	o := measure.Ordinary{Games: games, Finished: max(1, games*3/5), Watchers: 2, Rate: 200, Duration: s.sustained}
+	o := measure.Ordinary{
+		Games:    games,
+		Finished: max(1, games*3/5),
+		Watchers: 2,
+		Rate:     200,
+		WarmUp:   s.sustained / 3,
+		Duration: s.sustained,
+	}
 	servers := s.servers()
 	found := map[string][]measure.Served{}
 	err := s.interleave(servers, func(_ int, p peer.Peer, dir string) error {
@@ -46,7 +54,8 @@ func (s *session) ordinary() error {
 		return err
 	}
 	sheet := &report.Sheet{
-		Title: fmt.Sprintf("ordinary: %d games in play, %d finished, %d watchers a game, %d moves a second for %v", o.Games, o.Finished, o.Watchers, o.Rate, o.Duration),
+		Title: fmt.Sprintf("ordinary: %d games in play, %d finished, %d watchers a game, %d moves a second for %v, after a warm-up of %v",
+			o.Games, o.Finished, o.Watchers, o.Rate, o.Duration, o.WarmUp.Round(time.Millisecond)),
 		Head:  []string{"peer"},
 	}
 	for _, column := range ordinaryColumns {
