@@ -20,6 +20,12 @@ var keepIn = flag.String("dir", "", "keep the file and the servers' log in this 
 
 func BenchmarkDeploy(b *testing.B) { deploy(b, fullSize, "games.db", byHandover, byRestart) }
 
+// BenchmarkDeployRecorded is like BenchmarkDeploy, with Kind.Recorded.
+func BenchmarkDeployRecorded(b *testing.B) {
+	b.Setenv(recordedVariable, "1")
+	deploy(b, fullSize, "recorded.db", byHandover, byRestart)
+}
+
 // BenchmarkMigration hands a file with many finished games over to releases that each add a
 // migration, and list the lobby before they serve.
 func BenchmarkMigration(b *testing.B) { deploy(b, migrationSize, "aged.db", byHandover) }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -87,6 +88,9 @@ func (e played) Apply(g *game, m savepoint.Meta) error {
 // migrations is the number of migrations that the release in this process has.
 var migrations uint16
 
+// recordedVariable turns on Kind.Recorded, in the benchmark and in the servers that it starts.
+const recordedVariable = "SAVEPOINT_DEPLOY_RECORDED"
+
 // register registers the kind. Its turn timer is too long to fire during the benchmark.
 func register(db *savepoint.DB) (*savepoint.Store[game], error) {
 	var steps []savepoint.Migration
@@ -98,6 +102,7 @@ func register(db *savepoint.DB) (*savepoint.Store[game], error) {
 		Name:       "tricks",
 		Version:    savepoint.V(migrations+1, 0, 0),
 		Migrations: steps,
+		Recorded:   os.Getenv(recordedVariable) != "",
 		Events:     savepoint.Events[game]{"started": started{}, "played": played{}},
 		Phase: func(g *game) string {
 			if g.Rounds == 0 && g.Players != nil {
