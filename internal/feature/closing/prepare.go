@@ -3,7 +3,6 @@ package closing
 import (
 	"cmp"
 	"context"
-	"math"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/core"
@@ -68,35 +67,66 @@ type preparation struct {
 	stores   map[*core.Machine]int // how many rounds have included a machine
 }
 
-// run repeats rounds until little work remains, or until a round fails to reduce the remaining work
-// by a quarter. The second condition ensures that the rounds end even if writers keep adding work.
+// run repeats rounds for as long as they reduce what is left for the rest of Shutdown: the machines
+// that are due, and, if a successor is waiting, the journal. A recorded machine is never due, but
+// its moves still need a checkpoint.
 func (p *preparation) run(ctx context.Context) error {
-	before := math.MaxInt
-	for first := true; ctx.Err() == nil; first = false {
+	var due, journal backlog
+	var journaled int // records that were written during the last checkpoint
+	for round := 1; ctx.Err() == nil; round++ {
 		machines, work := p.due()
-		last := work <= shortWork || work > before-before/4
-		if last && !first {
+		forMachines := due.worthRound(work)
+		forJournal := round == 1 || journal.worthRound(journaled)
+		if !forMachines && !forJournal {
 			break
 		}
-		if last && !p.thorough { // Skip the machines, but still prepare the file, whose journal may be long.
-			machines = nil
+		if round == 1 && !forMachines && !p.thorough {
+			machines = nil // Only the file needs preparing, because its journal may be long.
 		}
 		if err := p.storeMachines(ctx, machines); err != nil {
 			return err
 		}
-		if file := p.db.FileEngine(); file != nil {
-			if err := file.Prepare(ctx, p.leaving); err != nil {
-				return err
-			}
+		var err error
+		if journaled, err = p.prepareFile(ctx); err != nil {
+			return err
 		}
-		before = work
-		p.db.Log.Debug("stored a round of final snapshots", "machines", len(machines))
+		p.db.Log.Debug("stored a round of final snapshots", "round", round, "machines", len(machines))
 	}
 	// This comes last, so that a successor has little to catch up on.
 	if p.leaving || len(p.stores) > 0 {
 		_ = p.db.Catalog.Store(ctx) // A failure costs only time.
 	}
 	return nil
+}
+
+// prepareFile lets the file do part of its Close in advance. If a successor is waiting, it returns
+// the number of records that were written in the meantime.
+func (p *preparation) prepareFile(ctx context.Context) (journaled int, err error) {
+	file := p.db.FileEngine()
+	if file == nil {
+		return 0, nil
+	}
+	before := p.db.Catalog.Writes()
+	if err := file.Prepare(ctx, p.leaving); err != nil || !p.leaving {
+		return 0, err
+	}
+	return int(p.db.Catalog.Writes() - before), nil
+}
+
+// A backlog follows one sort of work from round to round.
+type backlog struct {
+	previous int  // the work before the previous round; 0 before the first
+	stalled  bool // worthRound has returned false
+}
+
+// worthRound reports whether the work that remains is worth another round. It is not if there is
+// little of it, or once a round has failed to reduce it by a quarter. The second condition ensures
+// that the rounds end even if writers keep adding work.
+func (b *backlog) worthRound(work int) bool {
+	shrank := b.previous == 0 || work <= b.previous-b.previous/4
+	b.previous = work
+	b.stalled = b.stalled || work <= shortWork || !shrank
+	return !b.stalled
 }
 
 // due returns the machines that the next round has to store, omitting those that are in use. It
