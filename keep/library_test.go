@@ -1,31 +1,44 @@
 package keep_test
 
 import (
+	"database/sql"
 	"fmt"
 	"reflect"
 	"runtime"
+	"strings"
 	"testing"
-	"text/tabwriter"
+	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/keep/keeptest"
 )
 
-func TestRegister_SuggestsPackagesBeforeConvert(t *testing.T) {
-	type game struct{ engine *tabwriter.Writer }
-	assert.Equal(t, []string{
-		`game.engine is a tabwriter.Writer, whose unexported fields belong to another module: ` +
-			`list "text/tabwriter" in Kind.Packages to store them, ` +
-			`or convert it to a plain type with keep.Convert in Kind.Conversions; ` +
-			`to omit the field, list "game.engine" in Kind.Skip`,
-	}, problems(t, open(t, savepoint.Memory, nil), keep.Kind[game]{}))
+// problemOf returns the only problem of a game that holds a T.
+func problemOf[T any](t *testing.T) string {
+	found := problems(t, open(t, savepoint.Memory, nil), keep.Kind[holder[T]]{})
+	require.Len(t, found, 1)
+	return found[0]
+}
 
-	engine := tabwriter.NewWriter(nil, 3, 4, 5, '.', 0)
-	loaded := roundTrip(t, keep.Kind[game]{Packages: []string{"text/tabwriter"}}, &game{engine})
-	assert.Equal(t, engine, loaded.engine)
+func TestRegister_SuggestsPackagesBeforeConvert(t *testing.T) {
+	const packages = `is a assert.CollectT, whose unexported fields belong to another module: ` +
+		`list "github.com/stretchr/testify/assert" in Kind.Packages to store its fields, or convert the `
+	assert.Contains(t, problemOf[*assert.CollectT](t), packages+"assert.CollectT to a plain type with keep.Convert")
+
+	nested := problemOf[sql.Null[assert.CollectT]](t)
+	assert.Contains(t, nested, packages+"sql.Null[")
+	assert.Equal(t, 1, strings.Count(nested, "keep.Convert"))
+}
+
+// The fields of time.Local are empty until its first use, so it would come back as UTC.
+func TestRegister_SuggestsNoPackageOfTheStandardLibrary(t *testing.T) {
+	problem := problemOf[*time.Location](t)
+	assert.Contains(t, problem, "keep.Convert")
+	assert.NotContains(t, problem, "Kind.Packages")
 }
 
 // A tileEngine stands for a library's game. Players turn the tile that they hold, and then lay it.

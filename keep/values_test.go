@@ -283,7 +283,7 @@ func TestRegister_NamesEachProblemAndAWayOutThatWorks(t *testing.T) {
 		`Skip lists "game.tokn", which is not a field reachable from the game: write it as "Type.field", or move it to Without if the field was removed`,
 		`game.byConn is a map with a connection as its key, so its values cannot be restored: list "game.byConn" in Kind.Skip and refill it in Kind.Attach, or use a different key`,
 		`game.err has the interface type error, and no type that implements it is registered: call savepoint.RegisterType for each type that it can hold, or list "game.err" in Kind.Skip`,
-		`game.out is a tabwriter.Writer, whose unexported fields belong to another module: list "text/tabwriter" in Kind.Packages to store them, or convert it to a plain type with keep.Convert in Kind.Conversions; to omit the field, list "game.out" in Kind.Skip`,
+		`game.out is a tabwriter.Writer, whose unexported fields belong to another module: convert the tabwriter.Writer to a plain type with keep.Convert in Kind.Conversions; to omit the field, list "game.out" in Kind.Skip`,
 		`game.z is a complex128, which cannot be stored: convert the complex128 to a plain type with keep.Convert in Kind.Conversions; to omit the field, list "game.z" in Kind.Skip`,
 	}, problems(t, db, keep.Kind[game]{Skip: []string{"game.tokn"}}))
 	got := roundTrip(t, keep.Kind[game]{Skip: []string{"game.byConn", "game.err", "game.z"}, Packages: []string{"text/tabwriter"}},

@@ -86,6 +86,7 @@ func (l library[L]) testRejected(t *testing.T, cause, causeWithPackages string) 
 	_, err = rooms.Save(t.Context(), "a", &Room[any]{rules: &boxed})
 	require.ErrorIs(t, err, savepoint.ErrBadEvent)
 	requireAdvice(t, err.Error(), "not registered")
+	require.Regexp(t, `RegisterType .*, and list "`+regexp.QuoteMeta(l.module)+`[^"]*" in Kind.Packages`, err.Error())
 }
 
 // No game could be saved, so Attach repairs nothing, but the program has always started.

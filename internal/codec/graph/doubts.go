@@ -7,6 +7,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 )
 
@@ -16,6 +17,22 @@ import (
 // convertAdvice is the remedy that works for any type.
 func convertAdvice(t reflect.Type) string {
 	return fmt.Sprintf("convert the %v to a plain type with keep.Convert in Kind.Conversions", t)
+}
+
+// storeAdvice is the remedy for a t that cannot be stored because pkg is foreign. It does not offer
+// Kind.Packages for the standard library, whose unexported fields change with Go's version, and
+// often describe the running process, as in time.Local.
+func storeAdvice(pkg string, t reflect.Type) string {
+	if inStandardLibrary(pkg) {
+		return convertAdvice(t)
+	}
+	return fmt.Sprintf("list %q in Kind.Packages to store its fields, or %s", pkg, convertAdvice(t))
+}
+
+// inStandardLibrary reports whether an import path begins without a domain name.
+func inStandardLibrary(pkg string) bool {
+	first, _, _ := strings.Cut(pkg, "/")
+	return !strings.Contains(first, ".")
 }
 
 // Doubts returns the doubts that the type shows. Each is a sentence that also says what to do.
@@ -48,7 +65,7 @@ func (c *Codec) doubtsIn(start *plan) (doubts []string) {
 			return false
 		case p.op == opLeaf:
 			if lost := p.leaf.NeverRestored(); lost != "" {
-				report("%s is a %v, whose encoding methods do not restore its field %s, so a save would fail: list %q in Kind.Packages to store its fields, or %s; to omit the field, list %q in Kind.Skip", s, p.typ, lost, pkg, convertAdvice(entry), s.own)
+				report("%s is a %v, whose encoding methods do not restore its field %s, so a save would fail: %s; to omit the field, list %q in Kind.Skip", s, p.typ, lost, storeAdvice(pkg, entry), s.own)
 			}
 		case p.op == opStruct && (pkg == "unique" || pkg == "weak"):
 			report("%s is a %v, which means nothing in another process: %s, or list %q in Kind.Skip", s, p.typ, convertAdvice(p.typ), s.own)

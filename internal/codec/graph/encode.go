@@ -201,12 +201,19 @@ func (e *encoder) failTooDeep(a address) {
 }
 
 // failUnregistered fails for an interface that holds a value of type t. Registering another
-// module's type is rarely enough to store it, so a conversion is the first remedy there.
+// module's type is rarely enough to store it, so the remedy names Packages and a conversion too.
 func (e *encoder) failUnregistered(a address, t reflect.Type) {
 	const register = "call savepoint.RegisterType for it before keep.Register"
+	const convert = "convert it to a plain type with keep.Convert in Kind.Conversions"
+	pkg := t.PkgPath()
+	if pkg == "" && t.Kind() == reflect.Pointer {
+		pkg = t.Elem().PkgPath()
+	}
 	remedy := register + ", or list the field in Kind.Skip"
-	if e.Codec.rules.other(t.PkgPath()) || (t.Kind() == reflect.Pointer && e.Codec.rules.other(t.Elem().PkgPath())) {
-		remedy = "convert it to a plain type with keep.Convert in Kind.Conversions, or " + register
+	if e.Codec.rules.foreign(pkg) && !inStandardLibrary(pkg) {
+		remedy = fmt.Sprintf("%s, and list %q in Kind.Packages if it has unexported fields, or %s", register, pkg, convert)
+	} else if e.Codec.rules.other(pkg) {
+		remedy = register + ", or " + convert
 	}
 	e.fail(a, fmt.Errorf("holds a %v, which is not registered: %s", t, remedy))
 }

@@ -88,6 +88,7 @@ type plan struct {
 	doubts   []string // to report when a value is stored; see deferDoubts
 	games    string   // the name of a struct's field that holds other games, or ""
 	problem  string   // why no value can be stored, as the predicate of a sentence
+	hiddenIn string   // the foreign package whose unexported fields cause that problem, or ""
 	packed   bool     // a slice or array of bytes, which is stored as one value
 	refs     bool     // a value may contain pointers, slices, maps or interfaces
 	external bool     // Options.External has a value of the type
@@ -304,6 +305,7 @@ func (c *Codec) planStruct(p *plan, where string) {
 			f.reason = `tagged keep:"-"`
 		case f.reason == "" && c.rules.hidden(sf):
 			p.op, p.problem = opInvalid, hiddenProblem(p.typ, sf.PkgPath)
+			p.hiddenIn = sf.PkgPath
 			return
 		case tag != "" && f.name != tag:
 			p.problem = fmt.Sprintf("has the tag keep:%q on %s: use a Go identifier or \"-\"", tag, sf.Name)

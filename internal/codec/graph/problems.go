@@ -124,6 +124,8 @@ func (c *Codec) problemOf(s site, p *plan) (problem string, descend bool) {
 		return protobufProblem, false
 	case p.op == opMap && !s.forced && c.rules.transient(p.typ.Key()) != "":
 		return fmt.Sprintf("is a map with a %s as its key, so its values cannot be restored: list %q in Kind.Skip and refill it in Kind.Attach, or use a different key", c.rules.transient(p.typ.Key()), s.own), false
+	case p.op == opInvalid && s.entry != nil && p.hiddenIn != "":
+		return fmt.Sprintf("%s; to omit the field, list %q in Kind.Skip", hiddenFields(p.typ, p.hiddenIn, s.entry), s.own), false
 	case p.op == opInvalid && s.entry != nil:
 		return fmt.Sprintf("cannot be stored: %s, or list %q in Kind.Skip; it %s", convertAdvice(s.entry), s.own, p.problem), false
 	case p.op == opInvalid:

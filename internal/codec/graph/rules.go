@@ -127,7 +127,13 @@ func hiddenProblem(t reflect.Type, pkg string) string {
 	if strings.HasPrefix(pkg, "google.golang.org/protobuf/") {
 		return protobufProblem
 	}
-	return fmt.Sprintf("is a %v, whose unexported fields belong to another module: list %q in Kind.Packages to store them, or convert it to a plain type with keep.Convert in Kind.Conversions", t, pkg)
+	return hiddenFields(t, pkg, t)
+}
+
+// hiddenFields describes t, which has unexported fields of the foreign package pkg. outer is the
+// type that the application could convert: t, or one that contains it.
+func hiddenFields(t reflect.Type, pkg string, outer reflect.Type) string {
+	return fmt.Sprintf("is a %v, whose unexported fields belong to another module: %s", t, storeAdvice(pkg, outer))
 }
 
 const protobufProblem = `is part of a protobuf message; add the import _ "github.com/liap-tui/savepoint/protobuf"`
