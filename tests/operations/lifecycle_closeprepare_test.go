@@ -1,13 +1,16 @@
 package operations_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -175,6 +178,44 @@ func TestDB_Shutdown_LastCallFails(t *testing.T) {
 	require.NoError(t, err)
 	assert.EqualValues(t, 2, head.Seq)
 	require.NoError(t, db.Close())
+}
+
+// A secondRound is a log that notices when Shutdown repeats its preparation.
+type secondRound struct{ seen atomic.Bool }
+
+func (r *secondRound) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte(" round=2 ")) {
+		r.seen.Store(true)
+	}
+	return len(line), nil
+}
+
+// Recorded games need no snapshots, but the moves that arrive during the first checkpoint still get
+// another one before the pause. Few may arrive on a busy host, so the test cancels and repeats the
+// handover.
+func TestDB_Shutdown_RepeatsTheCheckpoint(t *testing.T) {
+	var log secondRound
+	k := closingKind()
+	k.Recorded = true
+	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	s := dbtest.OpenKind(t, dbtest.NewPath(t), savepoint.Options{Logger: logger}, k)
+
+	ctx, stop := context.WithCancel(t.Context())
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	defer stop()
+	writer.Go(func() {
+		for ctx.Err() == nil {
+			moveAll(ctx, s, 1000)
+		}
+	})
+
+	errStay := errors.New("stay")
+	for attempt := 0; attempt < 200 && !log.seen.Load(); attempt++ {
+		tally.Add(t, s, "other", 1)
+		require.ErrorIs(t, s.DB().Shutdown(withLastCall(ctx, func() error { return errStay })), errStay)
+	}
+	assert.True(t, log.seen.Load())
 }
 
 // During a handover, the journal is emptied before writes are rejected, the file keeps its size,

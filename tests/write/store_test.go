@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -219,6 +220,32 @@ func TestStore_View_Free(t *testing.T) {
 	ctx := context.Background()
 	require.NoError(t, s.View(ctx, "g-1", read))
 	assert.Zero(t, testing.AllocsPerRun(1000, func() { _ = s.View(ctx, "g-1", read) }))
+}
+
+// An Update reuses the buffer in which it encodes, as an Append does.
+func TestStore_Update_ReusesBuffer(t *testing.T) {
+	if long.Race() {
+		t.Skip("the race detector makes a sync.Pool drop items")
+	}
+	s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{}, tally.Plain())
+	const size, writes = 24 << 10, 50
+	event := tally.Added{Slot: strings.Repeat("x", size)}
+	bytesPerWrite := func(write func() (savepoint.Head, error)) int64 {
+		var before, after runtime.MemStats
+		for range 2 { // The first writes are audited.
+			runtime.ReadMemStats(&before)
+			for range writes {
+				dbtest.Must(t)(write())
+			}
+			runtime.ReadMemStats(&after)
+		}
+		return int64(after.TotalAlloc-before.TotalAlloc) / writes
+	}
+	appended := bytesPerWrite(func() (savepoint.Head, error) { return s.Append(t.Context(), "a", event) })
+	updated := bytesPerWrite(func() (savepoint.Head, error) {
+		return s.Update(t.Context(), "b", func(m *savepoint.Machine[tally.State]) error { return m.Append(event) })
+	})
+	assert.Less(t, updated, appended+size/2)
 }
 
 // TestStore_View_NotDurable views a state whose write then fails. View must return the error,
