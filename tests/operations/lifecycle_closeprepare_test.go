@@ -180,11 +180,11 @@ func TestDB_Shutdown_LastCallFails(t *testing.T) {
 	require.NoError(t, db.Close())
 }
 
-// A secondRound is a log that notices when Shutdown repeats its preparation.
-type secondRound struct{ seen atomic.Bool }
+// A repeatLog is a log that notices when Shutdown repeats a checkpoint.
+type repeatLog struct{ seen atomic.Bool }
 
-func (r *secondRound) Write(line []byte) (int, error) {
-	if bytes.Contains(line, []byte(" round=2 ")) {
+func (r *repeatLog) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("repeated the checkpoint")) {
 		r.seen.Store(true)
 	}
 	return len(line), nil
@@ -194,7 +194,7 @@ func (r *secondRound) Write(line []byte) (int, error) {
 // another one before the pause. Few may arrive on a busy host, so the test cancels and repeats the
 // handover.
 func TestDB_Shutdown_RepeatsTheCheckpoint(t *testing.T) {
-	var log secondRound
+	var log repeatLog
 	k := closingKind()
 	k.Recorded = true
 	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
@@ -205,8 +205,9 @@ func TestDB_Shutdown_RepeatsTheCheckpoint(t *testing.T) {
 	defer writer.Wait()
 	defer stop()
 	writer.Go(func() {
-		for ctx.Err() == nil {
-			moveAll(ctx, s, 1000)
+		for ctx.Err() == nil && !log.seen.Load() {
+			moveAll(ctx, s, 100)
+			_ = s.DB().Flush(ctx) // It only paces the writer.
 		}
 	})
 

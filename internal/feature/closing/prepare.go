@@ -53,6 +53,9 @@ func Prepare(ctx context.Context, db *core.DB, leaving *succession.Leaving) (uns
 	if p.thorough { // It can still be canceled without a pause.
 		unstored = cmp.Or(unstored, err)
 	}
+	if err == nil {
+		err = db.Tasks.Await(ctx, "shorten the pause", p.shortenPause)
+	}
 	if ctx.Err() != nil { // A checkpoint cannot be canceled.
 		err = nil
 	}
@@ -65,32 +68,46 @@ type preparation struct {
 	leaving  bool                  // a successor is waiting, so even short work is worth doing early
 	thorough bool                  // the successor needs the snapshots, so a failure to store them must show early
 	stores   map[*core.Machine]int // how many rounds have included a machine
+
+	journaled int // records that were written during the last checkpoint
 }
 
-// run repeats rounds for as long as they reduce what is left for the rest of Shutdown: the machines
-// that are due, and, if a successor is waiting, the journal. A recorded machine is never due, but
-// its moves still need a checkpoint.
+// run stores the machines that are due, in rounds.
 func (p *preparation) run(ctx context.Context) error {
-	var due, journal backlog
-	var journaled int // records that were written during the last checkpoint
-	for round := 1; ctx.Err() == nil; round++ {
+	var due backlog
+	for first := true; ctx.Err() == nil; first = false {
 		machines, work := p.due()
-		forMachines := due.worthRound(work)
-		forJournal := round == 1 || journal.worthRound(journaled)
-		if !forMachines && !forJournal {
+		last := !due.worthRound(work)
+		if last && !first {
 			break
 		}
-		if round == 1 && !forMachines && !p.thorough {
-			machines = nil // Only the file needs preparing, because its journal may be long.
+		if last && !p.thorough { // Skip the machines, but still prepare the file, whose journal may be long.
+			machines = nil
 		}
 		if err := p.storeMachines(ctx, machines); err != nil {
 			return err
 		}
-		var err error
-		if journaled, err = p.prepareFile(ctx); err != nil {
+		if err := p.prepareFile(ctx); err != nil {
 			return err
 		}
-		p.db.Log.Debug("stored a round of final snapshots", "round", round, "machines", len(machines))
+		p.db.Log.Debug("stored a round of final snapshots", "machines", len(machines))
+	}
+	return nil
+}
+
+// shortenPause does the work that only saves time. Moves of recorded machines make no machine due,
+// so run ends although Close would still have to checkpoint them. shortenPause repeats the
+// checkpoint for a successor's sake, unless machines become due in the meantime.
+func (p *preparation) shortenPause(ctx context.Context) error {
+	var journal backlog
+	for p.leaving && ctx.Err() == nil && journal.worthRound(p.journaled) {
+		if _, work := p.due(); work > shortWork {
+			break
+		}
+		if err := p.prepareFile(ctx); err != nil {
+			return err
+		}
+		p.db.Log.Debug("repeated the checkpoint before the handover")
 	}
 	// This comes last, so that a successor has little to catch up on.
 	if p.leaving || len(p.stores) > 0 {
@@ -99,34 +116,30 @@ func (p *preparation) run(ctx context.Context) error {
 	return nil
 }
 
-// prepareFile lets the file do part of its Close in advance. If a successor is waiting, it returns
-// the number of records that were written in the meantime.
-func (p *preparation) prepareFile(ctx context.Context) (journaled int, err error) {
+// prepareFile lets the file do part of its Close in advance, which is mainly a checkpoint.
+func (p *preparation) prepareFile(ctx context.Context) error {
 	file := p.db.FileEngine()
 	if file == nil {
-		return 0, nil
+		return nil
 	}
 	before := p.db.Catalog.Writes()
-	if err := file.Prepare(ctx, p.leaving); err != nil || !p.leaving {
-		return 0, err
-	}
-	return int(p.db.Catalog.Writes() - before), nil
+	err := file.Prepare(ctx, p.leaving)
+	p.journaled = int(p.db.Catalog.Writes() - before)
+	return err
 }
 
 // A backlog follows one sort of work from round to round.
 type backlog struct {
-	previous int  // the work before the previous round; 0 before the first
-	stalled  bool // worthRound has returned false
+	previous int // the work before the previous round; 0 before the first
 }
 
 // worthRound reports whether the work that remains is worth another round. It is not if there is
-// little of it, or once a round has failed to reduce it by a quarter. The second condition ensures
-// that the rounds end even if writers keep adding work.
+// little of it, or if the previous round has failed to reduce it by a quarter. The second condition
+// ensures that the rounds end even if writers keep adding work.
 func (b *backlog) worthRound(work int) bool {
-	shrank := b.previous == 0 || work <= b.previous-b.previous/4
-	b.previous = work
-	b.stalled = b.stalled || work <= shortWork || !shrank
-	return !b.stalled
+	shrank := b.previous == 0 || 4*work <= 3*b.previous
+	b.previous = max(1, work)
+	return work > shortWork && shrank
 }
 
 // due returns the machines that the next round has to store, omitting those that are in use. It
