@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -29,8 +30,14 @@ func storeAdvice(pkg string, t reflect.Type) string {
 	return fmt.Sprintf("list %q in Kind.Packages to store its fields, or %s", pkg, convertAdvice(t))
 }
 
-// inStandardLibrary reports whether an import path begins without a domain name.
+// inStandardLibrary reports whether an import path belongs to none of the program's modules, and
+// begins without a domain name. A module that is replaced by a directory may lack one too.
 func inStandardLibrary(pkg string) bool {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		if slices.ContainsFunc(info.Deps, func(m *debug.Module) bool { return within(pkg, m.Path) }) {
+			return false
+		}
+	}
 	first, _, _ := strings.Cut(pkg, "/")
 	return !strings.Contains(first, ".")
 }

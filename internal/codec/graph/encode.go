@@ -205,13 +205,15 @@ func (e *encoder) failTooDeep(a address) {
 func (e *encoder) failUnregistered(a address, t reflect.Type) {
 	const register = "call savepoint.RegisterType for it before keep.Register"
 	const convert = "convert it to a plain type with keep.Convert in Kind.Conversions"
-	pkg := t.PkgPath()
-	if pkg == "" && t.Kind() == reflect.Pointer {
-		pkg = t.Elem().PkgPath()
+	named := t
+	if t.PkgPath() == "" && t.Kind() == reflect.Pointer {
+		named = t.Elem()
 	}
+	pkg := named.PkgPath()
+	needsPackage := e.Codec.rules.foreign(pkg) && !inStandardLibrary(pkg) && !isProtobuf(named)
 	remedy := register + ", or list the field in Kind.Skip"
-	if e.Codec.rules.foreign(pkg) && !inStandardLibrary(pkg) {
-		remedy = fmt.Sprintf("%s, and list %q in Kind.Packages if it has unexported fields, or %s", register, pkg, convert)
+	if needsPackage {
+		remedy = fmt.Sprintf("%s, and list %q in Kind.Packages if a second error asks for that, or %s", register, pkg, convert)
 	} else if e.Codec.rules.other(pkg) {
 		remedy = register + ", or " + convert
 	}
