@@ -160,7 +160,7 @@ func (a adminHandler) states(ctx context.Context, kind, id string, m admin.Momen
 		}
 		return failed == nil
 	}
-	deleted, err := history.States(ctx, db, db.Kinds.FindOrStub(kind), id, p, &stored, pass)
+	deleted, err := history.States(bridge.WithInspection(ctx), db, db.Kinds.FindOrStub(kind), id, p, &stored, pass)
 	if deleted.Deleted {
 		pass(savepoint.State[savepoint.Doc]{Head: deleted}, nil)
 		return err

@@ -177,6 +177,7 @@ func (db *DB) CheckHealth() report.Health {
 			c.Stopped = err
 		}
 	}
+	c.FailedReads = db.Metrics.failedApplicationReads()
 	c.RunsTimers = !db.Options.Shared && !db.Options.ReadOnly
 	c.StrictLease = db.Options.Backup.Strict
 	c.CommitFailed = db.committer.failedAt.Load()

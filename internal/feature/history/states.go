@@ -66,7 +66,11 @@ func States(
 	}
 	start := time.Now()
 	head, first, err := PlayedAt(ctx, db, k, id, p)
-	db.Metrics.CountRead(core.OpAt, start, err)
+	if bridge.IsInspection(ctx) {
+		db.Metrics.CountInspection(start, err)
+	} else {
+		db.Metrics.CountRead(core.OpAt, start, err)
+	}
 	if err != nil {
 		return head, err
 	}
