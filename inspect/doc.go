@@ -42,9 +42,11 @@
 //
 // A past state may be unavailable, for example because a rule has changed, its moves were compacted,
 // or a record is corrupt. The inspector then gives the reason in one sentence, with the error
-// messages under "Details", and offers the nearest state that it has verified it can show. That
-// search tries at most 80 states and stops after three seconds, so in a long game it can miss a
-// nearer one.
+// messages under "Details", and offers the nearest state that it can show. If that search takes
+// more than a second, the inspector offers the best state so far, and a button that completes it.
+//
+// The inspector's reads do not affect DB.Health. Those that find corruption count as failed reads
+// in DB.Stats.
 //
 // # Timers
 //
@@ -139,7 +141,8 @@
 //	machine     kind, id, at, from, as, picture, bytes: the state at the point "at", and its
 //	            differences from the state at the point "from"
 //	states      kind, id, at, as, n, picture, bytes: up to 500 consecutive states
-//	nearest     kind, id, at, as: the seq of the nearest state that can be shown, or {}
+//	nearest     kind, id, at, as, resume: the seq of the nearest state that can be shown, or {};
+//	            a response with "resume" is provisional, and that value continues the search
 //	timeline    kind, id, after or around: up to 10,000 records, as one array per field, and
 //	            the outages between them; for a longer game, also its phase at even intervals
 //	saves       kind, id, after, n: the reason and a summary of the changes of each save among

@@ -7,6 +7,10 @@ import (
 	"net/url"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/errs"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/keystore"
 )
 
 // The sentences that say why a state cannot be shown.
@@ -20,7 +24,7 @@ const (
 	whyShape        = "The stored data is intact, but no longer fits the game's Go types."
 	whyPanic        = "The stored data is intact, but the game's code panics when it rebuilds this state."
 	whyProgram      = "The stored data is intact, but the game's code fails when it rebuilds this state."
-	whyKey          = "This state is encrypted with a key that the server does not have."
+	whyKey          = "This state is encrypted with a key that is not available."
 	whyCorrupt      = "Stored data that this state needs is corrupt or missing."
 	whyDiscarded    = "A recovery discarded the moves that lead to this state."
 	whyCompacted    = "The moves that lead to this state were compacted or moved to an archive."
@@ -28,8 +32,10 @@ const (
 	whyNotFound     = "There is no game with this kind and ID."
 	whyNotStarted   = "The game had not started at this point."
 	whyNotKept      = "Only some states of this game are stored, and this is not one of them."
+	whyNoState      = "The game had no state at this point when it was requested."
 	whyUnregistered = "This state is not stored, and rebuilding it requires the game's Go code, which this program lacks."
 	whyUnavailable  = "The database is not answering at the moment."
+	whyServer       = "The running server cannot rebuild this state, and its error message gives the reason."
 	whyUnknown      = "This state cannot be rebuilt because of an unexpected error."
 )
 
@@ -39,6 +45,7 @@ var causes = []struct {
 	matches func(error) bool
 	why     string
 }{
+	{is(errs.ErrOtherRules), whyRules},
 	{is(savepoint.ErrNewer), whyNewer},
 	{is(savepoint.ErrNoMigration), whyNoMigration},
 	{as[*savepoint.MigrationError], whyMigration},
@@ -46,12 +53,15 @@ var causes = []struct {
 	{as[*savepoint.PanicError], whyPanic},
 	{is(savepoint.ErrProgram), whyProgram},
 	{is(savepoint.ErrKey), whyKey},
+	{is(keystore.ErrNoKey), whyKey},
 	{is(savepoint.ErrCorrupt), whyCorrupt},
 	{isDiscarded, whyDiscarded},
 	{as[*savepoint.GapError], whyCorrupt},
 	{is(savepoint.ErrCompacted), whyCompacted},
+	{is(savepoint.ErrNoPoint), whyNoState},
 	{is(savepoint.ErrDeleted), whyDeleted},
 	{is(savepoint.ErrNotFound), whyNotFound},
+	{is(savepoint.ErrBadID), whyNotFound},
 	{is(savepoint.ErrUnsupported), whyUnregistered},
 	{is(savepoint.ErrClosed), whyUnavailable},
 	{is(savepoint.ErrUnavailable), whyUnavailable},
@@ -87,11 +97,15 @@ func (e explainedError) Unwrap() error { return e.error }
 
 // explain adds a sentence to err, the error for the state at a point of the machine that q names.
 func (h *handler) explain(ctx context.Context, q url.Values, at moment, err error) explainedError {
-	// ErrNoPoint with ErrProgram means that a changed rule rejects an old move.
-	if errors.Is(err, savepoint.ErrNoPoint) && !as[*savepoint.GapError](err) && !as[viewError](err) {
-		return explainedError{err, h.whyNoPoint(ctx, q, at)}
+	why := whyOf(err)
+	if why == whyNoState {
+		why = h.whyNoPoint(ctx, q, at)
 	}
-	return explainedError{err, whyOf(err)}
+	// Not every error keeps its identity on its way through the admin socket.
+	if h.isServed() && (why == whyNoState || why == whyUnknown) {
+		why = whyServer
+	}
+	return explainedError{err, why}
 }
 
 // whyOf returns the sentence for an error that needs no knowledge of the point.
@@ -110,8 +124,7 @@ func whyOf(err error) string {
 	return whyUnknown
 }
 
-// whyNoPoint tells the meanings of ErrNoPoint apart: the point does not exist, its state is not
-// kept, or a rule has changed. If the point's record is in the log, only the last one remains.
+// whyNoPoint returns the sentence for a point that does not exist, or whose state is not kept.
 func (h *handler) whyNoPoint(ctx context.Context, q url.Values, at moment) string {
 	head, ok := h.head(ctx, q.Get("kind"), q.Get("id"))
 	if !ok {
@@ -125,12 +138,18 @@ func (h *handler) whyNoPoint(ctx context.Context, q url.Values, at moment) strin
 		return whyNotStarted
 	case !at.time.IsZero() && at.time.Before(head.Created):
 		return whyNotStarted
-	case !h.isRegistered(ctx, head.Kind):
-		return whyUnregistered
 	case seq <= h.base(ctx, &head):
 		return whyNotKept
+	case !h.isServed() && !h.isRegistered(ctx, head.Kind):
+		return whyUnregistered
 	}
-	return whyRules
+	return whyNoState // The game may have reached the point since.
+}
+
+// isServed reports whether a running server rebuilds the states, over its admin socket.
+func (h *handler) isServed() bool {
+	_, ok := contract.As[server](bridge.Of(h.db).Engine())
+	return ok
 }
 
 func (h *handler) isRegistered(ctx context.Context, name string) bool {

@@ -337,5 +337,11 @@ func (h *handler) missing(ctx context.Context, kind, id string) error {
 	if _, err := h.db.Kinds(ctx); err != nil {
 		return err // the database is closed
 	}
-	return explainedError{fmt.Errorf("%w: %s %q", savepoint.ErrNotFound, kind, id), whyNotFound}
+	notFound := fmt.Errorf("%w: %s %q", savepoint.ErrNotFound, kind, id)
+	_, _, err := bridge.Of(h.db).DurableHead(ctx, kind, id)
+	if err == nil || errors.Is(err, savepoint.ErrBadID) {
+		return explainedError{notFound, whyNotFound}
+	}
+	// The machine may exist, for example without its key.
+	return explainedError{fmt.Errorf("%w: %s", notFound, plain(err)), whyOf(err)}
 }

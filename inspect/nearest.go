@@ -10,55 +10,61 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/display"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// maxSearchTime limits the search for the nearest state.
-const maxSearchTime = 3 * time.Second
+// nearestTime is how long one request searches for the nearest state before it pauses.
+const nearestTime = time.Second
+
+// A nearestState is the result of a search for the nearest state that can be shown.
+type nearestState struct {
+	Seq    uint64 `json:"seq,omitempty"`    // 0 if none was found
+	Resume uint64 `json:"resume,omitempty"` // where to continue; 0 if Seq is final
+}
 
 // nearest serves the seq of the state nearest to the point "at" that can be shown, in the view
-// that the parameter "as" names. The response is empty if the search finds none.
+// that the parameter "as" names. The parameter "resume" continues a search that has paused.
 func (h *handler) nearest(w http.ResponseWriter, r *http.Request) error {
-	q := r.URL.Query()
+	ctx, q := r.Context(), r.URL.Query()
 	at, err := parsePoint(q.Get("at"))
 	if err != nil {
 		return err
 	}
-	head, ok := h.head(r.Context(), q.Get("kind"), q.Get("id"))
+	resume, err := seqOf(q, "resume")
+	if err != nil {
+		return err
+	}
+	head, ok := h.head(ctx, q.Get("kind"), q.Get("id"))
 	if !ok {
-		return h.missing(r.Context(), q.Get("kind"), q.Get("id"))
+		return h.missing(ctx, q.Get("kind"), q.Get("id"))
 	}
-	first := h.base(r.Context(), &head) + 1
-	hasLog := first <= head.Seq
-	snapshots := h.snapshotSeqs(r.Context(), &head)
-	s := nearestSearch{target: h.seqAt(r.Context(), &head, at), first: first, last: head.Seq}
-
-	ctx, cancel := context.WithTimeout(r.Context(), maxSearchTime)
-	defer cancel()
-	isListed := func(seq uint64) bool { // The page can go only to the seqs in its timeline.
-		if slices.Contains(snapshots, seq) {
-			return !hasLog || seq >= first
-		}
-		_, ok := h.timeOf(ctx, &head, seq)
-		return ok
+	// The page can go only to the seqs in its timeline: the log, or else the snapshots.
+	p := prober{h: h, head: &head, query: q, texts: display.NewReader(h.db)}
+	s := nearestSearch{first: h.base(ctx, &head) + 1, last: head.Seq}
+	if s.first > s.last {
+		s.first, p.onlySnapshots = 1, true
 	}
-	p := prober{h: h, head: &head, query: q}
-	s.try = func(seq uint64) bool {
-		return ctx.Err() == nil && isListed(seq) && p.canShow(ctx, seq)
+	p.snapshots = h.snapshotSeqs(ctx, &head, s.first)
+	s.target = min(max(h.seqAt(ctx, &head, at), s.first), s.last)
+	s.try = func(seq uint64) bool { return p.canShow(ctx, seq) }
+	start := time.Now()
+	s.late = func() bool { return p.err != nil || time.Since(start) > nearestTime }
+	if resume == 0 {
+		s.sample(p.snapshots)
 	}
-	if hasLog {
-		s.inLog(snapshots)
-	} else {
-		s.among(snapshots)
+	resume = s.scan(resume)
+	if p.err != nil {
+		return p.err
 	}
-	return writeJSON(w, struct {
-		Seq uint64 `json:"seq,omitempty"`
-	}{s.best})
+	return writeJSON(w, nearestState{s.best, resume})
 }
 
-func (h *handler) snapshotSeqs(ctx context.Context, head *savepoint.Head) (seqs []uint64) {
+// snapshotSeqs returns the seqs of a machine's intact snapshots from first on, in ascending order.
+func (h *handler) snapshotSeqs(ctx context.Context, head *savepoint.Head, first uint64) (seqs []uint64) {
 	for s, err := range h.db.Snapshots(ctx, head.Kind, head.ID, savepoint.SnapshotRange{}) {
-		if err == nil && s.Err == nil {
+		if err == nil && s.Err == nil && s.Seq >= first {
 			seqs = append(seqs, s.Seq)
 		}
 	}
@@ -66,38 +72,61 @@ func (h *handler) snapshotSeqs(ctx context.Context, head *savepoint.Head) (seqs 
 	return seqs
 }
 
-// A prober tests whether states of one machine can be shown. It remembers where a replay stops,
-// because every failed read costs time and counts against the database's health.
+// A prober tests whether states of one machine can be shown. It remembers the events on which the
+// game's code fails, so that it does not repeat a replay that is bound to stop there.
 type prober struct {
-	h       *handler
-	head    *savepoint.Head
-	query   url.Values
-	blocked [][2]uint64 // from a record that stops a replay up to, but not including, the next stored state
+	h             *handler
+	head          *savepoint.Head
+	query         url.Values
+	texts         *display.Reader
+	snapshots     []uint64
+	onlySnapshots bool // the machine has no log
+
+	blocked [][2]uint64 // from such an event up to, but not including, the next stored state
+	err     error       // why a test has had no result
 }
 
-// canShow reports whether the address "states" serves exactly the state after a record.
+// canShow reports whether the timeline has a seq, and the address "states" serves exactly its state.
 func (p *prober) canShow(ctx context.Context, seq uint64) bool {
-	for _, b := range p.blocked {
-		if b[0] <= seq && seq < b[1] {
-			return false
-		}
+	_, isSnapshot := slices.BinarySearch(p.snapshots, seq)
+	isBlocked := slices.ContainsFunc(p.blocked, func(b [2]uint64) bool { return b[0] <= seq && seq < b[1] })
+	if isBlocked || (p.onlySnapshots && !isSnapshot) {
+		return false
 	}
-	st, err := p.h.stateAt(ctx, display.NewReader(p.h.db), p.query, moment{Point: savepoint.AtSeq(seq)})
-	if from, ok := failedEvent(err); ok {
-		p.blocked = append(p.blocked, [2]uint64{from, p.h.storedAfter(ctx, p.head, seq)})
+	st, err := p.h.stateAt(ctx, p.texts, p.query, moment{Point: savepoint.AtSeq(seq)})
+	failed, isProgram := errors.AsType[*savepoint.ProgramError](err)
+	switch {
+	case ctx.Err() != nil:
+		p.err = ctx.Err()
+	case err == nil && st.Behind == 0:
+		_, hasRecord := p.h.timeOf(ctx, p.head, seq)
+		return isSnapshot || hasRecord
+	case isProgram && failed.Part == "event":
+		p.block(ctx, failed.Seq)
+	case whyOf(err) == whyUnavailable:
+		p.err = err
 	}
-	return err == nil && st.Behind == 0
+	return false
 }
 
-// failedEvent returns the seq of the event at which a replay has stopped with err.
-func failedEvent(err error) (seq uint64, ok bool) {
-	if e, ok := errors.AsType[*savepoint.ProgramError](err); ok {
-		return e.Seq, e.Part == "event"
+// block notes that the states from the event at seq on fail, as far as they are computed from it.
+func (p *prober) block(ctx context.Context, seq uint64) {
+	if slices.ContainsFunc(p.blocked, func(b [2]uint64) bool { return b[0] == seq }) {
+		return
 	}
-	if e, ok := errors.AsType[*savepoint.CorruptError](err); ok {
-		return e.Seq, e.Part == "event"
+	end := p.head.Seq + 1
+	if i, _ := slices.BinarySearch(p.snapshots, seq); i < len(p.snapshots) {
+		end = p.snapshots[i]
 	}
-	return 0, false
+	err := bridge.Of(p.h.db).Records(ctx, p.head.Kind, p.head.ID, seq+1, func(later uint64, e *record.Envelope) bool {
+		if e.Standalone() || e.Recorded() || e.Name == record.Changed { // Its state needs no Apply.
+			end = min(end, later)
+		}
+		return later < end
+	})
+	if err == nil {
+		p.blocked = append(p.blocked, [2]uint64{seq, end})
+	}
 }
 
 // seqAt returns the seq that a point refers to. For a time whose record is not readable, it returns

@@ -7,35 +7,41 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The search finds the nearer edge of any run of failing states.
-func TestNearestSearch_OneRun(t *testing.T) {
-	const last = 40
-	for from := uint64(1); from <= last; from++ {
-		for to := from; to <= last; to++ {
-			for target := from; target <= to; target++ {
-				want := from - 1
-				laterIsNearer := to-target < target-from
-				if to < last && (from == 1 || laterIsNearer) {
-					want = to + 1
+// The result is the nearest seq, whichever states work, and however often the search pauses.
+func TestNearestSearch_Exact(t *testing.T) {
+	const last = 9
+	for working := range uint64(1 << last) {
+		try := func(seq uint64) bool { return working>>(seq-1)&1 == 1 }
+		for target := uint64(1); target <= last; target++ {
+			want := uint64(0)
+			distance := func(seq uint64) uint64 { return max(seq, target) - min(seq, target) }
+			for seq := uint64(1); seq <= last; seq++ {
+				if try(seq) && (want == 0 || distance(seq) < distance(want)) {
+					want = seq
 				}
-				s := nearestSearch{target: target, first: 1, last: last, try: func(seq uint64) bool { return seq < from || seq > to }}
-				s.inLog(nil)
-				require.Equal(t, want, s.best, "%d in %d to %d", target, from, to)
+			}
+			for _, late := range []bool{false, true} {
+				start := nearestSearch{first: 1, target: target, last: last, try: try, late: func() bool { return late }}
+				s := start
+				s.sample([]uint64{4})
+				for resume := s.scan(0); resume != 0; resume = s.scan(resume) {
+					s = start
+				}
+				require.Equal(t, want, s.best, "%d in %b, late: %t", target, working, late)
 			}
 		}
 	}
 }
 
-func TestNearestSearch_SingleSnapshot(t *testing.T) {
-	s := nearestSearch{target: 500, first: 1, last: 1000, try: func(seq uint64) bool { return seq == 1 || seq == 600 }}
-	s.inLog([]uint64{300, 600})
-	assert.EqualValues(t, 600, s.best)
-}
-
-func TestNearestSearch_Bounded(t *testing.T) {
-	attempts := 0
-	s := nearestSearch{target: 1 << 50, first: 1, last: 1 << 51, try: func(uint64) bool { attempts++; return false }}
-	s.inLog(nil)
-	assert.Zero(t, s.best)
-	assert.LessOrEqual(t, attempts, maxAttempts)
+// A few attempts find the edge of a long run of failing states, or a snapshot within it.
+func TestNearestSearch_Sample(t *testing.T) {
+	const target = 1 << 20
+	for want, snapshots := range map[uint64][]uint64{1000: nil, target + 600: {300, target + 600}} {
+		attempts := 0
+		s := nearestSearch{first: 1, target: target, last: 4 * target, late: func() bool { return attempts >= 80 }}
+		s.try = func(seq uint64) bool { attempts++; return seq <= 1000 || seq == target+600 }
+		s.sample(snapshots)
+		assert.Equal(t, want, s.best)
+		assert.NotZero(t, s.scan(0), "the result is provisional")
+	}
 }

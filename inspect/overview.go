@@ -110,7 +110,7 @@ func (h *handler) overviewOf(ctx context.Context) (*overview, error) {
 	for _, r := range condition.Reasons {
 		o.Health.Reasons = append(o.Health.Reasons, reason(r))
 	}
-	_, served := contract.As[server](bridge.Of(h.db).Engine()) // the server has the types
+	served := h.isServed() // the server has the types
 	o.ReadOnly = !served && bridge.Of(h.db).Options().(*savepoint.Options).ReadOnly
 	for i := range kinds {
 		k := &kinds[i]

@@ -3,6 +3,7 @@ package inspect_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"os"
@@ -45,7 +46,7 @@ type turns struct {
 
 type deadline struct {
 	Since, Due, Fired, Added, Down int64
-	Unknown                        string
+	Unknown, Why                   string
 }
 
 // An arena is a server with one game, whose turns last 8 seconds. It runs in a synctest bubble.
@@ -156,6 +157,7 @@ func TestDeadline_AfterCrash(t *testing.T) {
 		a.turn = time.Minute
 		a.start()
 		assert.Contains(a, a.deadline("2").Unknown, "has changed")
+		assert.Empty(a, a.deadline("2").Why, "the previous state is available")
 
 		a.stop()
 		a.options.ReadOnly = true
@@ -163,6 +165,23 @@ func TestDeadline_AfterCrash(t *testing.T) {
 		assert.Equal(a, want, a.turns("0"))
 		assert.Contains(a, a.deadline("2").Unknown, "Go types")
 		assert.Zero(a, a.db.Downtime(time.Time{}), "no kind with a timer is registered")
+	})
+}
+
+// A deadline that lacks the previous state comes with the reason for that.
+func TestDeadline_NoPreviousState(t *testing.T) {
+	inArena(t, func(a *arena) {
+		a.start()
+		a.move()
+		a.wait(9)
+		a.stop()
+		v1 := a.version
+		a.version = savepoint.V(2, 0, 0)
+		a.migrations = []savepoint.Migration{{From: v1, To: a.version, Up: func(savepoint.Doc) (savepoint.Doc, error) { return nil, errors.New("no way up") }}}
+		a.start()
+		d := a.deadline("2")
+		assert.Contains(a, d.Unknown, "no way up")
+		assert.Contains(a, d.Why, "migration fails")
 	})
 }
 

@@ -2,6 +2,8 @@ package browsertest
 
 import (
 	"bytes"
+	"fmt"
+	"net/http"
 	"os"
 	"testing"
 
@@ -9,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/inspect"
 )
 
 // TestPage_Unshown checks that each place that needs a state explains why it is unavailable, and
@@ -89,4 +92,44 @@ func TestPage_SnapshotInGap(t *testing.T) {
 	b.click(".tree button", "Show move 6")
 	b.hasSum(6)
 	b.review("page-gap")
+}
+
+// TestPage_PausedSearch checks that the page calls a state the nearest only after a complete search.
+func TestPage_PausedSearch(t *testing.T) {
+	b, path := newTab(t), newPath(t)
+	s, _ := tallies(t, path, added{})
+	count(t, s, "broken", 9)
+	require.NoError(t, s.DB().Close())
+	s, _ = tallies(t, path, picky{})
+	h := inspect.Handler(s.DB(), inspect.Options{})
+	paused := map[string]string{"": `{"seq": 1, "resume": 1}`, "1": `{"resume": 2}`}
+	address := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if answer, ok := paused[r.FormValue("resume")]; ok && r.URL.Path == "/nearest" {
+			fmt.Fprint(w, answer)
+		} else {
+			h.ServeHTTP(w, r)
+		}
+	}))
+
+	b.open(address + "machine?kind=tally&id=broken&at=7")
+	b.reads(".tree .nearest button", "Show move 1", "Search further")
+	b.sees(".tree .nearest", "There may be a nearer state.")
+	b.review("page-paused")
+	b.click(".tree button", "Search further")
+	b.reads(".tree .nearest button", "Show move 4")
+	b.sees(".tree .nearest", "the nearest that can be shown")
+}
+
+// TestPage_FutureMove checks that a move can be shown once it is made, although it was asked for
+// too early.
+func TestPage_FutureMove(t *testing.T) {
+	b := newTab(t)
+	s, address := tallies(t, newPath(t), added{})
+	count(t, s, "live", 3)
+	b.open(address + "machine?kind=tally&id=live&at=4")
+	b.sees(".absent", "There is no move 4")
+	count(t, s, "live", 1)
+	b.sees(".of", "of 4")
+	b.click("button", "Newest move")
+	b.hasSum(4)
 }

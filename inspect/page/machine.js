@@ -105,6 +105,7 @@ export function machine(main, query, { name, about, visit }) {
 		if (!lacks) return;
 		const position = at;
 		const state = await get(seq, 1);
+		states.delete(seq); // The game may still reach that move.
 		if (position !== at) return;
 		const failure = state.why ? state : { why: 'The timeline does not contain this move.', problem: '' };
 		absent.append(unshown(failure, { point: { kind, id, at: seq, as }, ...offer }, 'Move ' + number(seq)));

@@ -1,3 +1,4 @@
+// @ts-check
 // Explains a state that cannot be shown, and offers the nearest one that can.
 import { el, put, number } from './dom.js';
 import { ask } from './server.js';
@@ -14,6 +15,12 @@ import { ask } from './server.js';
  * @property {(seq: number) => void} go is called with the nearest state's seq, after a click
  * @property {string} [verb] the first word of the button
  * @property {number} [shown] the seq on display, which is not offered
+ */
+
+/**
+ * @typedef {object} Found
+ * @property {number} [seq] a state that can be shown
+ * @property {number} [resume] where the search has paused; a nearer state may then exist
  */
 
 const settle = 150; // milliseconds to wait before a search, so that stepping past a state costs none
@@ -47,18 +54,40 @@ export function unshown({ problem, why }, offer, subject = '') {
 }
 
 /**
- * Returns an element that gets a button once the server has found the nearest state.
+ * Returns an element that gets a button once the server has found a state. The server pauses a long
+ * search, which keeps it busy, so the user decides whether to complete it.
  * @param {Offer} offer
  */
 function nearest({ point, go, verb = 'Show', shown }) {
-	const place = el('p', { class: 'nearest' }, 'Looking for the nearest state …');
-	/** @param {{seq?: number}} found */
-	const fill = ({ seq }) => {
-		if (!seq) return put(place, 'No other state was found that can be shown.');
-		if (seq === shown) return put(place, `Move ${number(seq)} is the nearest that can be shown.`);
-		const button = el('button', { type: 'button', name: 'nearest', onclick: () => go(seq) }, `${verb} move ${number(seq)}`);
-		return put(place, button, 'the nearest that can be shown');
-	};
-	setTimeout(() => place.isConnected && ask('nearest', point).then(fill, () => place.remove()), settle);
+	const looking = 'Looking for the nearest state …';
+	const place = el('p', { class: 'nearest' }, looking);
+
+	/** @param {number} seq */
+	const button = seq => el('button', { type: 'button', name: 'nearest', onclick: () => go(seq) }, `${verb} move ${number(seq)}`);
+
+	/** @param {Found} found */
+	function fill({ seq, resume }) {
+		const offered = seq && seq !== shown ? button(seq) : undefined;
+		if (resume) {
+			const onclick = () => { put(place, offered, looking); search(resume); };
+			const further = el('button', { type: 'button', name: 'further', onclick }, 'Search further');
+			return put(place, offered, seq ? 'There may be a nearer state.' : 'No state was found so far.', further);
+		}
+		if (offered) return put(place, offered, 'the nearest that can be shown');
+		return put(place, seq ? `Move ${number(seq)} is the nearest that can be shown.` : 'No other state can be shown.');
+	}
+
+	/**
+	 * Starts a search, or completes one that has paused. It stops when the element leaves the page.
+	 * @param {number} [resume]
+	 */
+	function search(resume) {
+		if (!place.isConnected) return;
+		ask('nearest', { ...point, resume }).then(
+			(/** @type {Found} */ found) => (resume && found.resume ? search(found.resume) : fill(found)),
+			() => place.remove());
+	}
+
+	setTimeout(() => search(), settle);
 	return place;
 }

@@ -13,7 +13,7 @@ import (
 // would replay those moves compares its result with them.
 
 // ErrOtherRules is the error for a past state that this release cannot compute.
-var ErrOtherRules = fmt.Errorf("%w: the rules have changed", savepoint.ErrNoPoint)
+var ErrOtherRules = errs.ErrOtherRules
 
 // SameRules reports whether the kind has to replay the records of a version as they were played. A
 // new minor version may change the rules, unless a migration leads to it. A patch may not.

@@ -14,3 +14,7 @@ var (
 	ErrCompacted   = errors.New("savepoint: compacted")
 	ErrQuarantined = errors.New("savepoint: quarantined")
 )
+
+// ErrOtherRules is the error for a past state that this release cannot compute. It matches
+// ErrNoPoint.
+var ErrOtherRules = fmt.Errorf("%w: the rules have changed", ErrNoPoint)
