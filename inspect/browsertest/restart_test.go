@@ -64,3 +64,15 @@ func TestTable_OlderFile(t *testing.T) {
 	start(t, "liaptui", "-db", olderPath, "-http", backend, "-tables", "1")
 	b.reads("#restart", "The server restarted. The game resumed at move 20, but this page had already seen move 30.")
 }
+
+// TestTable_NewGame checks that a game which began after a restart is not reported as resumed. That
+// happens on a new file, where the bots use the same IDs again.
+func TestTable_NewGame(t *testing.T) {
+	b, c := newTab(t), newClub(t)
+	address := serve(t, c.tables())
+	c.play("bots", move(20))
+	b.open(address + "table?id=bots")
+	b.reads("#restart", invitation)
+	value[bool](b, `import(new URL('page/restart.js', location)).then(m => m.noteRestart('bots', {Process: 'next', Move: 1})).then(() => true)`)
+	b.reads("#restart", "The server restarted without this game, and began a new one.")
+}

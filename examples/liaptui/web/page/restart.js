@@ -1,3 +1,4 @@
+// @ts-check
 // The line above the table. It invites the player to kill the server, and reports where the game
 // resumed after a restart.
 import { at, put } from './dom.js';
@@ -10,7 +11,7 @@ import { ask, isLocal, onAway } from './server.js';
  * @property {boolean} Durable whether the game is stored in a file
  */
 
-const line = at('restart');
+const line = /** @type {HTMLElement} */ (at('restart'));
 
 /** @type {Progress | undefined} */
 let latest;
@@ -35,10 +36,11 @@ export async function noteRestart(id, now) {
 
 /**
  * describe compares the move at which the game resumed with the last one that this page received.
- * @param {number} resumed
+ * @param {number} resumed 0 if the server did not find the game
  * @param {number} seen
  */
 function describe(resumed, seen) {
+	if (resumed === 0) return 'The server restarted without this game, and began a new one.';
 	const start = `The server restarted. The game resumed at move ${resumed}`;
 	if (resumed === seen) return `${start}, the last move that this page had seen.`;
 	if (resumed > seen) return `${start}; this page had seen up to move ${seen}.`;
