@@ -2,6 +2,8 @@
 # Runs ESLint on the JavaScript, TypeScript's type checker on each directory with a jsconfig.json,
 # ShellCheck on the shell scripts, and actionlint on the GitHub workflows. ShellCheck comes from the
 # PATH; the others are installed in bin/ on first use.
+# Where a jsconfig.json turns checkJs off, only the files that begin with // @ts-check are checked.
+# Begin new files with it.
 # A linter that is unavailable is reported as "not done:", and does not fail the run.
 set -euo pipefail
 cd "$(dirname "$0")/.."
