@@ -22,6 +22,7 @@ func TestToRemote_Indexes(t *testing.T) {
 		errs.ErrQuarantined: {19},
 		errs.ErrSalvage:     {20},
 		errs.ErrKeyStore:    {21},
+		errs.ErrOtherRules:  {17, 22},
 	} {
 		assert.Equal(t, want, toRemote(err).Is, "%v", err)
 	}

@@ -326,7 +326,8 @@ func TestExplain_Served(t *testing.T) {
 	for minor, event := range []savepoint.Event[Table]{panickingBet{}, doubleBet{}} {
 		p.release(savepoint.Hybrid, uint16(minor), event)
 		h := inspect.Handler(p.dial(), inspect.Options{})
-		assert.Contains(t, whyAt(t, h, "machine", "6"), "running server cannot rebuild")
+		want := []string{"running server cannot rebuild", "rules have changed"}[minor]
+		assert.Contains(t, whyAt(t, h, "machine", "6"), want)
 		assert.Contains(t, whyAt(t, h, "machine", "50"), "no move 50")
 		assert.EqualValues(t, 8, nearestTo(t, h, "at", "6"))
 	}
