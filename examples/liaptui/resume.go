@@ -11,11 +11,12 @@ import (
 
 // found describes the games that are in the file at startup.
 type found struct {
-	finished int      // finished games at this run's tables
-	resumed  []*table // tables with an unfinished game, ordered by number
-	others   int      // games of tables beyond -tables
-	damaged  []string // heads that cannot be read; their games are left alone
-	toPlay   int      // games that this run has to finish; 0 with -games 0
+	finished int              // finished games at this run's tables
+	resumed  []*table         // tables with an unfinished game, ordered by number
+	people   []savepoint.Head // unfinished games at the tables where people play
+	others   int              // games of tables beyond -tables
+	damaged  []string         // heads that cannot be read; their games are left alone
+	toPlay   int              // games that this run has to finish; 0 with -games 0
 }
 
 // seat lists the games in the file and sets up the tables that continue playing.
@@ -30,8 +31,11 @@ func seat(ctx context.Context, c *config, store *savepoint.Store[game.Game]) ([]
 			return nil, nil, err
 		}
 		number, n, ok := parseID(head.ID)
-		if !ok && c.http != "" {
-			continue // People play this game, and its timer drives it.
+		if !ok && c.http != "" { // People play this game, and its timer drives it.
+			if err == nil && !head.Deleted && head.Phase != game.GameOver {
+				f.people = append(f.people, head)
+			}
+			continue
 		}
 		if !ok || number > c.tables {
 			f.others++
@@ -86,10 +90,22 @@ func (f *found) print(w io.Writer) {
 		fmt.Fprintf(w, "resumed %s with %s moves: from move %d (%s) to move %d (%s)\n", count(n, "unfinished game"), thousands(int64(moves)),
 			least.at, gameID(least.number, least.resume), most.at, gameID(most.number, most.resume))
 	}
+	f.printPeople(w)
 	if f.others > 0 {
 		fmt.Fprintf(w, "not resumed: %s of other tables\n", count(f.others, "game"))
 	}
 	for _, d := range f.damaged {
 		fmt.Fprintf(w, "not resumed: %s\n", d)
+	}
+}
+
+// printPeople prints the games with people that were resumed.
+func (f *found) printPeople(w io.Writer) {
+	if len(f.people) > manyTables {
+		fmt.Fprintf(w, "resumed %s with people\n", count(len(f.people), "game"))
+		return
+	}
+	for _, head := range f.people {
+		fmt.Fprintf(w, "resumed the game with people %s at move %d\n", head.ID, head.Seq)
 	}
 }

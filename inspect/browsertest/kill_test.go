@@ -87,11 +87,12 @@ func TestTable_Kill(t *testing.T) {
 		stored := m.storedSeq()
 		for _, b := range m.people {
 			b.sees("#notice", "The server is unreachable")
-			b.sees("#restart", "run its command again")
+			b.until(`/^The game was at move \d+\. .* run its command again/.test(restart.textContent)`)
 		}
 		meanwhile()
 		server = launch(t, "liaptui", m.args...)
 		server.address()
+		server.prints("resumed the game with people " + m.id + ` at move \d+$`)
 		for _, b := range m.people {
 			b.reads("#notice")
 			b.until(script(`new RegExp(%s).test(restart.textContent)`, fmt.Sprintf(`^The server restarted\. The game resumed at move %d[,;] (the|this) `, stored)))

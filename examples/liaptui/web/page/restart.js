@@ -16,7 +16,7 @@ const line = /** @type {HTMLElement} */ (at('restart'));
 /** @type {Progress | undefined} */
 let latest;
 
-onAway(away => invite(away ? 'If you killed the server, run its command again.' : undefined));
+onAway(away => invite(away ? `The game was at move ${latest?.Move}. If you killed the server, run its command again.` : undefined));
 
 /**
  * noteRestart reports a restart if a message comes from a different process than the one before.
