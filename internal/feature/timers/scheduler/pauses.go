@@ -29,16 +29,25 @@ type heartbeat struct {
 	runs int
 }
 
-// keepBeating notices pauses until ctx is done. Call it only with the system's clock: a pause takes
-// none of a fake clock's time, and a test may skip weeks.
-func (u *Uptime) keepBeating(ctx context.Context) {
+// startBeating notices pauses from now until ctx is done, in a goroutine that it adds to running.
+// The first beat does not wait for that goroutine, which may start after the first timer has fired.
+//
+// Call it only with the system's clock: a pause takes none of a fake clock's time, and a test may
+// skip weeks.
+func (u *Uptime) startBeating(ctx context.Context, running *sync.WaitGroup) {
 	h := &u.heart
 	h.mu.Lock()
+	defer h.mu.Unlock()
 	h.runs++
 	if h.runs == 1 {
 		h.last.Store(int64(time.Since(processStart)))
 	}
-	h.mu.Unlock()
+	running.Go(func() { u.keepBeating(ctx) })
+}
+
+// keepBeating beats until ctx is done, and then ends the run that startBeating has counted.
+func (u *Uptime) keepBeating(ctx context.Context) {
+	h := &u.heart
 	for pace.Rest(ctx, beatInterval) == nil {
 		u.beat()
 	}

@@ -107,7 +107,7 @@ func Serve(ctx context.Context, env Env) error {
 		}
 	})
 	if env.WallClock && !env.Shared && !pace.InBubble() {
-		running.Go(func() { env.Uptime.keepBeating(ctx) })
+		env.Uptime.startBeating(ctx, &running)
 	}
 	slots := make(chan struct{}, concurrency)
 	for {
