@@ -56,7 +56,7 @@ func (s *session) ordinary() error {
 	sheet := &report.Sheet{
 		Title: fmt.Sprintf("ordinary: %d games in play, %d finished, %d watchers a game, %d moves a second for %v, after a warm-up of %v",
 			o.Games, o.Finished, o.Watchers, o.Rate, o.Duration, o.WarmUp.Round(time.Millisecond)),
-		Head:  []string{"peer"},
+		Head: []string{"peer"},
 	}
 	for _, column := range ordinaryColumns {
 		sheet.Head = append(sheet.Head, column.head)
