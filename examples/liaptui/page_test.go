@@ -50,7 +50,7 @@ func TestRun_Page(t *testing.T) {
 			ended := make(chan int)
 			path := file(t)
 			go func() { ended <- run(ctx, append(args, "-db", path, "-http", "localhost:0"), &out, &errs) }()
-			printed := regexp.MustCompile(`each game at each move: (http://localhost:\d+/)\n`)
+			printed := regexp.MustCompile(`play at (http://localhost:\d+/)\n`)
 			if name == "over" {
 				printed = regexp.MustCompile(`all games are finished: view them at (\S+) until you press Ctrl-C\n`)
 			}
