@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/liap-tui/savepoint v0.0.0-20270103024239-8e053a09a76c
+	github.com/liap-tui/savepoint v0.0.0-20270103025220-eafedee52017
 	github.com/stretchr/testify v1.12.1
 )
 

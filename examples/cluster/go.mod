@@ -11,8 +11,8 @@ replace (
 require (
 	github.com/coder/websocket v1.8.16
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/liap-tui/savepoint v0.0.0-20270103024239-8e053a09a76c
-	github.com/liap-tui/savepoint/engine/postgres v0.0.0-20270103024239-8e053a09a76c
+	github.com/liap-tui/savepoint v0.0.0-20270103025220-eafedee52017
+	github.com/liap-tui/savepoint/engine/postgres v0.0.0-20270103025220-eafedee52017
 	github.com/stretchr/testify v1.12.1
 )
 

@@ -8,8 +8,8 @@ replace github.com/liap-tui/savepoint/s3 => ../../s3
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20270103024239-8e053a09a76c
-	github.com/liap-tui/savepoint/s3 v0.0.0-20270103024239-8e053a09a76c
+	github.com/liap-tui/savepoint v0.0.0-20270103025220-eafedee52017
+	github.com/liap-tui/savepoint/s3 v0.0.0-20270103025220-eafedee52017
 	github.com/stretchr/testify v1.12.1
 )
 
