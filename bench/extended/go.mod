@@ -11,7 +11,7 @@ require (
 	github.com/hashicorp/go-hclog v1.6.2
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-wal v0.4.0
-	github.com/liap-tui/savepoint v0.0.0-20270103025220-eafedee52017
+	github.com/liap-tui/savepoint v0.0.0-20270103032219-4492069997ff
 	github.com/mattn/go-sqlite3 v1.14.53
 	github.com/stretchr/testify v1.12.1
 	github.com/vmihailenco/msgpack/v5 v5.4.1

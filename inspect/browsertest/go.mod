@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.24.0
-	github.com/liap-tui/savepoint v0.0.0-20270103025220-eafedee52017
+	github.com/liap-tui/savepoint v0.0.0-20270103032219-4492069997ff
 	github.com/stretchr/testify v1.12.1
 )
 
