@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"runtime/pprof"
 	"sync"
@@ -20,13 +19,9 @@ import (
 // Appending configures a load of appends.
 type Appending struct {
 	Machines int
-	Writers  int           // goroutines that wait for each append; 0 = one goroutine that does not wait
-	Window   int           // the maximum number of pending appends if Writers is 0
+	Writers  int           // goroutines that wait for each append
 	Duration time.Duration // the length of the measurement
 	Events   int           // if positive, the Writers share this many appends, and Duration is ignored
-	Every    int           // events of a machine between its snapshots; 0 = no snapshots
-	State    []byte        // the snapshot's bytes
-	Device   bool          // count the bytes written to the device, which syncs the file system before and after
 }
 
 // Appended is the result of Append.
@@ -36,7 +31,6 @@ type Appended struct {
 	Events    int64
 	P50, P99  time.Duration
 	Processor time.Duration // the process's CPU time per event, including the load generator and deferred work
-	Written   float64       // bytes written to the device per event byte, up to the close; NaN if not counted
 	FileBytes int64         // the size on disk after the close, for all Total events
 	Memory    Memory        // the peak increase, before the close
 	Total     int64         // events in the database, including the initial fill
@@ -62,40 +56,26 @@ func appendTo(p peer.Peer, dir string, load *workload.Load, o Appending) (r Appe
 			err = errors.Join(err, s.Close())
 		}
 	}()
-	if err := Fill(s, load, 0, o.Machines, 1, 1); err != nil {
+	if err := Fill(s, 0, o.Machines, 1, 1); err != nil {
 		return r, fmt.Errorf("%s: fill: %w", p.Name, err)
 	}
 	if err := peer.Checkpoint(s); err != nil {
 		return r, fmt.Errorf("%s: %w", p.Name, err)
 	}
-	written, counted := int64(0), false
-	if o.Device {
-		written, counted = Written(dir)
-	}
-	run := newAppending(s, load, o)
-	if o.Writers == 0 {
-		err = run.async()
-	} else {
-		err = run.durable()
-	}
-	if err != nil {
+	run := newAppending(s, o)
+	if err := run.durable(); err != nil {
 		return r, fmt.Errorf("%s: %w", p.Name, err)
 	}
 	r = run.result
 	r.Memory = memory()
 	err, s = s.Close(), nil
-	r.Written = math.NaN()
-	if counted && r.Events > 0 {
-		after, _ := Written(dir)
-		r.Written = float64(after-written) / (float64(r.Events) * load.Average())
-	}
 	r.FileBytes, r.Total = Allocated(dir), r.Events+int64(o.Machines)
 	return r, err
 }
 
 // Fill stores records for the machines first to end-1, in large batches. Each gets the seqs in the
 // range [from, last].
-func Fill(s peer.Store, load *workload.Load, first, end int, from, last uint64) error {
+func Fill(s peer.Store, first, end int, from, last uint64) error {
 	const many = 2000
 	var batch []peer.Append
 	flush := func() error {
@@ -116,7 +96,7 @@ func Fill(s peer.Store, load *workload.Load, first, end int, from, last uint64) 
 	}
 	for seq := from; seq <= last; seq++ {
 		for m := first; m < end; m++ {
-			batch = append(batch, peer.Append{Number: m, Machine: workload.Key(m), Seq: seq, Event: load.At(m, seq)})
+			batch = append(batch, peer.Append{Number: m, Seq: seq})
 			if len(batch) == many {
 				if err := flush(); err != nil {
 					return err
@@ -130,9 +110,7 @@ func Fill(s peer.Store, load *workload.Load, first, end int, from, last uint64) 
 // appending is a database under load.
 type appending struct {
 	s       peer.Store
-	load    *workload.Load
 	o       Appending
-	keys    []string
 	seqs    []uint64     // by machine; used only by the machine's writer, or under its lock
 	locks   []sync.Mutex // used if writers share machines
 	stop    atomic.Bool
@@ -142,11 +120,11 @@ type appending struct {
 	latency latency.Histogram
 }
 
-func newAppending(s peer.Store, load *workload.Load, o Appending) *appending {
-	r := &appending{s: s, load: load, o: o, used: host.ProcessorTime()}
-	r.keys, r.seqs, r.locks = make([]string, o.Machines), make([]uint64, o.Machines), make([]sync.Mutex, o.Machines)
-	for i := range r.keys {
-		r.keys[i], r.seqs[i] = workload.Key(i), 1
+func newAppending(s peer.Store, o Appending) *appending {
+	r := &appending{s: s, o: o, used: host.ProcessorTime()}
+	r.seqs, r.locks = make([]uint64, o.Machines), make([]sync.Mutex, o.Machines)
+	for i := range r.seqs {
+		r.seqs[i] = 1
 	}
 	return r
 }
@@ -154,11 +132,7 @@ func newAppending(s peer.Store, load *workload.Load, o Appending) *appending {
 // next sets a to the next append of a machine.
 func (r *appending) next(a *peer.Append, machine int) {
 	r.seqs[machine]++
-	seq := r.seqs[machine]
-	a.Number, a.Machine, a.Seq, a.Event, a.State = machine, r.keys[machine], seq, r.load.At(machine, seq), nil
-	if r.o.Every > 0 && seq%uint64(r.o.Every) == 0 {
-		a.State = r.o.State
-	}
+	a.Number, a.Seq = machine, r.seqs[machine]
 }
 
 // durable starts writers that wait for each of their appends. With at least as many machines as
@@ -225,47 +199,6 @@ func (r *appending) write(w int, l *latency.Histogram) (n int64, err error) {
 		n++
 	}
 	return n, nil
-}
-
-// async appends in one goroutine, which waits only when Window appends are pending.
-func (r *appending) async() error {
-	type slot struct {
-		a     peer.Append
-		wait  peer.Pending
-		begin time.Time
-	}
-	ring := make([]slot, r.o.Window)
-	random := rand.New(rand.NewPCG(1, 7))
-	start := time.Now()
-	await := func(s *slot) error {
-		if s.wait == nil {
-			return nil
-		}
-		err := s.wait.Wait()
-		s.wait = nil
-		r.latency.Add(time.Since(s.begin))
-		r.events.Add(1)
-		return err
-	}
-	var at int
-	for ; time.Since(start) < r.o.Duration; at++ {
-		s := &ring[at%len(ring)]
-		if err := await(s); err != nil {
-			return err
-		}
-		s.begin = time.Now()
-		r.next(&s.a, random.IntN(r.o.Machines))
-		var err error
-		if s.wait, err = r.s.Start(&s.a); err != nil {
-			return err
-		}
-	}
-	for i := range ring {
-		if err := await(&ring[(at+i)%len(ring)]); err != nil {
-			return err
-		}
-	}
-	return r.finish(start)
 }
 
 // finish makes the database do its deferred work, and sets the result.

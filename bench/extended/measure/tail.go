@@ -52,7 +52,7 @@ func Tails(p peer.Peer, dir string, load *workload.Load, o Rated, runs int) (tai
 	}()
 	seqs := make([]uint64, o.Machines)
 	for range runs {
-		t, err := tail(s, load, o, seqs)
+		t, err := tail(s, o, seqs)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", p.Name, err)
 		}
@@ -62,7 +62,7 @@ func Tails(p peer.Peer, dir string, load *workload.Load, o Rated, runs int) (tai
 }
 
 // tail runs the load once. seqs holds the latest seq of each machine.
-func tail(s peer.Store, load *workload.Load, o Rated, seqs []uint64) (Tail, error) {
+func tail(s peer.Store, o Rated, seqs []uint64) (Tail, error) {
 	t := Tail{Latency: hdrhistogram.New(1, longest, 3)}
 	var mu sync.Mutex
 	errs := make([]error, o.Writers)
@@ -75,7 +75,7 @@ func tail(s peer.Store, load *workload.Load, o Rated, seqs []uint64) (Tail, erro
 		return t.Latency.RecordValue(min(max(took.Microseconds(), 1), longest))
 	}
 	for w := range o.Writers {
-		all.Go(func() { errs[w] = rated(s, load, o, seqs, w, start, record) })
+		all.Go(func() { errs[w] = rated(s, o, seqs, w, start, record) })
 	}
 	all.Wait()
 	t.Memory = memory.end().Own
@@ -83,7 +83,7 @@ func tail(s peer.Store, load *workload.Load, o Rated, seqs []uint64) (Tail, erro
 }
 
 // rated runs writer w. It owns the machines whose number, modulo the number of writers, equals w.
-func rated(s peer.Store, load *workload.Load, o Rated, seqs []uint64, w int, start time.Time, record func(time.Duration) error) error {
+func rated(s peer.Store, o Rated, seqs []uint64, w int, start time.Time, record func(time.Duration) error) error {
 	random := rand.New(rand.NewPCG(uint64(w), 13))
 	apart := time.Duration(o.Writers) * time.Second / time.Duration(o.Rate)
 	request, cancel := context.WithCancel(context.Background())
@@ -92,7 +92,7 @@ func rated(s peer.Store, load *workload.Load, o Rated, seqs []uint64, w int, sta
 	for at := time.Duration(random.Int64N(int64(apart))); at < o.Duration; at += apart {
 		machine := w + random.IntN((o.Machines-w+o.Writers-1)/o.Writers)*o.Writers
 		seqs[machine]++
-		a = peer.Append{Number: machine, Machine: workload.Key(machine), Seq: seqs[machine], Event: load.At(machine, seqs[machine]), Request: request}
+		a = peer.Append{Number: machine, Seq: seqs[machine], Request: request}
 		due := start.Add(at)
 		time.Sleep(time.Until(due))
 		wait, err := s.Start(&a)

@@ -33,7 +33,7 @@ func (e *forgetful) Commit(_ context.Context, steps []engine.Step, out []engine.
 // included.
 func BenchmarkTypedAppend(b *testing.B) {
 	const machines = 2000
-	load, err := workload.New("games", machines, 100, "")
+	load, err := workload.New("games", machines, 100)
 	if err != nil {
 		b.Fatal(err)
 	}

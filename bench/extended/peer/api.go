@@ -42,7 +42,7 @@ type apiSetup struct {
 
 // typedAPI returns a peer with the default snapshot policy, except that Close stores no snapshots.
 func typedAPI(name string, setup apiSetup) Peer {
-	p := Peer{Name: name, Ours: true, Typed: true}
+	p := Peer{Name: name, Ours: true}
 	p.withPolicy = func(policy savepoint.SnapshotPolicy) opener { return openAPI(setup, policy) }
 	return WithPolicy(p, savepoint.SnapshotPolicy{OnClose: savepoint.Off})
 }
@@ -59,12 +59,6 @@ func openAPI(setup apiSetup, policy savepoint.SnapshotPolicy) opener {
 		return s, s.typed.Register(db, policy, setup.recorded)
 	}
 }
-
-// Typed returns the database's machines.
-func (s *apiStore) Typed() workload.Typed { return s.typed }
-
-// OpenReport returns the report of the database.
-func (s *apiStore) OpenReport() savepoint.OpenReport { return s.db.OpenReport() }
 
 // apiAck adapts an Ack to the Pending interface.
 type apiAck savepoint.Ack

@@ -16,7 +16,7 @@ type checkpointer interface{ checkpoint() error }
 // memtable. It does nothing for a database that defers no work. The compactions that pebble makes
 // later are not included.
 func Checkpoint(s Store) error {
-	if s, ok := inner(s).(checkpointer); ok {
+	if s, ok := s.(checkpointer); ok {
 		return s.checkpoint()
 	}
 	return nil
@@ -26,10 +26,9 @@ func checkpointFile(e engine.Engine) error {
 	return boltbridge.FileOf(e).Prepare(context.Background(), true)
 }
 
-func (s *engineStore) checkpoint() error { return checkpointFile(s.engine) }
-func (s *apiStore) checkpoint() error    { return checkpointFile(bridge.Of(s.db).Engine()) }
-func (s *handStore) checkpoint() error   { return s.log.checkpoint() }
-func (s pebbleDB) checkpoint() error     { return s.db.Flush() }
+func (s *apiStore) checkpoint() error  { return checkpointFile(bridge.Of(s.db).Engine()) }
+func (s *handStore) checkpoint() error { return s.log.checkpoint() }
+func (s pebbleDB) checkpoint() error   { return s.db.Flush() }
 
 func (s *sqliteDB) checkpoint() error {
 	_, err := s.conn.ExecContext(context.Background(), "PRAGMA wal_checkpoint(FULL)")

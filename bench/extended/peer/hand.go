@@ -12,7 +12,7 @@ const defaultSnapshotEvents = 100
 
 // byHand returns a peer that runs a handServer on the log that open returns.
 func byHand(name string, open func(dir string) (gameLog, error)) Peer {
-	p := Peer{Name: name, Typed: true, Blocking: true}
+	p := Peer{Name: name}
 	p.withPolicy = func(policy savepoint.SnapshotPolicy) opener {
 		return func(dir string, load *workload.Load) (Store, error) {
 			log, err := open(dir)

@@ -33,7 +33,7 @@ func playAll(t *testing.T, s Store, load *workload.Load, events uint64) {
 	var as []*Append
 	for m := range load.Machines() {
 		for seq := range events {
-			as = append(as, event(load, m, seq+1))
+			as = append(as, &Append{Number: m, Seq: seq + 1})
 		}
 	}
 	require.NoError(t, s.Batch(as))
@@ -63,7 +63,7 @@ func TestByHand_ForgetsFinishedGames(t *testing.T) {
 func TestByHand_LoadsFromSnapshotAndEvents(t *testing.T) {
 	const events = 2*defaultSnapshotEvents + 7
 	for _, payload := range []string{"games", "random"} {
-		load, err := workload.New(payload, 4, events, "")
+		load, err := workload.New(payload, 4, events)
 		require.NoError(t, err)
 		eachByHand(t, load, func(t *testing.T, open func() *handStore) {
 			before := open()
@@ -100,19 +100,19 @@ var errAppend = errors.New("append failed")
 func (failingLog) append(logRow) error { return errAppend }
 
 func TestByHand_FailedMoveChangesNothing(t *testing.T) {
-	load, err := workload.New("games", 1, 10, "")
+	load, err := workload.New("games", 1, 10)
 	require.NoError(t, err)
 	eachByHand(t, load, func(t *testing.T, open func() *handStore) {
 		s := open()
 		defer s.Close()
 		playAll(t, s, load, 2)
-		require.Error(t, append1(s, event(load, 0, 2)), "Check rejects a seat that is taken")
+		require.Error(t, append1(s, &Append{Number: 0, Seq: 2}), "Check rejects a seat that is taken")
 
 		log := s.log
 		s.log = failingLog{log}
-		require.ErrorIs(t, append1(s, event(load, 0, 3)), errAppend)
+		require.ErrorIs(t, append1(s, &Append{Number: 0, Seq: 3}), errAppend)
 		s.log = log
-		require.NoError(t, append1(s, event(load, 0, 3)), "the seat is still free")
+		require.NoError(t, append1(s, &Append{Number: 0, Seq: 3}), "the seat is still free")
 		n, err := s.Count()
 		require.NoError(t, err)
 		require.EqualValues(t, 3, n)

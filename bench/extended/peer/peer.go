@@ -1,12 +1,10 @@
-// Package peer adapts the databases under comparison to one small interface, with one source file
-// per database. Every database does the same work: it checks that the machine is at the seq that
-// the caller expects, and returns when the event and the machine's new seq are durable.
+// Package peer adapts the servers under comparison to one small interface. Each checks, applies and
+// encodes an event, and returns when it is durable.
 package peer
 
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 
 	"github.com/liap-tui/savepoint"
@@ -15,12 +13,9 @@ import (
 
 // Append is one event to be appended to a database.
 type Append struct {
-	Number  int    // the machine's index in the load
-	Machine string // the machine's key: workload.Key(Number)
-	Seq     uint64 // the event's seq; the machine must be at Seq-1
-	Event   workload.Payload
-	State   []byte // stored as the machine's snapshot at Seq; nil = none
-	Err     error  // set by Batch if this append was rejected
+	Number int    // the machine's index in the load
+	Seq    uint64 // the event's seq; the machine must be at Seq-1
+	Err    error  // set by Batch if this append was rejected
 
 	// Request is set by a caller that waits for the append and holds no lock, so that Start may
 	// block. Like the context of an HTTP request, it can be canceled.
@@ -45,45 +40,30 @@ type Pending interface {
 	Wait() error
 }
 
-// Reader is a database that finds the events of one machine without reading other machines.
-type Reader interface {
-	// Read calls fn for each event of the machine, oldest first, and returns
-	// the machine's seq. The bytes are valid until fn returns.
-	Read(machine string, fn func(event []byte)) (uint64, error)
-}
-
 // Counter is a database that counts what it holds.
 type Counter interface {
 	// Count counts the events of all machines by reading them.
 	Count() (int64, error)
 }
 
-// Viewer is a database that keeps the states of machines in memory.
-type Viewer interface {
-	Typed() workload.Typed
-}
-
 // Peer is a way to store events.
 type Peer struct {
-	Name     string
-	Ours     bool
-	Typed    bool // it checks, applies and encodes the events itself
-	Blocking bool // Start waits for the disk, so there are no asynchronous appends
-	Volatile bool // it cannot be reopened
-	Open     opener
+	Name string
+	Ours bool
+	Open opener
 
 	// Serve opens a server of card games in dir, which may already have its games. The peers of
 	// Servers have Serve instead of Open.
 	Serve func(dir string) (Server, error)
 
-	// withPolicy returns an Open that follows the given snapshot policy. It is set if Typed is.
+	// withPolicy returns an Open that follows the given snapshot policy.
 	withPolicy func(savepoint.SnapshotPolicy) opener
 }
 
 // An opener opens a database in dir.
 type opener = func(dir string, load *workload.Load) (Store, error)
 
-// WithPolicy returns p, which must be Typed, with a different snapshot policy.
+// WithPolicy returns p with a different snapshot policy.
 func WithPolicy(p Peer, policy savepoint.SnapshotPolicy) Peer {
 	p.Open = p.withPolicy(policy)
 	return p
@@ -91,7 +71,6 @@ func WithPolicy(p Peer, policy savepoint.SnapshotPolicy) Peer {
 
 // Names of savepoint's own peers.
 const (
-	Engine     = "savepoint-engine"
 	API        = "savepoint-api"
 	Ref        = "savepoint-ref"
 	Recorded   = "savepoint-recorded"
@@ -107,20 +86,12 @@ const (
 // All returns all peers, savepoint's first.
 func All() []Peer {
 	return []Peer{
-		{Name: Engine, Ours: true, Open: grouped(openEngine)},
 		typedAPI(API, apiSetup{cache: cacheOfAll}),
 		typedAPI(Ref, apiSetup{cache: cacheOfAll, byRef: true}),
 		typedAPI(Recorded, apiSetup{cache: cacheOfAll, byRef: true, recorded: true}),
 		typedAPI(APIDefault, apiSetup{cache: cacheDefault}),
 		byHand(pebbleByHand, openPebbleLog),
 		byHand(sqliteByHand, openSQLiteLog),
-		{Name: "bbolt-update", Open: single(openBolt), Blocking: true},
-		{Name: "pebble", Open: openPebble},
-		{Name: "pebble-grouped", Open: grouped(openPebble)},
-		{Name: "sqlite-mattn", Open: single(openSQLite), Blocking: true},
-		{Name: "sqlite-grouped", Open: grouped(openSQLite)},
-		{Name: "raft-wal", Open: grouped(openRaftWAL)},
-		{Name: "limit", Open: grouped(openLimit), Volatile: true},
 	}
 }
 
@@ -153,13 +124,6 @@ type done struct{}
 
 func (done) Wait() error { return nil }
 
-// errConflict rejects an append whose machine is not at the expected seq.
-var errConflict = errors.New("conflict")
-
-func conflict(a *Append, have uint64) error {
-	return fmt.Errorf("%s is at %d, not %d: %w", a.Machine, have, a.Seq-1, errConflict)
-}
-
 // eventKey appends the key of an event in a database whose keys are bytes: the events
 // of one machine are adjacent and ordered by seq.
 func eventKey(to []byte, prefix byte, machine string, seq uint64) []byte {
@@ -167,19 +131,4 @@ func eventKey(to []byte, prefix byte, machine string, seq uint64) []byte {
 	to = append(to, machine...)
 	to = append(to, 0)
 	return binary.BigEndian.AppendUint64(to, seq)
-}
-
-// headKey appends the key of a machine's head.
-func headKey(to []byte, machine string) []byte {
-	return append(append(to, 'h'), machine...)
-}
-
-// headValue appends a machine's head, which is its seq.
-func headValue(to []byte, seq uint64) []byte { return binary.BigEndian.AppendUint64(to, seq) }
-
-func headSeq(value []byte) uint64 {
-	if len(value) != 8 {
-		return 0
-	}
-	return binary.BigEndian.Uint64(value)
 }

@@ -10,8 +10,6 @@ import (
 	"path/filepath"
 
 	_ "github.com/mattn/go-sqlite3" // the driver "sqlite3": SQLite's own C code
-
-	"github.com/liap-tui/savepoint/bench/extended/workload"
 )
 
 // sqliteDB is a SQLite database with a table named events, used through database/sql on one
@@ -104,66 +102,6 @@ func (s *sqliteDB) Close() error {
 		_ = stmt.Close()
 	}
 	return errors.Join(s.conn.Close(), s.db.Close())
-}
-
-// sqliteStore is SQLite as a Store. Its tables have no rowids and are clustered by machine.
-type sqliteStore struct {
-	sqliteDB
-	grow, create, insert, snapshot, head, read *sql.Stmt
-}
-
-const sqliteSchema = `
-CREATE TABLE IF NOT EXISTS heads (machine TEXT PRIMARY KEY, seq INTEGER NOT NULL) WITHOUT ROWID;
-CREATE TABLE IF NOT EXISTS events (machine TEXT, seq INTEGER, data BLOB, PRIMARY KEY (machine, seq)) WITHOUT ROWID;
-CREATE TABLE IF NOT EXISTS snapshots (machine TEXT, seq INTEGER, data BLOB, PRIMARY KEY (machine, seq)) WITHOUT ROWID;`
-
-func openSQLite(dir string, _ *workload.Load) (Store, error) {
-	s := new(sqliteStore)
-	return s, s.open(dir, sqliteSchema, map[string]**sql.Stmt{
-		"UPDATE heads SET seq = ?1 WHERE machine = ?2 AND seq = ?1 - 1":          &s.grow,
-		"INSERT INTO heads (machine, seq) VALUES (?, 1) ON CONFLICT DO NOTHING":  &s.create,
-		"INSERT INTO events (machine, seq, data) VALUES (?, ?, ?)":               &s.insert,
-		"INSERT OR REPLACE INTO snapshots (machine, seq, data) VALUES (?, ?, ?)": &s.snapshot,
-		"SELECT coalesce((SELECT seq FROM heads WHERE machine = ?), 0)":          &s.head,
-		"SELECT data FROM events WHERE machine = ? ORDER BY seq":                 &s.read,
-	})
-}
-
-func (s *sqliteStore) Start(*Append) (Pending, error) { panic("peer: SQLite supports only Batch") }
-
-func (s *sqliteStore) Batch(as []*Append) error { return inTransaction(&s.sqliteDB, as, s.one) }
-
-func (s *sqliteStore) one(a *Append) error {
-	var res sql.Result
-	var err error
-	if a.Seq == 1 {
-		res, err = s.create.Exec(a.Machine)
-	} else {
-		res, err = s.grow.Exec(a.Seq, a.Machine)
-	}
-	if err != nil {
-		return err
-	}
-	if n, err := res.RowsAffected(); err != nil {
-		return err
-	} else if n != 1 {
-		a.Err = conflict(a, 0)
-		return nil
-	}
-	if _, err := s.insert.Exec(a.Machine, a.Seq, a.Event.Bytes); err != nil {
-		return err
-	}
-	if a.State != nil {
-		_, err = s.snapshot.Exec(a.Machine, a.Seq, a.State)
-	}
-	return err
-}
-
-func (s *sqliteStore) Read(machine string, fn func([]byte)) (seq uint64, err error) {
-	if err := s.head.QueryRow(machine).Scan(&seq); err != nil {
-		return 0, err
-	}
-	return seq, eachBlob(s.read, func(event []byte) error { fn(event); return nil }, machine)
 }
 
 // sqliteURI returns the URI of the database in dir, whose name may contain # or ?.

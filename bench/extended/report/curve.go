@@ -1,6 +1,7 @@
 package report
 
 import (
+	"encoding/xml"
 	"fmt"
 	"math"
 	"strings"
@@ -60,4 +61,10 @@ func Curves(title string, count int64, lines []Line) string {
 	}
 	s.WriteString("</svg>\n")
 	return s.String()
+}
+
+func escape(text string) string {
+	var b strings.Builder
+	_ = xml.EscapeText(&b, []byte(text))
+	return b.String()
 }

@@ -115,7 +115,7 @@ func games(machines, events int) (*Load, error) {
 	if first != nil {
 		return nil, first
 	}
-	return captured("games", GameKind(), lists, machines, numberedID)
+	return newLoad("games", GameKind(), lists, machines, numberedID), nil
 }
 
 // stored returns an event of the game in the form that savepoint stores.

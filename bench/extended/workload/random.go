@@ -36,5 +36,5 @@ func random(machines, events int) (*Load, error) {
 		}
 	}
 	kind := savepoint.Kind[tally]{Name: "game", Events: savepoint.Events[tally]{"blob": blob{}}}
-	return captured("random", kind, lists, machines, numberedID)
+	return newLoad("random", kind, lists, machines, numberedID), nil
 }

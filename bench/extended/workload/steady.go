@@ -33,7 +33,7 @@ func Steady(machines int) (*Load, error) {
 	}
 	kind := GameKind()
 	kind.Events["ended"], kind.Final, kind.Legal = ended{}, []string{endedPhase}, nil
-	return captured("games", kind, lists, machines, randomID)
+	return newLoad("games", kind, lists, machines, randomID), nil
 }
 
 // randomID returns IDs in no particular order. Each step is reversible, so they are unique.

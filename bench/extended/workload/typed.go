@@ -97,29 +97,6 @@ func (t *typed[S]) placeByRef(machine int, seq uint64) (savepoint.Ref[S], savepo
 	return k.ref, list[at]
 }
 
-func (t *typed[S]) View(ctx context.Context, machine int, seq uint64) error {
-	id, _ := t.place(machine, seq)
-	return t.store.View(ctx, id, func(*savepoint.State[S]) error { return nil })
-}
-
-func (t *typed[S]) Load(ctx context.Context, machine int, seq uint64) error {
-	id, _ := t.place(machine, seq)
-	_, err := t.store.Load(ctx, id)
-	return err
-}
-
-func (t *typed[S]) Snapshot(ctx context.Context, machine int, seq uint64) error {
-	id, _ := t.place(machine, seq)
-	_, err := t.store.Snapshot(ctx, id)
-	return err
-}
-
-func (t *typed[S]) Rebuild(ctx context.Context, machine int, seq uint64) error {
-	id, _ := t.place(machine, seq)
-	_, err := t.store.At(ctx, id, savepoint.Latest())
-	return err
-}
-
 func (t *typed[S]) Count(ctx context.Context) (int64, error) {
 	var n int64
 	for h, err := range t.store.List(ctx, savepoint.ListOptions{}) {

@@ -26,27 +26,24 @@ import (
 
 // config holds the command's flags.
 type config struct {
-	dir, out       string
-	quick, million bool
-	grown          int // the growth scenario measures only databases with this many machines; 0 = all
-	only           []string
-	payloads       []string
-	peers          []peer.Peer
-	writers        []int
-	machines       []int
-	rounds         int
-	duration       time.Duration
-	sustained      time.Duration
-	wait           time.Duration
-	seed           uint64
-	recorded       string
-	profile        string
-	traces         string
-	deadline       time.Time // set with -quick
+	dir, out  string
+	quick     bool
+	only      []string
+	payloads  []string
+	peers     []peer.Peer
+	writers   []int
+	machines  []int
+	rounds    int
+	duration  time.Duration
+	sustained time.Duration
+	wait      time.Duration
+	seed      uint64
+	profile   string
+	traces    string
 }
 
 // scenarios lists the scenarios in the order in which they run.
-var scenarios = []string{"typed", "durable", "sustained", "async", "hybrid", "load", "space", "open", "growth", "reference", "tail", "memory", "steady", "ordinary"}
+var scenarios = []string{"durable", "tail", "steady", "ordinary"}
 
 func main() {
 	measure.ServeIfChild()
@@ -105,10 +102,8 @@ func parse(args []string, stderr io.Writer) (*config, error) {
 	f.Int64Var(&peer.Cache, "cache", 0, "Cache.Bytes of "+peer.APIDefault+"; 0 = its default")
 	f.SetOutput(stderr)
 	f.StringVar(&c.dir, "dir", "", "data directory, on a real disk (default: .data in the working directory)")
-	f.StringVar(&c.out, "out", "", "write Markdown and SVG charts to this directory, for example results")
-	f.IntVar(&c.grown, "grown", 0, "growth: measure only databases with this many machines; 0 = all")
-	f.BoolVar(&c.quick, "quick", false, "first results within a minute: 1 and 64 writers, 10,000 machines, two rounds")
-	f.BoolVar(&c.million, "million", false, "open, growth: also measure larger databases, with a million events or more")
+	f.StringVar(&c.out, "out", "", "write Markdown and the plots of tail to this directory, for example results")
+	f.BoolVar(&c.quick, "quick", false, "first results: durable with 1 and 64 writers, 10,000 machines, two rounds")
 	f.StringVar(&only, "only", "", "comma-separated scenarios: "+strings.Join(scenarios, ", "))
 	f.StringVar(&payloads, "payload", "games", "comma-separated payloads: "+strings.Join(workload.Ways, ", ")+", or all")
 	f.StringVar(&peers, "peers", "", "comma-separated peers; savepoint's own are added if none of them is listed (default all)")
@@ -116,10 +111,9 @@ func parse(args []string, stderr io.Writer) (*config, error) {
 	f.StringVar(&machines, "machines", "1,100,10000", "comma-separated numbers of machines")
 	f.IntVar(&c.rounds, "rounds", 7, "number of rounds; use at least seven for figures that you publish")
 	f.DurationVar(&c.duration, "duration", 2*time.Second, "duration of each cell")
-	f.DurationVar(&c.sustained, "sustained", 10*time.Second, "duration of each sustained and ordinary cell, and of each shape of the reference load")
+	f.DurationVar(&c.sustained, "sustained", 10*time.Second, "duration of each tail and ordinary cell")
 	f.DurationVar(&c.wait, "wait", 5*time.Second, "how long to wait for the disk to be idle before each cell")
 	f.Uint64Var(&c.seed, "seed", 1, "random seed for the order of the peers in each round")
-	f.StringVar(&c.recorded, "recorded", workload.RecordedPath(), "file that contains the recorded games; SAVEPOINT_RECORDED sets the default")
 	f.StringVar(&c.traces, "traces", "", "tail: save a trace in this directory whenever an append takes over 50 ms, for go tool trace")
 	f.StringVar(&c.profile, "cpuprofile", "", "write a CPU profile of the entire run to this file")
 	if err := f.Parse(args); err != nil {
@@ -133,7 +127,7 @@ func parse(args []string, stderr io.Writer) (*config, error) {
 				_ = f.Set(name, value)
 			}
 		}
-		quick("only", "durable,async,load")
+		quick("only", "durable")
 		quick("writers", "1,64")
 		quick("machines", "10000")
 		quick("rounds", "2")
@@ -148,18 +142,14 @@ func parse(args []string, stderr io.Writer) (*config, error) {
 	if len(c.only) == 0 {
 		c.only = scenarios
 	}
-	for i, s := range c.only {
-		if s == "author" { // its former name
-			s = "reference"
-			c.only[i] = s
-		}
+	for _, s := range c.only {
 		if !slices.Contains(scenarios, s) {
 			return nil, fmt.Errorf("unknown scenario %q: choose from %v", s, scenarios)
 		}
 	}
 	names := list(peers)
 	if len(names) > 0 && !slices.ContainsFunc(names, func(n string) bool { return strings.HasPrefix(n, "savepoint-") }) {
-		names = append(names, peer.Engine, peer.API)
+		names = append(names, peer.API)
 	}
 	var err error
 	if c.peers, err = peer.Find(names...); err != nil {

@@ -37,29 +37,13 @@ func TestRun(t *testing.T) {
 	dir := diskDir(t)
 	out := filepath.Join(dir, "results")
 	var stdout, stderr bytes.Buffer
-	err := run(context.Background(), []string{"-dir", dir, "-out", out, "-peers", "pebble,limit", "-machines", "20", "-writers", "1,30",
-		"-rounds", "1", "-duration", "20ms", "-sustained", "20ms", "-wait", "0s", "-only", "typed,durable,sustained,async,hybrid,load,open,memory,steady"}, &stdout, &stderr)
+	err := run(context.Background(), []string{"-dir", dir, "-out", out, "-peers", "savepoint-api,savepoint-ref,pebble-by-hand", "-machines", "20", "-writers", "1,30",
+		"-rounds", "1", "-duration", "20ms", "-sustained", "20ms", "-wait", "0s", "-only", "durable,steady"}, &stdout, &stderr)
 	require.NoError(t, err, stderr.String())
-	for _, want := range []string{"RATIO durable-engine-20 1 pebble ", "RATIO durable-api-20 30 limit ", "RATIO sustained-20 30 pebble ",
-		"RATIO async 1 limit ", "RATIO hybrid-100 30 pebble ", "RATIO load-warm 1 pebble ", "RATIO load-cold 1 pebble ", "rebuild / plain loop", "4600 events of 20 machines, in groups of 500", "### steady, games"} {
+	for _, want := range []string{"RATIO durable-api-20 1 pebble-by-hand ", "RATIO durable-ref-20 30 pebble-by-hand ", "### steady, games"} {
 		require.Contains(t, stdout.String(), want)
 	}
-	text, err := os.ReadFile(filepath.Join(out, "compare.md"))
-	require.NoError(t, err)
-	require.Contains(t, string(text), "durable--games--20-machines.svg")
-	require.FileExists(t, filepath.Join(out, "durable--games--20-machines.svg"))
-}
-
-// The reference load runs in its three shapes, and each operation's latency is printed next to its
-// target.
-func TestRun_Reference(t *testing.T) {
-	dir := t.TempDir()
-	var stdout, stderr bytes.Buffer
-	err := run(context.Background(), []string{"-dir", dir, "-machines", "20", "-rounds", "1", "-sustained", "300ms", "-wait", "0s", "-quick", "-only", "reference"}, &stdout, &stderr)
-	require.NoError(t, err, stderr.String())
-	for _, shape := range []string{"steady", "burst", "wave"} {
-		require.Regexp(t, `(?m)^\| `+shape+` +\| +save \| +[1-9].* 50ms \| `, stdout.String())
-	}
+	require.FileExists(t, filepath.Join(out, "compare.md"))
 }
 
 // The tail latency of a fixed-rate load is printed and plotted, for a new file and for a second run
@@ -67,14 +51,14 @@ func TestRun_Reference(t *testing.T) {
 func TestRun_Tail(t *testing.T) {
 	dir, out := t.TempDir(), t.TempDir()
 	var stdout, stderr bytes.Buffer
-	err := run(context.Background(), []string{"-dir", dir, "-out", out, "-machines", "20", "-rounds", "1", "-sustained", "200ms", "-wait", "0s", "-only", "tail", "-peers", "savepoint-engine,limit"}, &stdout, &stderr)
+	err := run(context.Background(), []string{"-dir", dir, "-out", out, "-machines", "20", "-rounds", "1", "-sustained", "200ms", "-wait", "0s", "-only", "tail", "-peers", "savepoint-api,pebble-by-hand"}, &stdout, &stderr)
 	require.NoError(t, err, stderr.String())
 	for _, file := range []string{"new", "used"} {
-		require.Regexp(t, `(?m)^\| savepoint-engine +\| +`+file+` \| +\d`, stdout.String())
+		require.Regexp(t, `(?m)^\| savepoint-api +\| +`+file+` \| +\d`, stdout.String())
 		svg, err := os.ReadFile(filepath.Join(out, "tail-"+file+".svg"))
 		require.NoError(t, err)
 		require.NoError(t, xml.Unmarshal(svg, new(struct{})))
-		require.Contains(t, string(svg), "savepoint-engine")
+		require.Contains(t, string(svg), "savepoint-api")
 	}
 }
 
@@ -93,14 +77,6 @@ func TestRun_Ordinary(t *testing.T) {
 	for _, name := range []string{"savepoint", "savepoint-recorded", "savepoint-projection", "sqlite-by-hand", "pebble-by-hand"} {
 		require.Regexp(t, `(?m)^\| `+name+row, stdout.String())
 	}
-}
-
-func TestParse_FormerNames(t *testing.T) {
-	c, err := parse([]string{"-dir", t.TempDir(), "-only", "load,author"}, new(bytes.Buffer))
-	require.NoError(t, err)
-	require.Equal(t, []string{"load", "reference"}, c.only)
-	_, err = parse([]string{"-peers", "badger"}, new(bytes.Buffer))
-	require.ErrorContains(t, err, `unknown peer "badger": choose from [savepoint-engine `)
 }
 
 func TestRun_Refuses(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/liap-tui/savepoint/bench/extended/measure"
 	"github.com/liap-tui/savepoint/bench/extended/peer"
-	"github.com/liap-tui/savepoint/bench/extended/report"
 	"github.com/liap-tui/savepoint/bench/extended/workload"
 )
 
@@ -32,10 +31,7 @@ type session struct {
 
 	sheets []string
 	ratios []string
-	charts map[string][]report.Group // by title
-	order  []string
 	failed []string
-	short  bool // -quick ran out of time
 }
 
 func (s *session) say(format string, args ...any) {
@@ -59,33 +55,12 @@ func (s *session) all() error {
 		if !slices.Contains(s.only, name) {
 			continue
 		}
-		s.deadline = s.quickDeadline(name)
 		var err error
 		switch name {
-		case "typed":
-			err = s.typed()
 		case "durable":
-			err = s.appends("durable", s.machines, s.writers, s.duration, nil)
-		case "sustained":
-			err = s.appends("sustained", s.machines, s.writers, s.sustained, nil)
-		case "async":
-			err = s.appends("async", []int{slices.Max(s.machines)}, []int{0}, s.duration, nil)
-		case "hybrid":
-			err = s.hybrid()
-		case "load":
-			err = s.loads()
-		case "space":
-			err = s.space()
-		case "open":
-			err = s.opens()
-		case "growth":
-			err = s.growth()
-		case "reference":
-			err = s.referenceLoad()
+			err = s.durable()
 		case "tail":
 			err = s.tail()
-		case "memory":
-			err = s.memory()
 		case "steady":
 			err = s.steady()
 		case "ordinary":
@@ -96,16 +71,6 @@ func (s *session) all() error {
 		}
 	}
 	return nil
-}
-
-// quickDeadline returns the time by which a scenario must end with -quick. The zero time means no
-// limit.
-func (s *session) quickDeadline(scenario string) time.Time {
-	if !s.quick {
-		return time.Time{}
-	}
-	after := map[string]time.Duration{"typed": 6, "durable": 38, "sustained": 42, "async": 45, "hybrid": 47, "load": 52, "growth": 58}
-	return s.start.Add(after[scenario] * time.Second)
 }
 
 // payload builds the load for the given number of machines. With few machines, each gets a complete
@@ -123,7 +88,7 @@ func (s *session) payload(name string, machines int) (*workload.Load, error) {
 		return s.load, nil
 	}
 	s.load, s.loadName = nil, ""
-	l, err := workload.New(name, machines, events, s.recorded)
+	l, err := workload.New(name, machines, events)
 	if err == nil {
 		s.load, s.loadName = l, key
 	}
@@ -145,10 +110,6 @@ func (s *session) interleave(peers []peer.Peer, fn func(round int, p peer.Peer, 
 			}
 			if out[p.Name] {
 				continue
-			}
-			if !s.deadline.IsZero() && time.Now().After(s.deadline) {
-				s.short = true
-				return nil
 			}
 			dir := filepath.Join(s.dir, fmt.Sprintf("cell-%d", s.cells))
 			s.cells++
@@ -173,14 +134,6 @@ func (s *session) interleave(peers []peer.Peer, fn func(round int, p peer.Peer, 
 	return nil
 }
 
-// databases returns the peers that store encoded bytes on a disk: all but the typed
-// API and those that store nothing.
-func (s *session) databases() []peer.Peer {
-	return slices.DeleteFunc(slices.Clone(s.peers), func(p peer.Peer) bool {
-		return p.Typed || p.Volatile
-	})
-}
-
 // ratio adds a RATIO line, which is machine-readable.
 func (s *session) ratio(scenario, payload string, writers int, peer string, value float64) {
 	if payload != "games" {
@@ -189,22 +142,9 @@ func (s *session) ratio(scenario, payload string, writers int, peer string, valu
 	s.ratios = append(s.ratios, fmt.Sprintf("RATIO %s %d %s %.2f", scenario, max(writers, 1), peer, value))
 }
 
-func (s *session) chart(title string, g report.Group) {
-	if s.charts == nil {
-		s.charts = map[string][]report.Group{}
-	}
-	if s.charts[title] == nil {
-		s.order = append(s.order, title)
-	}
-	s.charts[title] = append(s.charts[title], g)
-}
-
 // finish prints the last lines and writes the files.
 func (s *session) finish() error {
 	s.say("\n%s. The run took %v.", s.probe, time.Since(s.start).Round(time.Second))
-	if s.short {
-		s.say("\nTime ran out: some cells have fewer rounds, or none.")
-	}
 	for _, f := range s.failed {
 		s.say("\nOmitted: %s", f)
 	}
@@ -221,20 +161,6 @@ func (s *session) finish() error {
 		return err
 	}
 	text := strings.Join(s.sheets, "\n") + "\n"
-	for _, title := range s.order {
-		name := strings.Map(func(r rune) rune {
-			switch {
-			case (r >= 'a' && r <= 'z') || (r >= '0' && r <= '9'):
-				return r
-			}
-			return '-'
-		}, strings.ToLower(title)) + ".svg"
-		svg := report.Chart(title, "per second, median of the rounds", s.charts[title])
-		if err := os.WriteFile(filepath.Join(s.config.out, name), []byte(svg), 0o644); err != nil {
-			return err
-		}
-		text += fmt.Sprintf("\n![%s](%s)\n", title, name)
-	}
 	text += "\n```text\n" + strings.Join(s.ratios, "\n") + "\n```\n"
 	return os.WriteFile(filepath.Join(s.config.out, "compare.md"), []byte(text), 0o644)
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/bench/extended/measure"
-	"github.com/liap-tui/savepoint/bench/extended/peer"
 	"github.com/liap-tui/savepoint/bench/extended/workload"
 )
 
@@ -12,7 +11,7 @@ import (
 // enough for caches to fill, and for pebble to flush and compact.
 const steadyEvents = 300
 
-// steady compares the typed peers under the load of a long-running server, with the largest
+// steady compares the peers under the load of a long-running server, with the largest
 // numbers of machines and writers.
 func (s *session) steady() error {
 	s.load, s.loadName = nil, ""
@@ -21,7 +20,6 @@ func (s *session) steady() error {
 	if err != nil {
 		return err
 	}
-	typed := slices.DeleteFunc(slices.Clone(s.peers), func(p peer.Peer) bool { return !p.Typed })
 	o := measure.Appending{Machines: machines, Writers: slices.Max(s.writers), Events: steadyEvents * machines}
-	return s.cell("steady", load, typed, o)
+	return s.cell("steady", load, s.peers, o)
 }

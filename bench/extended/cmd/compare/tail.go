@@ -18,8 +18,8 @@ import (
 // tailWriters is the number of goroutines that make the appends of the fixed-rate load.
 const tailWriters = 64
 
-// tailPeers are the peers that can keep up with the load. limit measures the disk alone.
-var tailPeers = []string{peer.Engine, peer.API, "pebble", "limit"}
+// tailPeers are the peers that can keep up with the load.
+var tailPeers = []string{peer.API, "pebble-by-hand"}
 
 // tailed holds the rounds of one peer: first the runs on new files, then the second runs on the
 // same files.

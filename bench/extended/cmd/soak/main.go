@@ -38,7 +38,7 @@ func run(w io.Writer, parent string, o measure.Rated, minutes int) error {
 		return errors.New("-games, -rate and -minutes must be positive")
 	}
 	o.Writers = min(o.Writers, o.Machines)
-	load, err := workload.New("games", o.Machines, movesPerGame, "")
+	load, err := workload.New("games", o.Machines, movesPerGame)
 	if err != nil {
 		return err
 	}
