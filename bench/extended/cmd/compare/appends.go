@@ -74,7 +74,7 @@ func (s *session) cell(scenario string, load *workload.Load, peers []peer.Peer, 
 	}
 	sheet := &report.Sheet{
 		Title: fmt.Sprintf("%s, %s, %d machines, %s", scenario, load.Name, o.Machines, who),
-		Head:  []string{"peer", "appends/s", "api / peer", "ref / peer", "without deferred work", "p50, ms", "p99, ms", "CPU µs / event", "file bytes / event", "own memory, MiB", "mapped pages, MiB"},
+		Head:  []string{"peer", "appends/s", "recorded / peer", "api / peer", "ref / peer", "without deferred work", "p50, ms", "p99, ms", "CPU µs / event", "file bytes / event", "own memory, MiB", "mapped pages, MiB"},
 	}
 	for _, p := range peers {
 		r := results[p.Name]
@@ -82,7 +82,7 @@ func (s *session) cell(scenario string, load *workload.Load, peers []peer.Peer, 
 			continue
 		}
 		cells := []any{p.Name, span(r.of(rate))}
-		for _, ours := range []string{peer.API, peer.Ref} {
+		for _, ours := range []string{peer.Recorded, peer.API, peer.Ref} {
 			ratios := results[ours].against(r)
 			if p.Ours || len(ratios) == 0 {
 				cells = append(cells, "-")

@@ -37,10 +37,10 @@ func TestRun(t *testing.T) {
 	dir := diskDir(t)
 	out := filepath.Join(dir, "results")
 	var stdout, stderr bytes.Buffer
-	err := run(context.Background(), []string{"-dir", dir, "-out", out, "-peers", "savepoint-api,savepoint-ref,pebble-by-hand", "-machines", "20", "-writers", "1,30",
+	err := run(context.Background(), []string{"-dir", dir, "-out", out, "-peers", "savepoint-api,savepoint-ref,savepoint-recorded,pebble-by-hand", "-machines", "20", "-writers", "1,30",
 		"-rounds", "1", "-duration", "20ms", "-sustained", "20ms", "-wait", "0s", "-only", "durable,steady"}, &stdout, &stderr)
 	require.NoError(t, err, stderr.String())
-	for _, want := range []string{"RATIO durable-api-20 1 pebble-by-hand ", "RATIO durable-ref-20 30 pebble-by-hand ", "### steady, games"} {
+	for _, want := range []string{"RATIO durable-api-20 1 pebble-by-hand ", "RATIO durable-ref-20 30 pebble-by-hand ", "RATIO durable-recorded-20 30 pebble-by-hand ", "### steady, games"} {
 		require.Contains(t, stdout.String(), want)
 	}
 	require.FileExists(t, filepath.Join(out, "compare.md"))

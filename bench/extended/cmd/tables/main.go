@@ -1,7 +1,7 @@
 // Command tables runs the benchmarks for docs/BENCHMARKS.md and bench/RESULTS.md, and updates
 // their tables. Run it in bench/extended, on an otherwise idle host:
 //
-//	go run ./cmd/tables [-reuse] [-rounds n] [table...]
+//	go run ./cmd/tables [-reuse] [-rounds n] [-sustained d] [-duration d] [table...]
 //
 // tables.txt lists the commands for each table. Their full output, including the ranges of the
 // figures, is kept in .data/tables.
@@ -20,6 +20,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 //go:embed tables.txt
@@ -33,21 +34,23 @@ const outputs = ".data/tables"
 func main() {
 	reuse := flag.Bool("reuse", false, "skip the commands whose output is already in "+outputs)
 	rounds := flag.Int("rounds", 7, "how often to measure each figure")
+	sustained := flag.Duration("sustained", 3*time.Minute, "how long to measure each server of the table ordinary")
+	duration := flag.Duration("duration", 8*time.Second, "how long to measure each cell of the tables byhand and costs")
 	flag.Parse()
 	log.SetFlags(log.Ltime)
-	if err := run(flag.Args(), *rounds, *reuse); err != nil {
+	durations := strings.NewReplacer("{sustained}", sustained.String(), "{duration}", duration.String())
+	if err := run(parseTables(durations.Replace(definitions)), flag.Args(), *rounds, *reuse); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(names []string, rounds int, reuse bool) error {
+func run(all []table, names []string, rounds int, reuse bool) error {
 	if rounds < 1 {
 		return fmt.Errorf("-rounds is %d, but must be at least 1", rounds)
 	}
 	if _, err := os.Stat(pages[0]); err != nil {
 		return fmt.Errorf("run this command in the directory bench/extended: %w", err)
 	}
-	all := parseTables(definitions)
 	for _, name := range names {
 		if !slices.ContainsFunc(all, func(t table) bool { return t.name == name }) {
 			return fmt.Errorf("unknown table %q: see cmd/tables/tables.txt for the names", name)
