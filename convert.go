@@ -1,6 +1,8 @@
 package savepoint
 
 import (
+	"reflect"
+
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/recovery"
@@ -17,52 +19,9 @@ func (o *Options) internal() *config.Options {
 	if o == nil {
 		return nil
 	}
-	return &config.Options{
-		ReadOnly:         o.ReadOnly,
-		Shared:           o.Shared,
-		MustExist:        o.MustExist,
-		AcceptLossOf:     o.AcceptLossOf,
-		AcceptLostFields: o.AcceptLostFields,
-		AcceptLostPages:  o.AcceptLostPages,
-		AdoptCopy:        o.AdoptCopy,
-		LockTimeout:      o.LockTimeout,
-		Strategy:         o.Strategy,
-		Snapshot:         config.SnapshotPolicy(o.Snapshot),
-		Retention:        config.RetentionPolicy(o.Retention),
-		RetainEvery:      o.RetainEvery,
-		RetainUnread:     o.RetainUnread,
-		Hooks:            convertEach(o.Hooks, Hooks.internal),
-		Archive:          o.Archive,
-		Mirrors:          o.Mirrors,
-		BackupRate:       o.BackupRate,
-		Encryption:       o.Encryption,
-		HideIDs:          o.HideIDs,
-		PlainArchive:     o.PlainArchive,
-		VacuumAtOpen:     o.VacuumAtOpen,
-		KeyStore:         o.KeyStore,
-		KeyStoreURL:      o.KeyStoreURL,
-		OnlyUser:         o.OnlyUser,
-		VacuumAtPurge:    o.VacuumAtPurge,
-		Backup:           o.Backup,
-		Admin:            o.Admin,
-		Health:           o.Health,
-		NoCompression:    o.NoCompression,
-		MaxEvent:         o.MaxEvent,
-		MaxState:         o.MaxState,
-		Queue:            o.Queue,
-		QueueBytes:       o.QueueBytes,
-		Waiting:          o.Waiting,
-		Cache:            config.CacheOptions(o.Cache),
-		NoRecoverAll:     o.NoRecoverAll,
-		RecoverPartial:   o.RecoverPartial,
-		NoVerify:         o.NoVerify,
-		ScrubEvery:       o.ScrubEvery,
-		Now:              o.Now,
-		Journal:          o.Journal,
-		Logger:           o.Logger,
-		Engine:           o.Engine,
-		Provenance:       o.provenance,
-	}
+	c := &config.Options{Hooks: convertEach(o.Hooks, Hooks.internal), Provenance: o.provenance}
+	copyFields(c, o)
+	return c
 }
 
 // publicOptions is the inverse of Options.internal.
@@ -70,78 +29,35 @@ func publicOptions(o *config.Options) *Options {
 	if o == nil {
 		return nil
 	}
-	return &Options{
-		ReadOnly:         o.ReadOnly,
-		Shared:           o.Shared,
-		MustExist:        o.MustExist,
-		AcceptLossOf:     o.AcceptLossOf,
-		AcceptLostFields: o.AcceptLostFields,
-		AcceptLostPages:  o.AcceptLostPages,
-		AdoptCopy:        o.AdoptCopy,
-		LockTimeout:      o.LockTimeout,
-		Strategy:         o.Strategy,
-		Snapshot:         SnapshotPolicy(o.Snapshot),
-		Retention:        RetentionPolicy(o.Retention),
-		RetainEvery:      o.RetainEvery,
-		RetainUnread:     o.RetainUnread,
-		Hooks:            convertEach(o.Hooks, publicHooks),
-		Archive:          o.Archive,
-		Mirrors:          o.Mirrors,
-		BackupRate:       o.BackupRate,
-		Encryption:       o.Encryption,
-		HideIDs:          o.HideIDs,
-		PlainArchive:     o.PlainArchive,
-		VacuumAtOpen:     o.VacuumAtOpen,
-		KeyStore:         o.KeyStore,
-		KeyStoreURL:      o.KeyStoreURL,
-		OnlyUser:         o.OnlyUser,
-		VacuumAtPurge:    o.VacuumAtPurge,
-		Backup:           o.Backup,
-		Admin:            o.Admin,
-		Health:           o.Health,
-		NoCompression:    o.NoCompression,
-		MaxEvent:         o.MaxEvent,
-		MaxState:         o.MaxState,
-		Queue:            o.Queue,
-		QueueBytes:       o.QueueBytes,
-		Waiting:          o.Waiting,
-		Cache:            CacheOptions(o.Cache),
-		NoRecoverAll:     o.NoRecoverAll,
-		RecoverPartial:   o.RecoverPartial,
-		NoVerify:         o.NoVerify,
-		ScrubEvery:       o.ScrubEvery,
-		Now:              o.Now,
-		Journal:          o.Journal,
-		Logger:           o.Logger,
-		Engine:           o.Engine,
-		provenance:       o.Provenance,
-	}
+	p := &Options{Hooks: convertEach(o.Hooks, publicHooks), provenance: o.Provenance}
+	copyFields(p, o)
+	return p
 }
 
 func (h Hooks) internal() config.Hooks {
-	return config.Hooks{
-		Committed:   h.Committed,
-		Refused:     h.Refused,
-		Snapshot:    h.Snapshot,
-		Recovered:   h.Recovered,
-		Quarantined: h.Quarantined,
-		Stopped:     h.Stopped,
-		Health:      h.Health,
-		Violations:  convertViolations[values.Doc](h.Violations),
-	}
+	c := config.Hooks{Violations: convertViolations[values.Doc](h.Violations)}
+	copyFields(&c, &h)
+	return c
 }
 
 // publicHooks is the inverse of Hooks.internal.
 func publicHooks(h config.Hooks) Hooks {
-	return Hooks{
-		Committed:   h.Committed,
-		Refused:     h.Refused,
-		Snapshot:    h.Snapshot,
-		Recovered:   h.Recovered,
-		Quarantined: h.Quarantined,
-		Stopped:     h.Stopped,
-		Health:      h.Health,
-		Violations:  convertViolations[Doc](h.Violations),
+	p := Hooks{Violations: convertViolations[Doc](h.Violations)}
+	copyFields(&p, &h)
+	return p
+}
+
+// copyFields copies each field of the struct *from to the field of the same name in *to, if their
+// types differ at most in name. The caller sets the others; TestConvert_CopiesEveryField fails if it
+// misses one.
+func copyFields(to, from any) {
+	target := reflect.ValueOf(to).Elem()
+	for f, v := range reflect.ValueOf(from).Elem().Fields() {
+		// Go also converts between kinds, such as from int64 to int32, which can change the value.
+		twin := target.FieldByName(f.Name)
+		if twin.CanSet() && twin.Kind() == v.Kind() && v.CanConvert(twin.Type()) {
+			twin.Set(v.Convert(twin.Type()))
+		}
 	}
 }
 
