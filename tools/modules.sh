@@ -2,10 +2,12 @@
 # Verifies, builds, vets, lints and tests every module except the root.
 #
 # usage: tools/modules.sh [DIRECTORY-TO-SKIP...]
+#
+# Of the directories that VETTED also lists, only the tests are skipped.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-export go=${GO:-go} bin=$PWD/bin
+export go=${GO:-go} bin=$PWD/bin vetted=" ${VETTED:-} "
 
 check() (
 	set -euo pipefail
@@ -14,7 +16,8 @@ check() (
 	"$go" build -o /dev/null ./...
 	"$go" vet ./...
 	"$bin/staticcheck" ./...
-	if [ "$1" != ./inspect/browsertest ]; then # make browser runs these tests
+	# make browser runs the tests of inspect/browsertest.
+	if [[ $1 != ./inspect/browsertest && $vetted != *" ${1#./} "* ]]; then
 		"$go" test -timeout "${TIMEOUT:-20m}" -vet=off -json ./... | "$bin/testlog"
 	fi
 )
@@ -36,8 +39,10 @@ in_parallel() {
 	xargs -n 1 -P "$1" bash -c 'report "$1"' bash
 }
 
+skipped=()
 for skip; do
 	echo "not done: the tests of $skip (make long runs them)"
+	[[ $vetted == *" $skip "* ]] || skipped+=(-e "./$skip")
 done
 
 # A small module goes first and alone, so that what the modules share is compiled only once.
@@ -46,4 +51,4 @@ done
 first=./protobuf
 echo "$first" | in_parallel 1
 find . -mindepth 2 -name go.mod -not -path '*/testdata/*' -not -path './bin/*' |
-	sed 's|/go.mod$||' | sort -r | grep -vxF -e "$first" -f <(printf './%s\n' "$@") | in_parallel 2
+	sed 's|/go.mod$||' | sort -r | grep -vxF -e "$first" ${skipped[@]+"${skipped[@]}"} | in_parallel 2
