@@ -87,7 +87,7 @@ func TestReleases_Files(t *testing.T) {
 	paths, err := filepath.Glob("../../../testdata/compat/*/*.zip")
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
-	sample := []string{"format-1/closed.zip", "format-2/killed.zip", "v0.7.0/encrypted.zip"}
+	sample := []string{"format-1/closed.zip", "format-2/killed.zip", "v0.8.0/encrypted.zip"}
 	for _, path := range paths {
 		release, condition := filepath.Base(filepath.Dir(path)), filepath.Base(path)
 		t.Run(release+"/"+condition[:len(condition)-len(".zip")], func(t *testing.T) {
@@ -122,6 +122,9 @@ func TestReleases_Files(t *testing.T) {
 				want, err := g.Mirrored(t.Context())
 				require.NoError(t, err)
 				require.Contains(t, want, "table hybrid/long")
+				if compat.HasDuels(release) {
+					require.Contains(t, want, `"duel/finished later"`)
+				}
 				damaged := filepath.Join(t.TempDir(), "db")
 				require.NoError(t, compat.Copy(damaged, z))
 				harm(t, filepath.Join(damaged, compat.File))
@@ -143,6 +146,9 @@ func TestReleases_Files(t *testing.T) {
 
 			if compat.HasMatches(release) {
 				require.NoError(t, g.CheckMatches(t.Context()))
+			}
+			if compat.HasDuels(release) {
+				require.NoError(t, g.CheckDuels(t.Context()))
 			}
 			if compat.HasRealms(release) {
 				require.NoError(t, g.CheckRealms(t.Context()))

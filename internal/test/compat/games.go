@@ -4,7 +4,7 @@
 // the same description. The command in the subdirectory write creates the files.
 //
 // This package and that command are compiled against the release that writes the files, so they use
-// only the API of 0.3.0.
+// only the API of 0.8.0.
 package compat
 
 import (
@@ -231,6 +231,7 @@ type Games struct {
 	rooms   *savepoint.Store[savepoint.Doc]
 	purses  *savepoint.Store[Purse]
 	matches *savepoint.Store[Match]
+	duels   *savepoint.Store[Duel]
 	realms  *keep.Store[Realm]
 }
 
@@ -256,12 +257,13 @@ func Register(db *savepoint.DB, erasable bool) (*Games, error) {
 	if err := g.registerTables(erasable); err != nil {
 		return nil, err
 	}
-	var err, err2, err3, err4 error
+	var err, err2, err3, err4, err5 error
 	g.rooms, err = savepoint.Register(db, document.Kind("room"))
 	g.purses, err2 = savepoint.Register(db, newPurse)
 	g.matches, err3 = savepoint.Register(db, matchKind)
 	g.realms, err4 = keep.Register(db, realmKind)
-	return g, errors.Join(err, err2, err3, err4)
+	g.duels, err5 = savepoint.Register(db, newDuel)
+	return g, errors.Join(err, err2, err3, err4, err5)
 }
 
 func (g *Games) registerTables(erasable bool) error {

@@ -27,6 +27,9 @@ func (g *Games) Holds(ctx context.Context) (string, error) {
 	if realms := g.holdsRealms(ctx); len(realms) > 0 { // see HasRealms
 		kinds["realm"] = realms
 	}
+	if duels := holds(ctx, g.duels); len(duels) > 0 { // see HasDuels
+		kinds["duel"] = duels
+	}
 	var order []any
 	page, err := g.DB.Query(ctx, savepoint.Query{Limit: 10000})
 	for _, r := range page.Records {
@@ -49,6 +52,7 @@ func (g *Games) Mirrored(ctx context.Context) (string, error) {
 	}
 	mirrored(ctx, g.rooms, states)
 	mirrored(ctx, g.purses, states)
+	mirrored(ctx, g.duels, states)
 	b, err := json.MarshalIndent(states, "", " ")
 	return string(b), err
 }
@@ -171,7 +175,7 @@ func (g *Games) Verify(ctx context.Context) (err error) {
 	for _, s := range g.tables {
 		err = errors.Join(err, verify(ctx, s))
 	}
-	return errors.Join(err, verify(ctx, g.rooms), verify(ctx, g.purses), verify(ctx, g.matches), verify(ctx, g.realms.Machines()))
+	return errors.Join(err, verify(ctx, g.rooms), verify(ctx, g.purses), verify(ctx, g.matches), verify(ctx, g.duels), verify(ctx, g.realms.Machines()))
 }
 
 func verify[S any](ctx context.Context, s *savepoint.Store[S]) (found error) {
@@ -198,7 +202,7 @@ func (g *Games) Write(ctx context.Context) (err error) {
 		}
 		err = errors.Join(err, again, write(ctx, s, joined{"zoe"}, played{Card: "the last one"}))
 	}
-	err = errors.Join(err, write(ctx, g.matches, rolled{}), g.writeRealms(ctx))
+	err = errors.Join(err, write(ctx, g.matches, rolled{}), write(ctx, g.duels, struckTwice{Field: 47, Last: true}), g.writeRealms(ctx))
 	return errors.Join(err, write(ctx, g.rooms, document.Update{Set: map[string]any{"seen": true}}), write(ctx, g.purses, paid{"copper", 1}))
 }
 
@@ -221,10 +225,12 @@ func write[S any](ctx context.Context, s *savepoint.Store[S], events ...savepoin
 	return nil
 }
 
-// Unarchive restores the logs of all tables and realms from the archive, and returns the number of
+// Unarchive restores the logs of all tables, realms and duels from the archive, and returns the number of
 // segments.
 func (g *Games) Unarchive(ctx context.Context) (found int, err error) {
 	found, err = unarchive(ctx, g.realms.Machines())
+	n, err2 := unarchive(ctx, g.duels)
+	found, err = found+n, errors.Join(err, err2)
 	for _, s := range g.tables {
 		n, err2 := unarchive(ctx, s)
 		found, err = found+n, errors.Join(err, err2)

@@ -80,6 +80,8 @@ func Play(ctx context.Context, db *savepoint.DB, erasable bool) error {
 	won := c.playRealm(realms, "won")
 	won.Phase = "won"
 	c.wrote(realms.Save(ctx, "won", won))
+
+	c.beginDuels(db)
 	return c.err
 }
 

@@ -27,7 +27,7 @@ func TestReleases_URL(t *testing.T) {
 	paths, err := filepath.Glob("../../../testdata/compat/*/url/*.zip")
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
-	sample := []string{"v0.3.0/released/old file", "v0.7.0/abandoned/empty disk"}
+	sample := []string{"v0.3.0/released/old file", "v0.8.0/abandoned/empty disk"}
 	for _, path := range paths {
 		release, condition := filepath.Base(filepath.Dir(filepath.Dir(path))), strings.TrimSuffix(filepath.Base(path), ".zip")
 		for _, disk := range []string{"old file", "empty disk"} {
@@ -46,14 +46,14 @@ func TestReleases_URL(t *testing.T) {
 				now := time.Now()
 				synctest.Test(t, func(t *testing.T) {
 					time.Sleep(time.Until(now))
-					continueBackup(t, dir, condition == "released")
+					continueBackup(t, dir, release, condition == "released")
 				})
 			})
 		}
 	}
 }
 
-func continueBackup(t *testing.T, dir string, released bool) {
+func continueBackup(t *testing.T, dir, release string, released bool) {
 	old := readLease(t, dir)
 	require.Equal(t, released, old.Free)
 	requireIntact(t, dir)
@@ -80,6 +80,9 @@ func continueBackup(t *testing.T, dir string, released bool) {
 
 	require.NoError(t, g.CheckMatches(t.Context()))
 	require.NoError(t, g.CheckRealms(t.Context()))
+	if compat.HasDuels(release) {
+		require.NoError(t, g.CheckDuels(t.Context()))
+	}
 	require.NoError(t, g.Write(t.Context()))
 	written := holds(t, g)
 	require.NoError(t, g.DB.Close())

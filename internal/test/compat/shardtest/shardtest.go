@@ -62,6 +62,9 @@ func (s Store) Run(t *testing.T, dir string) {
 			if compat.HasMatches(release) {
 				require.NoError(t, g.CheckMatches(t.Context()))
 			}
+			if compat.HasDuels(release) {
+				require.NoError(t, g.CheckDuels(t.Context()))
+			}
 			if compat.HasRealms(release) {
 				require.NoError(t, g.CheckRealms(t.Context()))
 			}
@@ -83,6 +86,7 @@ func (s Store) write(t *testing.T, path string) {
 	require.NoError(t, g.GoOn(t.Context()))
 	require.NoError(t, g.PlayMatches(t.Context()))
 	require.NoError(t, g.PlayRealms(t.Context()))
+	require.NoError(t, g.PlayDuels(t.Context()))
 	written := shard{Holds: holds(t, g)}
 	require.NoError(t, g.DB.Close())
 	written.Dump = s.Dump(t)

@@ -196,7 +196,7 @@ func play(ctx context.Context, dir string, hidden bool, beside ...string) (*comp
 	if err != nil {
 		return nil, err
 	}
-	return g, errors.Join(retain(ctx, g), g.GoOn(ctx), g.PlayMatches(ctx), g.PlayRealms(ctx))
+	return g, errors.Join(retain(ctx, g), g.GoOn(ctx), g.PlayMatches(ctx), g.PlayRealms(ctx), g.PlayDuels(ctx))
 }
 
 func retain(ctx context.Context, g *compat.Games) (err error) {
