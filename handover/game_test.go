@@ -35,6 +35,9 @@ type release struct {
 	Keys    string        // a key file
 	Backup  backup.Options
 
+	Recorded bool // of the kind "game"
+	Ends     bool // lastMove finishes a game, and the server has endingRoutes
+
 	configure func(*handover.Options)
 	kind      func(*savepoint.Kind[game])
 	routes    func(*http.ServeMux, *savepoint.Store[game])
@@ -113,6 +116,10 @@ func (r release) register(db *savepoint.DB) (s stores, err error) {
 		return s, errors.New(string(r.Fault))
 	}
 	k := savepoint.Kind[game]{Name: "game", Version: savepoint.V(cmp.Or(r.Major, 1), 0, 0), Events: savepoint.Events[game]{"move": move{}}}
+	k.Recorded = r.Recorded
+	if r.Ends {
+		endingKind(&k)
+	}
 	if r.Major == 2 {
 		k.Migrations = []savepoint.Migration{{From: savepoint.V(1, 0, 0), To: k.Version, Up: func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }}}
 	}
@@ -183,6 +190,9 @@ func (r release) start(ctx context.Context, s stores, log *slog.Logger) http.Han
 		l.Visits++
 		fmt.Fprint(w, r.Name, " ", l.Visits)
 	})
+	if r.Ends {
+		endingRoutes(mux, s.games)
+	}
 	if r.routes != nil {
 		r.routes(mux, s.games)
 	}
