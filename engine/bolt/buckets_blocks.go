@@ -42,6 +42,9 @@ var growingBlock = threshold.New("bolt.growingBlock", 4<<10, 64)
 // blockFill is the target size of a block after compression.
 const blockFill = format.LongestValue - format.HeaderLen - 20
 
+// nearlyFull is the size after compression from which putBlock does not try to add more events.
+const nearlyFull = blockFill * 15 / 16
+
 // end drops all references to the caller's data and to the transaction.
 func (w *blockWriter) end() {
 	clear(w.run[:cap(w.run)])
@@ -131,30 +134,28 @@ func (e *pendingEvent) follows(before *pendingEvent) bool {
 // storeRun stores consecutive events of one machine, extending its latest block if possible.
 func (w *blockWriter) storeRun(run []pendingEvent) error {
 	w.entries = w.entries[:0]
-	size := w.loadExtendableBlock(&run[0])
+	w.loadExtendableBlock(&run[0])
 	for i := range run {
-		more := format.BlockSize(run[i].entry.Bytes)
-		for len(w.entries) > 0 && size+more > w.targetBlockSize() {
-			n, err := w.putBlock(&run[0], w.entries)
-			if err != nil {
-				return err
-			}
-			for _, e := range w.entries[:n] {
-				size -= format.BlockSize(e.Bytes)
-			}
-			w.entries = slices.Delete(w.entries, 0, n)
-		}
 		w.entries = append(w.entries, run[i].entry)
-		size += more
 	}
-	for len(w.entries) > 0 {
-		n, err := w.putBlock(&run[0], w.entries)
+	for rest := w.entries; len(rest) > 0; {
+		n, err := w.putBlock(&run[0], rest)
 		if err != nil {
 			return err
 		}
-		w.entries = slices.Delete(w.entries, 0, n)
+		rest = rest[n:]
 	}
 	return nil
+}
+
+// entriesWithin returns how many of the first entries take at most size bytes, but at least one.
+func entriesWithin(entries []format.Entry, size int) int {
+	for i := range entries {
+		if size -= format.BlockSize(entries[i].Bytes); size < 0 {
+			return max(i, 1)
+		}
+	}
+	return len(entries)
 }
 
 // targetBlockSize returns the target size of a block before compression. It is an estimate, from
@@ -171,8 +172,8 @@ func (w *blockWriter) targetBlockSize() int {
 // the argument like.
 func (w *blockWriter) putBlock(like *pendingEvent, entries []format.Entry) (n int, err error) {
 	b := w.buckets
-	n = len(entries)
-	for {
+	n = entriesWithin(entries, w.targetBlockSize())
+	for first := true; ; first = false {
 		b.payload = format.AppendBlock(b.payload[:0], entries[:n])
 		h := format.Header{Type: format.TypeBlock, Kind: like.kind, Number: like.number, Seq: entries[0].Seq, Schema: like.schema}
 		payload := b.encode(&h, b.payload, nil)
@@ -180,6 +181,13 @@ func (w *blockWriter) putBlock(like *pendingEvent, entries []format.Entry) (n in
 		if n > 1 && size > blockFill/4 { // a shorter block says little about the compression ratio
 			fillsValue := len(b.payload) * blockFill / size
 			w.full = min(max(fillsValue, shortestBlock), longestBlock)
+		}
+		if first && size < nearlyFull { // Two full values fill a page, and shorter ones waste the rest.
+			more := entriesWithin(entries, min(len(b.payload)*blockFill/size, longestBlock))
+			if more > n {
+				n = more
+				continue
+			}
 		}
 		if n == 1 || format.Pieces(size) == 1 {
 			return n, b.putEncoded(&b.tx.events, h, payload)
@@ -190,46 +198,44 @@ func (w *blockWriter) putBlock(like *pendingEvent, entries []format.Entry) (n in
 }
 
 // loadExtendableBlock looks for a stored block to which the given event can be appended. If there
-// is one, it loads the block's entries into w.entries and returns their size. The extended block is
-// later stored under the same key.
-func (w *blockWriter) loadExtendableBlock(first *pendingEvent) (size int) {
+// is one, it loads the block's entries into w.entries. The extended block is later stored under the
+// same key.
+func (w *blockWriter) loadExtendableBlock(first *pendingEvent) {
 	m := first.m
 	seq := first.entry.Seq
 	if first.number != m.before.number || m.trimBlocks || seq != m.before.seq+1 {
-		return 0
+		return
 	}
 	b := w.buckets
 	b.key = appendValueAfter(b.key[:0], first.number, seq)
 	k, v := b.tx.events.cursor().before(b.key)
 	number, begin, piece, ok := splitValueKey(k)
 	if !ok || number != first.number || piece != 0 {
-		return 0
+		return
 	}
 	h, payload, err := format.ParseSealed(v, growingBlock)
 	if err == nil && h.Flags == format.FlagEncrypted {
 		payload, w.opened, err = b.tx.keys.Open(w.opened, &h, payload)
 	}
 	if err != nil || h.Flags != 0 {
-		return 0
+		return
 	}
 	matchesKey := h.Type == format.TypeBlock && h.Number == number && h.Seq == begin
 	sameVersion := h.Kind == first.kind && h.Schema == first.schema
 	if !matchesKey || !sameVersion {
-		return 0
+		return
 	}
 	payload, w.open, err = format.Decode(w.open, h.Codec, payload, h.Raw)
 	if err != nil {
-		return 0
+		return
 	}
 	block, err := format.ParseBlock(payload, begin)
 	if err != nil || block.Last+1 != seq {
-		return 0
+		return
 	}
 	for e, ok := block.Next(); ok; e, ok = block.Next() {
 		w.entries = append(w.entries, e)
-		size += format.BlockSize(e.Bytes)
 	}
-	return size
 }
 
 // A blockReader reads entire blocks of events. Its results are valid until its next use. It copies
