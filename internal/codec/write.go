@@ -176,8 +176,17 @@ func (w *writer) boxed(b []byte, p *plan, v any) []byte {
 func (w *writer) list(b []byte, p *plan, x slot, n int) []byte {
 	if w.enter() {
 		b = appendCount(b, n, 0x90)
+		elem := p.elem
 		for i := range n {
-			b = w.write(b, p.elem, x.element(i, p.elem.size))
+			switch y := x.element(i, elem.size); {
+			case elem.op == opInt && uint(*at[int](y)) < 0x80:
+				b = append(b, byte(*at[int](y)))
+				continue
+			case elem.op == opStruct:
+				b = w.structure(b, elem, y)
+			default:
+				b = w.write(b, elem, y)
+			}
 			if w.err != nil {
 				w.under("[%d]", i)
 				break
@@ -188,42 +197,52 @@ func (w *writer) list(b []byte, p *plan, x slot, n int) []byte {
 	return b
 }
 
+// structure appends a struct, without the omitempty fields that are empty. Most of a state is short
+// names, small integers and short strings, so it writes those without a call.
 func (w *writer) structure(b []byte, p *plan, x slot) []byte {
-	if w.enter() {
-		if p.omits {
-			b = w.some(b, p, x)
+	if !w.enter() {
+		w.depth--
+		return b
+	}
+	start, omitted := len(b), 0
+	if len(p.head) == 1 {
+		b = append(b, p.head[0])
+	} else {
+		b = append(b, p.head...)
+	}
+	for i := range p.fields {
+		f := &p.fields[i]
+		y := x.field(f.at)
+		if f.omit && f.plan.isEmpty(y) {
+			omitted++
+			continue
+		}
+		if n := len(b); len(f.key) <= len(f.padded) && cap(b)-n >= len(f.padded) {
+			*(*[len(f.padded)]byte)(b[n:cap(b)]) = f.padded
+			b = b[:n+len(f.key)]
 		} else {
-			b = append(b, p.head...)
-			for i := range p.fields {
-				f := &p.fields[i]
-				b = w.write(append(b, f.key...), f.plan, x.field(f.at))
-				if w.err != nil {
-					w.under(".%s", f.name)
-					break
-				}
+			b = append(b, f.key...)
+		}
+		switch op := f.plan.op; {
+		case op == opInt && uint(*at[int](y)) < 0x80:
+			b = append(b, byte(*at[int](y)))
+		case op == opText && len(*at[string](y)) < 32:
+			s := *at[string](y)
+			b = append(append(b, 0xa0|byte(len(s))), s...)
+		default:
+			if b = w.write(b, f.plan, y); w.err != nil {
+				w.under(".%s", f.name)
+				w.depth--
+				return b
 			}
 		}
 	}
 	w.depth--
-	return b
-}
-
-// some appends a struct that has omitempty fields, and leaves out the ones that are empty.
-func (w *writer) some(b []byte, p *plan, x slot) []byte {
-	n, start := 0, len(b)
-	b = append(b, 0)
-	for i := range p.fields {
-		if f := &p.fields[i]; !f.omit || !f.plan.isEmpty(x.field(f.at)) {
-			b = w.write(append(b, f.key...), f.plan, x.field(f.at))
-			if w.err != nil {
-				w.under(".%s", f.name)
-				return b
-			}
-			n++
-		}
+	if omitted > 0 {
+		count := appendCount(make([]byte, 0, 8), len(p.fields)-omitted, 0x80)
+		b = slices.Replace(b, start, start+len(p.head), count...)
 	}
-	count := appendCount(make([]byte, 0, 8), n, 0x80)
-	return slices.Replace(b, start, start+1, count...)
+	return b
 }
 
 type zeroer interface{ IsZero() bool }
