@@ -9,9 +9,11 @@ import (
 
 const (
 	minCopy    = 6  // a shorter copy saves nothing
+	minMoved   = 12 // a shorter copy from another place is left to the engine's compression
 	nearby     = 96 // how many bytes of the base are searched after the previous copy
+	stride     = 4  // they are searched for only one in this many positions of a literal
 	blockSize  = 16 // of the blocks by which a distant copy is found
-	indexAfter = 32 // literal bytes after which the blocks are indexed
+	indexAfter = 96 // literal bytes after which the blocks are indexed
 )
 
 // Append appends the delta from base to result to dst. It takes time linear in their sizes. If base
@@ -73,26 +75,30 @@ func (s *search) next() (at int, found span) {
 // longestAt returns the longest of the likely copies for a position of the result.
 func (s *search) longestAt(at int) (best span) {
 	rest := s.result[at:]
-	try := func(from int) {
+	try := func(from, least int) {
 		tried := best.size > 0 && from == best.from
-		if tried || from < 0 || from >= len(s.base) {
+		if tried || from < 0 || from >= len(s.base) || s.base[from] != rest[0] {
 			return
 		}
-		if size := commonPrefix(s.base[from:], rest); size > best.size {
+		if size := commonPrefix(s.base[from:], rest); size > best.size && size >= least {
 			best = span{from, size}
 		}
 	}
-	try(s.end + at - s.done)     // A value was replaced by one of the same size.
-	try(len(s.base) - len(rest)) // This was the last change.
-	if best.size >= nearby {
+	literal := at - s.done
+	try(s.end+literal, minCopy)         // A value was replaced by one of the same size.
+	try(len(s.base)-len(rest), minCopy) // This was the last change.
+	try(s.end, minCopy)                 // Something was inserted.
+	if best.size >= nearby || len(rest) < minMoved {
 		return best
 	}
-	window := s.base[s.end:min(s.end+nearby, len(s.base))]
-	if i := bytes.Index(window, rest[:minCopy]); i >= 0 { // Something was inserted or removed.
-		try(s.end + i)
+	if literal%stride == 0 || best.size > 0 { // next extends a copy backward.
+		window := s.base[s.end:min(s.end+nearby, len(s.base))]
+		if i := bytes.Index(window, rest[:minMoved]); i >= 0 { // Something was removed.
+			try(s.end+i, minMoved)
+		}
 	}
 	if s.missed >= indexAfter && len(rest) >= blockSize {
-		try(s.findBlock(rest))
+		try(s.findBlock(rest), blockSize)
 	}
 	return best
 }
@@ -119,10 +125,19 @@ func (s *search) slotOf(b []byte) *uint32 {
 
 // commonPrefix returns the number of bytes with which both a and b begin.
 func commonPrefix(a, b []byte) (i int) {
+	const chunk = 64 // The runtime compares that many bytes in a few instructions.
 	n := min(len(a), len(b))
 	for ; i+8 <= n; i += 8 {
 		if x := binary.LittleEndian.Uint64(a[i:]) ^ binary.LittleEndian.Uint64(b[i:]); x != 0 {
 			return i + bits.TrailingZeros64(x)/8
+		}
+		if i == 16 { // The prefix is probably long.
+			for i+8+4*chunk <= n && string(a[i+8:][:4*chunk]) == string(b[i+8:][:4*chunk]) {
+				i += 4 * chunk
+			}
+			for i+8+chunk <= n && string(a[i+8:][:chunk]) == string(b[i+8:][:chunk]) {
+				i += chunk
+			}
 		}
 	}
 	for i < n && a[i] == b[i] {
