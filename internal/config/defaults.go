@@ -61,6 +61,7 @@ func (o *Options) WithDefaults() Options {
 	OrDefault(&d.ScrubEvery, defaultScrubEvery)
 	d.DefaultKeep = d.Snapshot.Keep == 0
 	d.DefaultEvents = d.Snapshot.Events == 0
+	d.DefaultEvery = d.Snapshot.Every == 0
 	d.Snapshot = d.Snapshot.Or(DefaultSnapshotPolicy)
 	d.Retention = d.Retention.Or(DefaultRetentionPolicy)
 	d.Cache = d.Cache.WithDefaults()

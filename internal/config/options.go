@@ -71,6 +71,7 @@ type Provenance struct {
 	WallClock     bool     // Now is time.Now
 	DefaultKeep   bool     // Snapshot.Keep was not set
 	DefaultEvents bool     // Snapshot.Events was not set
+	DefaultEvery  bool     // Snapshot.Every was not set
 }
 
 // Archives reports whether compaction may store the records that it removes in Options.Archive.

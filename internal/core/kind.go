@@ -68,6 +68,7 @@ type Kind struct {
 	policy     config.SnapshotPolicy
 	spread     bool // pruning keeps some older snapshots besides the latest ones
 	adaptive   bool // policy.Events is the default, which adapts to large states
+	timed      bool // the application has set policy.Every, so it applies to recorded states too
 	Mirrored   bool // mirrors receive the snapshots, so a recorded state gets one at Close too
 	revisions  savepoint.RevisionNaming
 	onConflict savepoint.ConflictPolicy

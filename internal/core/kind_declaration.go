@@ -181,6 +181,7 @@ func (k *Kind) SetDefaults(o *config.Options) (problems []string) {
 	k.Mirrored = len(o.Mirrors) > 0
 	k.spread = k.policy.Keep == 0 && o.DefaultKeep && savepoint.KeepsEvents(k.Strategy)
 	k.adaptive = k.policy.Events == 0 && o.DefaultEvents
+	k.timed = k.policy.Every != 0 || !o.DefaultEvery
 	k.policy = k.policy.Or(o.Snapshot)
 	if k.Retention.ArchiveAfter > 0 && !savepoint.KeepsEvents(k.Strategy) {
 		problems = append(problems, "Retention.ArchiveAfter is set, but a kind with strategy "+k.Strategy.String()+" keeps no records to archive: remove ArchiveAfter, or use the Hybrid strategy")

@@ -24,7 +24,7 @@ func (d *Draft) snapshotDue() (reason string, due bool) {
 	switch reason := d.eventsSnapshotReason(); {
 	case reason != "":
 		return reason, true
-	case intervalOver(p, d):
+	case intervalOver(p, d) && (k.timed || !d.recordSuffices()):
 		return record.SnapshotInterval, true
 	case p.OnPhase == savepoint.On && d.changesPhase():
 		return record.SnapshotPhase, true
@@ -44,6 +44,13 @@ func (d *Draft) snapshotDue() (reason string, due bool) {
 	return "", false
 }
 
+// recordSuffices reports whether a snapshot would only repeat what the draft's latest record holds.
+// A load then follows at most SnapshotPolicy.Events deltas. A mirror has nothing but snapshots.
+func (d *Draft) recordSuffices() bool {
+	k := d.Machine.Kind
+	return d.Head.Recorded && !k.Mirrored && k.policy.Events > 0
+}
+
 // changesPhase reports whether any of the draft's records changes the phase.
 func (d *Draft) changesPhase() bool {
 	return d.made.has(func(t *engine.Terms) bool { return t.From != t.To })
@@ -54,8 +61,8 @@ func (d *Draft) addsMark() bool {
 	return d.made.has(func(t *engine.Terms) bool { return t.Name == record.Marked })
 }
 
-// StoresResults reports whether the kind stores a snapshot of each finished machine, so that its
-// result does not depend on a later Apply.
+// StoresResults reports whether the kind stores a snapshot of a finished machine whose state is not
+// recorded, so that its result does not depend on a later Apply.
 func (k *Kind) StoresResults() bool {
 	p := &k.policy
 	if !k.ReplaysApply() || !savepoint.SnapshotsByPolicy(k.Strategy) {
@@ -72,7 +79,7 @@ func (k *Kind) StoresResults() bool {
 func (d *Draft) storeResult() error {
 	m := d.Machine
 	k := m.Kind
-	lacksSnapshot := !d.Head.Deleted && !d.snaps.current
+	lacksSnapshot := !d.Head.Deleted && !d.snaps.current && !d.recordSuffices()
 	wantsSnapshot := lacksSnapshot && d.CanSnapshot() && k.StoresResults()
 	if !wantsSnapshot && !HeadNeedsSum(k, d.Seq, &d.Head) {
 		return nil
@@ -100,8 +107,7 @@ func (d *Draft) storeResult() error {
 func (d *Draft) StoreOutgoingState() error {
 	m := d.Machine
 	k := m.Kind
-	recordSuffices := d.Head.Recorded && !k.Final[d.Head.Phase] // Results are read from snapshots.
-	if recordSuffices || d.Head.Snapshot == d.Seq || !k.StoresResults() {
+	if d.Head.Recorded || d.Head.Snapshot == d.Seq || !k.StoresResults() {
 		return nil
 	}
 	ownState := d.Head.Version == k.PackedVersion && !k.DropsFieldsOf(&d.Head)

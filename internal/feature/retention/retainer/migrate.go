@@ -52,7 +52,8 @@ func (p *pass) pastGrace(limit time.Duration) uint64 {
 // needsMigration reports whether all records of a machine are overdue by rollbackGrace, and can be
 // removed only after a migration.
 func (p *pass) needsMigration(k *kind, h *record.Head, eh *engine.Head) bool {
-	if !k.machines.MayMigrate() || !k.Upcasts(h.Version) || h.Snapshot == eh.Seq {
+	latestIsStored := h.Snapshot == eh.Seq || (h.Recorded && !h.Deleted)
+	if !k.machines.MayMigrate() || !k.Upcasts(h.Version) || latestIsStored {
 		return false
 	}
 	overdue := func(limit time.Duration) bool {
