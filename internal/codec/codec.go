@@ -29,6 +29,7 @@
 package codec
 
 import (
+	"bytes"
 	"fmt"
 	"reflect"
 	"strings"
@@ -45,15 +46,34 @@ import (
 // complex numbers. In a type that contains an any, it also fails for a map that is not a valid
 // document.
 func Marshal(v any) ([]byte, error) {
+	return MarshalInto(v, func(size int) []byte { return make([]byte, 0, size) })
+}
+
+// MarshalInto is like Marshal, but appends the encoding to the slice that buffer returns for its
+// size.
+func MarshalInto(v any, buffer func(size int) []byte) ([]byte, error) {
 	s := scratches.Get().(*scratch)
 	b, err := appendValue(s.out[:0], v, s)
 	if err != nil {
 		return nil, err
 	}
-	out := append(make([]byte, 0, len(b)), b...)
+	out := append(buffer(len(b)), b...)
 	s.out = b
 	s.release()
 	return out, nil
+}
+
+// Encodes reports whether Marshal(v) returns exactly the bytes b. It does not allocate.
+func Encodes(v any, b []byte) bool {
+	s := scratches.Get().(*scratch)
+	own, err := appendValue(s.out[:0], v, s)
+	if err != nil {
+		return false
+	}
+	same := bytes.Equal(own, b)
+	s.out = own
+	s.release()
+	return same
 }
 
 // Append appends Marshal(v) to dst and returns the extended slice. On error it returns dst

@@ -39,8 +39,9 @@ type Draft struct {
 	first *engine.Write    // a migration, stored in its own step before the rest; or nil
 	timer draftTimer
 
-	recorded []byte      // as in Machine, after record Seq
-	copies   *flatCopies // nil until an event needs it
+	recorded  []byte      // as in Machine, after record Seq
+	exclusive bool        // as in Machine
+	copies    *flatCopies // nil until an event needs it
 
 	joint    bool   // Meta.Joint of its records, until correctJoint has run
 	byKeep   bool   // see bridge.KeepWrite

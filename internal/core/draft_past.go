@@ -87,8 +87,9 @@ func (d *Draft) SetLatestState(r *RebuiltState) {
 	m.encoded = encodedState{state: r.enc, seq: r.encSeq, tail: r.tail}
 	m.Newer = r.newer
 	d.Newer = r.newer
-	m.recorded = r.recorded
+	m.setRecorded(r.recorded)
 	d.recorded = r.recorded
+	d.exclusive = false
 }
 
 // SetPhase sets the phase in the draft's head, without a record.
@@ -167,6 +168,7 @@ func (d *Draft) AppendRecorded(env *record.Envelope, state []byte) error {
 	}
 	env.SetRecorded(d.recorded, state)
 	d.recorded = state
+	d.exclusive = false
 	d.Follow(env)
 	return d.EncodeRecord(env)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/delta"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/text/plural"
@@ -38,6 +39,8 @@ type attempt struct {
 	tail    Tail // the records after out.encSeq
 	reading reading
 	pending pendingState
+	deltas  delta.Follower
+	keys    []KnownKey // the memory in which out.Keys grows during a read
 }
 
 // attemptOptions control how an attempt reads the log.
@@ -93,6 +96,8 @@ func (a *attempt) start(source string) {
 		db:            a.db,
 		log:           a.log,
 		tail:          a.tail,
+		deltas:        a.deltas,
+		keys:          a.keys,
 		replay:        Replay{chain: a.replay.chain, kind: a.kind, id: a.id, events: a.replay.events},
 	}
 	a.out = &RebuiltState{Source: source}
@@ -102,11 +107,16 @@ func (a *attempt) start(source string) {
 func (a *attempt) free() {
 	*a = attempt{
 		tail:   a.tail,
+		deltas: a.deltas,
+		keys:   a.keys,
 		replay: Replay{chain: a.replay.chain, events: eventDecoder{Decoder: a.replay.events.Decoder}},
 	}
 	a.tail.reset()
 	if a.tail.size() > int64(maxTail) {
 		a.tail = Tail{}
+	}
+	if a.deltas.Size() > maxTail {
+		a.deltas = delta.Follower{}
 	}
 	attemptPool.Put(a)
 }
@@ -163,6 +173,7 @@ func (a *attempt) read(
 		a.reading.stop = stopNoSnapshot
 	}
 	a.replay.older.deferred = a.prefix == nil && !o.compare
+	a.out.Keys = append(a.keys, a.out.Keys...)
 	head, err := log.Walk(ctx, want.Consecutive().DespiteHead(), a.take)
 	failed := a.catchUp()
 	if failed != nil && a.reading.stop == stopEnd {
@@ -170,6 +181,10 @@ func (a *attempt) read(
 	}
 	a.reading.head = head
 	a.out.tail = a.tail.clone()
+	keys := a.out.Keys
+	a.out.Keys = append([]KnownKey(nil), keys...)
+	clear(keys)
+	a.keys = keys[:0]
 	return a.reading, err
 }
 

@@ -57,6 +57,7 @@ type Machine struct {
 	counts     machineCounts
 	foundEnded bool        // the holder of the lock has loaded a finished or deleted machine
 	unindexed  bool        // a queued write may store or remove snapshots that snaps does not know about
+	exclusive  bool        // nothing outside the machine refers to the memory of recorded; see recorded_reuse.go
 	Origin     uint32      // identifies the rebuild from which the state in memory descends
 	reported   machineSize // the size that was last reported to the cache
 	damaged    []uint64    // the seqs of corrupt snapshots, which the next write repairs
@@ -246,7 +247,7 @@ func (m *Machine) Forget() {
 	m.Live = nil
 	m.encoded = encodedState{}
 	m.Newer = nil
-	m.recorded = nil
+	m.setRecorded(nil)
 	m.Keys = nil
 	m.snaps = nil
 	m.damaged = nil
@@ -273,7 +274,7 @@ func (m *Machine) SetRebuilt(db *DB, r *RebuiltState) {
 	m.damaged = r.damaged
 	m.dependsOn = r.ExternalSource()
 	m.Newer = r.newer
-	m.recorded = r.recorded
+	m.setRecorded(r.recorded)
 	m.pos.Store(r.Pos)
 	m.durable.Store(r.Seq)
 	if r.Head.Version == m.Kind.PackedVersion && !r.Head.Deleted && m.Seq > 0 {
@@ -345,6 +346,7 @@ func (m *Machine) Replayed() (*Replay, error) {
 		return nil, err
 	}
 	r.recorded = m.recorded
+	m.exclusive = false
 	return r, nil
 }
 

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/run/sampling"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -35,7 +37,11 @@ func (db *DB) LoadCopy(ctx context.Context, at Address) (st any, err error) {
 // CopyLatest returns the latest state of a locked machine, either as a new *State[S] or encoded.
 // The caller must not modify enc.
 func (m *Machine) CopyLatest() (st any, enc []byte, err error) {
-	if m.encoded.current(m.Seq) { // The live state may have a mutation that no sample has found.
+	if m.encoded.current(m.Seq) {
+		if st = m.cloneIfUnchanged(); st != nil {
+			return st, nil, nil
+		}
+		m.exclusive = false
 		return nil, m.encoded.state, nil
 	}
 	st = m.Kind.Clone(m.Live)
@@ -44,6 +50,20 @@ func (m *Machine) CopyLatest() (st any, enc []byte, err error) {
 	}
 	enc, err = m.Kind.Encode(m.Kind.Value(m.Live))
 	return nil, enc, err
+}
+
+// cloneIfUnchanged returns a copy of the live state if that still has the encoding m.encoded.state,
+// and otherwise nil: it may have a mutation that no sample has found. Comparing and copying is
+// several times faster than decoding. It holds the machine's lock, so a large state is left out.
+func (m *Machine) cloneIfUnchanged() any {
+	k := m.Kind
+	if !k.plainlyCoded() || m.Live == nil || len(m.encoded.state) > sampling.SmallState {
+		return nil
+	}
+	if !codec.Encodes(k.Value(m.Live), m.encoded.state) {
+		return nil
+	}
+	return k.Clone(m.Live)
 }
 
 // ReadDurable reads a machine in two steps. First it calls take with the machine locked. Then it

@@ -46,6 +46,7 @@ func (d *Draft) recordState(env *record.Envelope) error {
 	env.Delta = d.made.delta
 	env.RecordedShape = k.Shape
 	d.recorded = enc
+	d.exclusive = k.reusesStates()
 	d.state.setEncoded(len(d.made.records)+1, enc)
 	if len(enc) > sampling.SmallState {
 		d.addReplayCost(0, time.Duration(len(enc)>>10)*deltaPerKiB)
@@ -79,8 +80,7 @@ func hasRecordedEvent(w engine.Write) bool {
 
 // recordedSize returns the memory that m.recorded takes beside the encoded state.
 func (m *Machine) recordedSize() int64 {
-	shared := len(m.encoded.state) > 0 && &m.recorded[0] == &m.encoded.state[0]
-	if shared {
+	if sameMemory(m.recorded, m.encoded.state) {
 		return 0
 	}
 	return codec.Allocated(int64(cap(m.recorded)))
@@ -118,6 +118,14 @@ func (r *Replay) applyRecorded(seq uint64, e *record.Envelope) (err error) {
 	return err
 }
 
+// BeginRecorded continues the replay from state, which its latest record has recorded in the kind's
+// own version. It is for a caller that has followed the deltas itself.
+func (r *Replay) BeginRecorded(state []byte) error {
+	r.recorded = state
+	_, err := r.decodeRecorded(r.Seq, r.kind.PackedVersion)
+	return err
+}
+
 // decodeRecorded sets r.State from r.recorded, and returns its encoding for the kind's version.
 func (r *Replay) decodeRecorded(seq, version uint64) ([]byte, error) {
 	enc, st, err := r.Upcaster().Live(seq, version, r.recorded)
@@ -149,7 +157,6 @@ type pendingState struct {
 	seq     uint64 // of its event; 0 if there is none
 	version uint64
 	shape   uint32
-	spare   []byte // the memory of an earlier pending state
 }
 
 // takeRecorded advances the attempt past a recorded event.
@@ -161,15 +168,11 @@ func (a *attempt) takeRecorded(e *machinelog.Entry) error {
 			return a.corrupt("event", e.Seq, err)
 		}
 	}
-	state, err := delta.Apply(a.pending.spare, r.recorded, env.Delta)
+	state, err := a.deltas.Next(r.recorded, env.Delta)
 	if err != nil {
 		return a.corrupt("event", e.Seq, fmt.Errorf("record %d (%s): %w", e.Seq, env.Name, err))
 	}
-	var spare []byte
-	if a.pending.seq > 0 { // Nothing else has seen those bytes.
-		spare = r.recorded
-	}
-	a.pending = pendingState{e.Seq, env.Version, env.RecordedShape, spare}
+	a.pending = pendingState{e.Seq, env.Version, env.RecordedShape}
 	r.recorded = state
 	if !r.older.deferred {
 		if err := a.decodePending(); err != nil {
@@ -205,6 +208,7 @@ func (a *attempt) decodePending() error {
 		return nil
 	}
 	a.pending = pendingState{}
+	a.replay.recorded = bytes.Clone(a.replay.recorded) // It is in the memory of a.deltas.
 	enc, err := a.replay.decodeRecorded(p.seq, p.version)
 	if err == nil && p.shape != a.kind.Shape { // A snapshot may be made of enc.
 		enc, err = a.kind.Encode(a.kind.Value(a.replay.State))

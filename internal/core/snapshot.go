@@ -131,6 +131,8 @@ func (d *Draft) EncodeState() (err error) {
 // Encoded is like EncodeState, and also returns the encoding.
 func (d *Draft) Encoded() ([]byte, error) {
 	err := d.EncodeState()
+	d.exclusive = false
+	d.Machine.exclusive = false
 	return d.snaps.encoded, err
 }
 

@@ -67,6 +67,10 @@ func (k *Kind) Clone(st any) any {
 	return to
 }
 
+// plainlyCoded reports whether states can be copied, encoded and decoded without running the
+// application's code.
+func (k *Kind) plainlyCoded() bool { return k.CanClone() && !k.SelfCoded() }
+
 // Reencode decodes a state and encodes it again.
 func (k *Kind) Reencode(b []byte) ([]byte, error) {
 	st, err := k.Decode(b)

@@ -53,7 +53,7 @@ func (m *Machine) encodeLive() ([]byte, error) {
 	if m.spaced != nil {
 		defer storeElapsed(&m.spaced.encodeTook, time.Now())
 	}
-	enc, err := m.Kind.Encode(m.Kind.Value(m.Live))
+	enc, err := m.Kind.encodeReusing(m.Kind.Value(m.Live))
 	if _, tooMany := errors.AsType[*codec.ElementsError](err); tooMany {
 		err = fmt.Errorf("%w: %w", savepoint.ErrTooLarge, err)
 	}

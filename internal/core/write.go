@@ -562,7 +562,7 @@ func (d *Draft) publish(ack *Ack) {
 	m.Seq = d.Seq
 	m.Head = d.Head
 	m.Newer = d.Newer
-	m.recorded = d.recorded
+	m.replaceRecorded(d.recorded, d.exclusive)
 	d.noteTimer()
 	if d.snaps.current {
 		m.dependsOn = ""

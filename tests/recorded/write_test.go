@@ -64,3 +64,20 @@ func TestWrite_NondeterministicApply(t *testing.T) {
 	require.Equal(t, "rolled", s.DB().Stats().Nondeterminism.Event)
 	s.crash().deploy(0).requireReplay(1)
 }
+
+func TestWrite_LoadOmitsUndetectedChange(t *testing.T) {
+	s := newStudio(t).deploy(0).join().roll(1)
+	view := func(fn func(*savepoint.State[dice])) {
+		require.NoError(t, s.View(t.Context(), "g", func(st *savepoint.State[dice]) error {
+			fn(st)
+			return nil
+		}))
+	}
+	for range 20 { // The first calls are all checked.
+		view(func(*savepoint.State[dice]) {})
+	}
+	view(func(st *savepoint.State[dice]) { st.Value.Banner = "stray" })
+	st, err := s.Load(t.Context(), "g")
+	require.NoError(t, err)
+	require.Equal(t, s.seen[3], st.Value)
+}

@@ -57,6 +57,9 @@ func SameDecoded(a, b []byte, decode func([]byte) (any, error)) bool {
 
 // Encoded lists the places where two encoded states differ.
 func Encoded(k Kind, a, b []byte) []string {
+	if bytes.Equal(a, b) {
+		return nil
+	}
 	how := Documents(a, b)
 	if len(how) > 0 && k.SelfCoded() && Same(k, a, b) {
 		return nil

@@ -179,18 +179,28 @@ func (v *Verifier) advance(ctx context.Context, r *core.Replay, to uint64, each 
 	}
 	log := v.DB.LogOf(v.Kind, v.Machine.ID)
 	log.Log = log.Paged(core.VerifyPage, v.pause)
-	return core.WrapEngineError(v.Kind, v.Machine.ID, r.Run(ctx, log, r.UpTo(to), func(e *machinelog.Entry) error {
+	err := r.Run(ctx, log, r.UpTo(to), func(e *machinelog.Entry) error {
 		if err := v.next(ctx, r, e); err != nil || each == nil {
 			return err
 		}
 		return each(ctx, e.Seq, e.Record)
-	}))
+	})
+	if err == nil {
+		err = v.decodeSkipped()
+	}
+	return core.WrapEngineError(v.Kind, v.Machine.ID, err)
 }
 
 // next applies a record. If this build cannot read the record, it is skipped, as are the following
 // records up to the next full state.
 func (v *Verifier) next(ctx context.Context, r *core.Replay, e *machinelog.Entry) error {
 	if r == &v.replay { // The others only repeat it; see addDivergence.
+		if v.maySkip(e) {
+			return v.skipRecorded(e)
+		}
+		if err := v.decodeSkipped(); err != nil {
+			return err
+		}
 		if err := v.followRecorded(e); err != nil {
 			return err
 		}

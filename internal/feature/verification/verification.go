@@ -14,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/delta"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
@@ -69,6 +70,8 @@ type Verifier struct {
 	rulesMet
 
 	recorded []byte // the recorded state at the replay's seq, or nil
+	skipped  bool   // recorded has not been decoded, so the replay has an older state
+	deltas   delta.Follower
 	reruns   reruns
 	doubts   []uint64 // see doubt
 }

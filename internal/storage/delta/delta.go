@@ -25,27 +25,43 @@ var ErrMisfit = errors.New("the recorded state does not fit the state before it"
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Apply returns the result of the delta d. It reuses the memory of spare, which may be nil and must
-// not overlap base. It allocates at most len(base) + len(d) + MaxRepeated bytes, and a sixteenth
-// more if it outgrows spare.
-func Apply(spare, base, d []byte) ([]byte, error) {
+// Apply returns the result of the delta d in new memory. It allocates at most len(base) + len(d) +
+// MaxRepeated bytes.
+func Apply(base, d []byte) ([]byte, error) {
 	size := 0
 	valid := eachPiece(base, d, func(piece []byte) { size += len(piece) })
 	if !valid {
 		return nil, ErrMisfit
 	}
+	return applyInto(make([]byte, 0, size), base, d)
+}
+
+// applyInto is like Apply, but reuses the memory of spare, which must not overlap base.
+func applyInto(spare, base, d []byte) ([]byte, error) {
 	result := spare[:0]
-	if spare == nil {
-		result = make([]byte, 0, size)
-	} else if cap(spare) < size {
-		result = make([]byte, 0, size+size/16)
-	}
-	eachPiece(base, d, func(piece []byte) { result = append(result, piece...) })
-	if crc32.Checksum(result, castagnoli) != binary.BigEndian.Uint32(d) {
+	valid := eachPiece(base, d, func(piece []byte) { result = append(result, piece...) })
+	if !valid || crc32.Checksum(result, castagnoli) != binary.BigEndian.Uint32(d) {
 		return nil, ErrMisfit
 	}
 	return result, nil
 }
+
+// A Follower applies consecutive deltas in two buffers, which it reuses. The zero Follower is ready
+// for use.
+type Follower struct{ latest, spare []byte }
+
+// Next is like [Apply]. base may be the previous result, which stays intact if Next fails. The
+// caller must copy a result that it needs for longer than as the next base.
+func (f *Follower) Next(base, d []byte) ([]byte, error) {
+	result, err := applyInto(f.spare, base, d)
+	if err == nil {
+		f.latest, f.spare = result, f.latest
+	}
+	return result, err
+}
+
+// Size returns the number of bytes that f holds.
+func (f *Follower) Size() int { return cap(f.latest) + cap(f.spare) }
 
 // Standalone reports whether d is a delta that holds its entire result, and so fits any base.
 func Standalone(d []byte) bool {
@@ -70,7 +86,9 @@ func eachPiece(base, d []byte, fn func([]byte)) bool {
 		if !ok {
 			return false
 		}
-		fn(literal)
+		if len(literal) > 0 {
+			fn(literal)
+		}
 		if len(rest) == 0 {
 			return true
 		}

@@ -16,8 +16,8 @@ import (
 func roundTrip(t *testing.T, base, result []byte) []byte {
 	t.Helper()
 	d := Append(nil, base, result)
-	for _, spare := range [][]byte{nil, make([]byte, 9)} {
-		got, err := Apply(spare, base, d)
+	for _, apply := range []func(base, d []byte) ([]byte, error){Apply, new(Follower).Next} {
+		got, err := apply(base, d)
 		require.NoError(t, err)
 		require.True(t, bytes.Equal(result, got))
 	}
@@ -26,7 +26,7 @@ func roundTrip(t *testing.T, base, result []byte) []byte {
 
 func TestApply_StoredFormat(t *testing.T) {
 	d := []byte{0xe3, 0x06, 0x92, 0x83, 2, '1', '2', 8, 3, 0, 13, 3, 1, '9'}
-	got, err := Apply(nil, []byte("678-345"), d)
+	got, err := Apply([]byte("678-345"), d)
 	require.NoError(t, err)
 	require.Equal(t, "123456789", string(got))
 	require.False(t, Standalone(d))
@@ -63,11 +63,11 @@ func TestApply_RejectsAnyDamage(t *testing.T) {
 		flipped := bytes.Clone(d)
 		flipped[i] ^= 4
 		for _, damaged := range [][]byte{flipped, d[:i]} {
-			_, err := Apply(nil, base, damaged)
+			_, err := Apply(base, damaged)
 			require.ErrorIs(t, err, ErrMisfit)
 		}
 	}
-	_, err := Apply(nil, bytes.ToUpper(base), d)
+	_, err := Apply(bytes.ToUpper(base), d)
 	require.ErrorIs(t, err, ErrMisfit)
 }
 
@@ -81,9 +81,27 @@ func TestApply_LimitsRepetition(t *testing.T) {
 	}
 	d = append(d, 0)
 	var err error
-	require.Zero(t, testing.AllocsPerRun(10, func() { _, err = Apply(nil, base, d) }))
+	require.Zero(t, testing.AllocsPerRun(10, func() { _, err = Apply(base, d) }))
 	require.ErrorIs(t, err, ErrMisfit)
 	roundTrip(t, base, twice)
+}
+
+func TestFollower_KeepsTheLatestResult(t *testing.T) {
+	var f Follower
+	var state []byte
+	for i := range 5 {
+		want := fmt.Appendf(nil, "Seats: Ann, Bob; Score: %d; Turn: Ann", i)
+		d := Append(nil, state, want)
+		next, err := f.Next(state, d)
+		require.NoError(t, err)
+		state = next
+
+		for range 2 {
+			_, err = f.Next(state, append([]byte("crc!\x28"), make([]byte, 40)...))
+			require.ErrorIs(t, err, ErrMisfit)
+		}
+		require.Equal(t, want, state)
+	}
 }
 
 func FuzzApply(f *testing.F) {
@@ -94,7 +112,7 @@ func FuzzApply(f *testing.F) {
 		size := 0 // what Apply allocates, even if the checksum is wrong
 		eachPiece(base, input, func(piece []byte) { size += len(piece) })
 		require.LessOrEqual(t, size, len(base)+len(input)+MaxRepeated)
-		if got, err := Apply(nil, base, input); err == nil {
+		if got, err := Apply(base, input); err == nil {
 			require.Equal(t, size, cap(got))
 		}
 		roundTrip(t, base, input)

@@ -29,7 +29,7 @@ func (e *Envelope) Standalone() bool { return e.Name == Replaced || delta.Standa
 func (e *Envelope) RecordedAfter(before []byte) ([]byte, error) {
 	switch {
 	case e.Recorded():
-		return delta.Apply(nil, before, e.Delta)
+		return delta.Apply(before, e.Delta)
 	case e.KeepsState():
 		return before, nil
 	}
@@ -44,7 +44,7 @@ func (s *Snapshot) RecordedState() ([]byte, error) {
 	if len(s.Delta) == 0 {
 		return nil, nil
 	}
-	return delta.Apply(nil, s.State, s.Delta)
+	return delta.Apply(s.State, s.Delta)
 }
 
 // SetRecorded makes s.RecordedState return state, which may be nil. It must be called again when
