@@ -77,7 +77,7 @@ func Encodes(v any, b []byte) bool {
 }
 
 // Append appends Marshal(v) to dst and returns the extended slice. On error it returns dst
-// unchanged, although the bytes between len(dst) and cap(dst) may have been overwritten.
+// unchanged. In both cases, it may overwrite any byte between len(dst) and cap(dst).
 func Append(dst []byte, v any) ([]byte, error) {
 	b, err := appendValue(dst, v, nil)
 	if err != nil {

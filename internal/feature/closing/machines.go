@@ -42,7 +42,7 @@ func (m Machines) mayStore(stored *engine.Head, h *record.Head) bool {
 	if !m.lacksSnapshot(h, stored.Seq) || !k.CanSnapshot(h) || k.DropsFieldsOf(h) {
 		return false
 	}
-	confirmable := h.StateSeq == stored.Seq || m.ownMove(stored)
+	confirmable := h.Recorded || h.StateSeq == stored.Seq || m.ownMove(stored)
 	return confirmable || !k.Ended(h)
 }
 

@@ -82,7 +82,7 @@ type recoverer struct {
 	start time.Time
 
 	unloadable bool // the latest state cannot be rebuilt
-	lostResult bool // corruption has cost a finished machine its final state
+	lostResult bool // a partial recovery discards the final state of a finished machine
 }
 
 // run performs the recovery. It holds the machine's lock throughout, and also a queue slot unless
@@ -101,7 +101,7 @@ func (r *recoverer) finish(m *core.Machine) {
 	r.db.Unquarantine(r.kind, r.id)
 	r.db.Log.Info("machine recovered", "kind", r.kind.Name, "id", r.id, "report", r.rep.String())
 	if r.lostResult {
-		r.db.Log.Warn("a finished machine has lost its result to corruption, and is in play again: play it to its end, or restore it from a backup",
+		r.db.Log.Warn("a finished machine has lost its result in a partial recovery, and may be in play again: play it to its end, or restore it from a backup",
 			"kind", r.kind.Name, "id", r.id, "seq", r.rep.Seq)
 	}
 }
@@ -140,8 +140,6 @@ func (r *recoverer) recoverHeld(ctx context.Context, m *core.Machine) (ack *core
 	if r.opt.DryRun {
 		return nil, nil
 	}
-	wasFinished := r.kind.Final[found.Latest.Phase]
-	r.lostResult = r.rep.Status == report.Partial && wasFinished && !r.kind.Final[found.Head.Phase]
 	if found.Keys, found.Latest.Life, err = r.latestKeys(ctx, m, found); err != nil {
 		return nil, err
 	}

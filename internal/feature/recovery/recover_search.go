@@ -171,6 +171,8 @@ func (r *recoverer) partial(ctx context.Context, s *core.RebuiltState, why error
 			Why:     why,
 		}
 	}
+	wasFinished := r.kind.Final[s.Latest.Phase] || later.finishes // The head may be corrupt.
+	r.lostResult = wasFinished && s.Seq < top
 	r.rep.TakenBack = later.intact
 	if later.damaged > 0 {
 		r.rep.LostFrom, r.rep.LostTo = later.damaged, top
@@ -180,8 +182,9 @@ func (r *recoverer) partial(ctx context.Context, s *core.RebuiltState, why error
 
 // laterRecords summarizes the records after the state that a partial recovery restores.
 type laterRecords struct {
-	intact  int    // records that can be read
-	damaged uint64 // the first one that cannot; 0 = none
+	intact   int    // records that can be read
+	damaged  uint64 // the first one that cannot; 0 = none
+	finishes bool   // the last intact one leads to a final phase
 }
 
 // laterRecords counts the intact records after s, and finds the first corrupt one.
@@ -196,6 +199,7 @@ func (r *recoverer) laterRecords(ctx context.Context, s *core.RebuiltState) (l l
 		}
 		if damage == nil {
 			l.intact++
+			l.finishes = r.kind.Final[e.Record.To]
 		} else if l.damaged == 0 {
 			l.damaged = e.Seq
 		}

@@ -307,12 +307,17 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 	otherVersion := k.Upcasts(r.Head.Version) || r.Head.Version > k.PackedVersion
 	lacksFields := k.DropsFieldsOf(&r.Latest) || (k.Fields.Lossy && r.Latest.StateSeq < c.to)
 	if otherVersion || lacksFields || !r.Storable(k, c.id) {
-		replay := r.Continue(k, c.id)
-		if replay.Recorded() == nil || r.Head.Deleted { // A deletion may have another version than the state.
+		if r.Head.Deleted && r.Head.Recorded { // A deletion may have another version than the state, so it stays.
+			if c.shortenTo(c.to - 1); c.to <= c.from {
+				return nil
+			}
+			return c.makeBase(ctx, snaps)
+		}
+		if r.Recorded() == nil || r.Head.Deleted {
 			c.useSnapshot(snaps)
 			return nil
 		}
-		c.useState(r, replay.Recorded())
+		c.useState(r, r.Recorded())
 		c.base.Version = r.Head.Version
 		c.base.Shape = r.Head.RecordedShape
 		return nil
@@ -344,9 +349,14 @@ func (c *compaction) useSnapshot(snaps []record.Snapshot) {
 			c.base = snaps[i]
 		}
 	}
-	c.to = c.base.Seq
 	c.base.Pinned = true
 	c.base.Bytes = 0
+	c.shortenTo(c.base.Seq)
+}
+
+// shortenTo keeps the records after seq in the log.
+func (c *compaction) shortenTo(seq uint64) {
+	c.to = seq
 	c.records = slices.DeleteFunc(c.records, func(a archive.Record) bool {
 		if a.Seq > c.to && a.Seq > c.from {
 			c.bytes -= uint64(len(a.Bytes))
