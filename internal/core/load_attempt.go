@@ -223,16 +223,13 @@ func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToFullState bool) (stopR
 	a.out.enc = append([]byte(nil), a.snap.State...)
 	a.snap.State = nil
 	a.out.Seq = e.Seq
-	a.out.Head = HeadAtSnapshot(&a.snap)
+	a.out.startAt(&a.snap)
 	a.out.newer = a.snap.Newer
 	a.out.shape = a.snap.Shape
 	a.out.TailEnd = record.StateTailEnd(a.out.enc)
 	reason := a.snap.OwnReason()
 	a.out.migrated = reason == record.Migrated || reason == record.SnapshotBeforeMigration
 	a.replay.ChainFrom(e.Seq, a.snap.Digest)
-	for _, key := range a.snap.Keys {
-		a.out.Keys = appendKey(a.out.Keys, KnownKey{Key: key})
-	}
 	if skipToFullState || a.kind.Upcasts(a.snap.Version) {
 		return stopOlder, nil
 	}
@@ -367,20 +364,34 @@ func (a *attempt) startAtFullState(seq uint64, e *record.Envelope) error {
 
 // updateHead advances out.Head past record seq, whose bytes are b.
 func (a *attempt) updateHead(seq uint64, e *record.Envelope, b []byte) {
-	h := &a.out.Head
+	a.out.follow(seq, e, len(b))
+	if a.replay.chained {
+		a.out.Head.Digest = a.replay.chain.At()
+	}
+}
+
+// follow advances the head, except for its digest, and the keys past record seq, which has size
+// bytes.
+func (r *RebuiltState) follow(seq uint64, e *record.Envelope, size int) {
+	h := &r.Head
 	life := h.Life
-	h.Follow(e, len(b))
+	h.Follow(e, size)
 	if e.KeySum != DeletionSum { // see newKey
 		life = h.Life
 	}
-	if a.replay.chained {
-		h.Digest = a.replay.chain.At()
-	}
 	if e.Key != "" {
-		a.out.Keys = appendKey(a.out.Keys, keyOfRecord(seq, life, e))
-		a.out.Keys[len(a.out.Keys)-1].Time = h.Active()
+		r.Keys = appendKey(r.Keys, keyOfRecord(seq, life, e))
+		r.Keys[len(r.Keys)-1].Time = h.Active()
 	} else if EndsWrite(e) {
-		extendKey(a.out.Keys, seq)
+		extendKey(r.Keys, seq)
+	}
+}
+
+// startAt sets the head and the keys to those of a snapshot.
+func (r *RebuiltState) startAt(s *record.Snapshot) {
+	r.Head = HeadAtSnapshot(s)
+	for _, key := range s.Keys {
+		r.Keys = appendKey(r.Keys, KnownKey{Key: key})
 	}
 }
 
@@ -484,11 +495,8 @@ func (a *attempt) deletedState(ctx context.Context) (*RebuiltState, error) {
 // applying the records. It replaces those that an incomplete replay has collected.
 func (a *attempt) readKeys(ctx context.Context) error {
 	out := a.out
-	out.Head = HeadAtSnapshot(&a.snap)
 	out.Keys = nil
-	for _, key := range a.snap.Keys {
-		out.Keys = append(out.Keys, KnownKey{Key: key})
-	}
+	out.startAt(&a.snap)
 	want := machinelog.Records(out.From, a.stored.Seq)
 	_, err := a.log.Walk(ctx, want, func(e *machinelog.Entry) error {
 		if e.Record != nil {

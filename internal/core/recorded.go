@@ -2,6 +2,7 @@ package core
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -103,6 +104,55 @@ func (l StoredLog) RecordedAt(e *machinelog.Entry, before []byte) (state []byte,
 		return nil, Corrupt(l.Kind, l.ID, part, e.Seq, err)
 	}
 	return state, nil
+}
+
+// RecordedSnapshot returns a snapshot of the recorded state after record seq, in its stored form. It
+// needs none of the application's code, so it works for any version. It returns nil if that state
+// is not recorded, has another version than the record, or does not follow from the closest
+// snapshot because of corruption.
+func (l StoredLog) RecordedSnapshot(ctx context.Context, seq uint64) (*record.Snapshot, error) {
+	var r RebuiltState
+	var from *record.Snapshot
+	var version uint64 // of the latest recorded event, or 0
+	var deltas delta.Follower
+	_, err := l.Walk(ctx, machinelog.NewestSnapshot(seq).AndRecords(seq).Consecutive(), func(e *machinelog.Entry) (err error) {
+		switch {
+		case e.Err != nil || (from == nil && !e.IsSnapshot):
+			return engine.Stop
+		case e.IsSnapshot:
+			from = e.KeepSnapshot()
+			r.startAt(from)
+			r.recorded, err = from.RecordedState()
+		case e.Record.Recorded():
+			version = e.Record.Version
+			r.recorded, err = deltas.Next(r.recorded, e.Record.Delta)
+		case !e.Record.KeepsState():
+			r.recorded = nil
+		}
+		if err != nil {
+			r.recorded = nil
+			return engine.Stop
+		}
+		if !e.IsSnapshot {
+			r.follow(e.Seq, e.Record, len(e.Bytes))
+			r.Head.Digest = r.Head.Digest.Next(e.Bytes)
+			r.newer = e.Record.Newer
+		}
+		r.Seq = e.Seq
+		return nil
+	})
+	switch {
+	case err != nil || r.recorded == nil || r.Seq != seq:
+		return nil, WrapEngineError(l.Kind, l.ID, err)
+	case from.Seq == seq:
+		return from, nil
+	case version != r.Head.Version:
+		return nil, nil
+	}
+	s := r.Snapshot(NewMachine(l.Kind, l.ID), r.recorded)
+	s.Version = version
+	s.Shape = r.Head.RecordedShape
+	return s, nil
 }
 
 // Recorded returns the replay's state as it was recorded, in the version of its event. It returns

@@ -260,19 +260,23 @@ func (c *compaction) readRecords(ctx context.Context, gaps record.Gaps, maxBytes
 	return nil
 }
 
-// makeBase builds the new base from the state after record c.to. In some cases a newly encoded
-// state would differ from the original, so the latest snapshot at or before c.to becomes the base
-// instead:
+// makeBase builds the new base from the state after record c.to. A recorded state becomes the base
+// as it is stored. Any other is computed and encoded. In some cases that would differ from the
+// original, so the latest snapshot at or before c.to becomes the base instead:
 //   - Another version of the kind wrote the record. Only a migration may store that state in this
 //     version's form.
 //   - What is stored contradicts its replay, because it was played under other rules.
 //   - The machine is deleted, and this release cannot rebuild its state.
 //   - The application's type may lack some of the machine's stored fields.
 //   - The state violates Kind.Normalized.
-//
-// A recorded state of another version or with other fields becomes the base as it is stored.
 func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) error {
 	k := c.kind
+	if s, err := c.db.LogOf(k, c.id).RecordedSnapshot(ctx, c.to); err != nil {
+		return err
+	} else if s != nil {
+		c.useState(s)
+		return nil
+	}
 	endsOther := func(e *record.Envelope) bool { return k.Fields.Lossy && e.Reason == record.Migrated }
 	if byOther, err := history.HasRecordAfter(ctx, c.db.LogOf(k, c.id), c.to, endsOther); err != nil {
 		return core.WrapEngineError(k, c.id, err)
@@ -313,13 +317,7 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 			}
 			return c.makeBase(ctx, snaps)
 		}
-		if r.Recorded() == nil || r.Head.Deleted {
-			c.useSnapshot(snaps)
-			return nil
-		}
-		c.useState(r, r.Recorded())
-		c.base.Version = r.Head.Version
-		c.base.Shape = r.Head.RecordedShape
+		c.useSnapshot(snaps)
 		return nil
 	}
 	if err := k.CheckDecodable(k.Value(r.State)); err != nil {
@@ -329,13 +327,13 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 	if err != nil {
 		return err
 	}
-	c.useState(r, enc)
+	c.useState(r.Snapshot(c.m, enc))
 	return nil
 }
 
-// useState makes the state r, which is encoded as enc, the new base.
-func (c *compaction) useState(r *core.RebuiltState, enc []byte) {
-	c.base = *r.Snapshot(c.m, enc)
+// useState makes s, the state after record c.to, the new base.
+func (c *compaction) useState(s *record.Snapshot) {
+	c.base = *s
 	c.base.Time = core.Micros(c.db.Options.Now())
 	c.base.Reason = reasonCompacted
 	c.base.Pinned = true
