@@ -209,7 +209,7 @@ func (b Bridge) Subscribe(kind, id string) bridge.Subscription {
 }
 
 func (b Bridge) ReadLatest(ctx context.Context, kind, id string, changes *bridge.Changes) (bridge.Latest, error) {
-	return feed.ReadThroughOutage(ctx, b.DB, b.DB.Kinds.Find(kind).At(id), changes)
+	return feed.ReadForView(ctx, b.DB, b.DB.Kinds.Find(kind).At(id), changes)
 }
 
 func (b Bridge) Decode(kind string, encoded []byte) (any, error) {

@@ -18,10 +18,13 @@ func (upcalls) NextTimer(d *core.Draft) (scheduler.Timer, core.TimerOutcome) {
 }
 
 func (upcalls) StateAt(ctx context.Context, db *core.DB, at core.Address, seq uint64) (any, error) {
-	_, st, err := history.At(ctx, db, at.Kind, at.ID, history.AtSeq(seq))
-	return st, err
+	_, s, err := history.At(ctx, db, at, history.AtSeq(seq))
+	if err != nil {
+		return nil, err
+	}
+	return s.State, nil
 }
 
-func (upcalls) CheckRebuilt(db *core.DB, k *core.Kind, id string, r *core.RebuiltState) {
-	feed.CheckRebuilt(db, k, id, r)
+func (upcalls) CheckLoaded(db *core.DB, k *core.Kind, id string, r *core.LoadedState) {
+	feed.CheckLoaded(db, k, id, r)
 }

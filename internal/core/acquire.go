@@ -13,7 +13,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/savepoint"
-	"github.com/liap-tui/savepoint/report"
 )
 
 // An Address identifies a machine. [Kind.At] and [Kind.Ref] create one.
@@ -314,11 +313,10 @@ func (db *DB) load(ctx context.Context, m *Machine) error {
 		return err
 	}
 	start := time.Now()
-	var tried []report.Attempt
 	var err error
-	r := db.fromPrepared(ctx, m.Kind, m.ID)
-	if r == nil {
-		r, _, tried, err = db.Rebuild(ctx, m.Kind, m.ID, engine.All, 0)
+	r := StateResult{LoadedState: db.fromPrepared(ctx, m.Kind, m.ID)}
+	if r.LoadedState == nil {
+		r, err = db.ReadState(ctx, m.Kind.At(m.ID).After(engine.All))
 		db.Timeout.readEnded(ctx, start, err)
 	}
 	found := err == nil && r.Stored.Number != 0
@@ -330,17 +328,17 @@ func (db *DB) load(ctx context.Context, m *Machine) error {
 		db.stopWithFile()
 	}
 	if err != nil {
-		return db.CannotRebuild(m.Kind, m.ID, err)
+		return db.CannotLoad(m.Kind, m.ID, err)
 	}
 	db.Unquarantine(m.Kind, m.ID)
-	for _, a := range tried {
+	for _, a := range r.Tried {
 		db.Log.Warn("machine rebuilt from a fallback, such as an older snapshot, because some of its stored data could not be used: the machine works, but check it with Store.Verify",
 			"kind", m.Kind.Name, "id", m.ID, "attempt", a.String())
 	}
-	db.Metrics.rebuilt(time.Since(start), len(tried))
+	db.Metrics.rebuilt(time.Since(start), len(r.Tried))
 	m.counts.rebuilds.Add(1)
 	db.late.addTo(&r.Head, m.Key, r.Seq)
-	m.SetRebuilt(db, r)
+	m.SetLoaded(db, r.LoadedState)
 	if m.Kind.mutations.found.Load() { // Validate or Phase may have modified the state.
 		m.Live = nil
 		if err := m.decodeLive(); err != nil {

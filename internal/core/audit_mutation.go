@@ -417,9 +417,9 @@ func (db *DB) lendToDerive(k *Kind, id string, st *any, calls *derivedCalls) *lo
 	return l
 }
 
-// PhaseOfRebuilt returns the phase of *st, a replayed state, or "" if the kind has no Phase. If
+// PhaseOfLoaded returns the phase of *st, a replayed state, or "" if the kind has no Phase. If
 // Phase is caught modifying the state, *st is replaced by an unmodified copy.
-func (db *DB) PhaseOfRebuilt(k *Kind, id string, st *any) (phase string, err error) {
+func (db *DB) PhaseOfLoaded(k *Kind, id string, st *any) (phase string, err error) {
 	if k.HasPhase {
 		lent := db.lendToDerive(k, id, st, &k.mutations.phases)
 		lent.to(borrower{function: "Phase"}, func() { phase, err = k.PhaseOf(k.Value(*st)) })
@@ -427,9 +427,9 @@ func (db *DB) PhaseOfRebuilt(k *Kind, id string, st *any) (phase string, err err
 	return phase, err
 }
 
-// validRebuilt calls Kind.Validate on a replayed state. Every call is compared, because the state
+// validLoaded calls Kind.Validate on a replayed state. Every call is compared, because the state
 // may be stored next.
-func (db *DB) validRebuilt(k *Kind, id string, st *any) (err error) {
+func (db *DB) validLoaded(k *Kind, id string, st *any) (err error) {
 	if k.HasValidate {
 		lent := db.lend(k, id, st, true)
 		lent.to(borrower{function: "Validate"}, func() { err = k.Validate(k.Value(*st)) })

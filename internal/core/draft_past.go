@@ -81,7 +81,7 @@ func (d *Draft) DoubtSumsAfter(seq uint64) {
 
 // SetLatestState replaces the machine's state with r, which was rebuilt at the draft's seq. The
 // draft must have no records yet.
-func (d *Draft) SetLatestState(r *RebuiltState) {
+func (d *Draft) SetLatestState(r *LoadedState) {
 	m := d.Machine
 	m.Live = r.State
 	m.encoded = encodedState{state: r.enc, seq: r.encSeq, tail: r.tail}

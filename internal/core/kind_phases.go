@@ -98,7 +98,7 @@ func (db *DB) RecomputePhase(k *Kind, h *savepoint.Head, st *any) {
 	if !h.Upcast {
 		return
 	}
-	if phase, err := db.PhaseOfRebuilt(k, h.ID, st); err == nil {
+	if phase, err := db.PhaseOfLoaded(k, h.ID, st); err == nil {
 		h.Phase = phase
 	}
 }

@@ -5,12 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"sync"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/delta"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
@@ -19,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
-// An attempt rebuilds a state from one starting point: a snapshot, a record that holds a full
+// An attempt computes a state from one starting point: a snapshot, a record that holds a full
 // state, or the result of New. One value is reused for successive attempts, so that they share
 // memory. Its invariants are:
 //
@@ -28,11 +25,12 @@ import (
 //     at which the replay starts are not applied, but they are checked and included in the digest.
 //   - stored is the head as the attempt first read it. Records appended later are not read.
 type attempt struct {
-	rebuildTarget
-	db  *DB
-	log StoredLog
+	StateQuery
+	db     *DB
+	log    StoredLog
+	prefix *validPrefix // tracks the last valid state; or nil
 
-	out     *RebuiltState
+	out     *LoadedState
 	stored  engine.Head
 	snap    record.Snapshot // where the attempt starts; its state is in out.enc
 	replay  Replay
@@ -81,26 +79,27 @@ const (
 var attemptPool = sync.Pool{New: func() any { return new(attempt) }}
 
 // newAttempt returns an attempt that has not been started. The caller must release it with free.
-func newAttempt(db *DB, t rebuildTarget) *attempt {
+func newAttempt(db *DB, q StateQuery) *attempt {
 	a := attemptPool.Get().(*attempt)
 	a.db = db
-	a.rebuildTarget = t
-	a.log = db.LogOf(t.kind, t.id)
+	a.StateQuery = q
+	a.log = db.LogOf(q.Kind, q.ID)
 	return a
 }
 
 // start resets a for one more attempt.
 func (a *attempt) start(source string) {
 	*a = attempt{
-		rebuildTarget: a.rebuildTarget,
-		db:            a.db,
-		log:           a.log,
-		tail:          a.tail,
-		deltas:        a.deltas,
-		keys:          a.keys,
-		replay:        Replay{chain: a.replay.chain, kind: a.kind, id: a.id, events: a.replay.events},
+		StateQuery: a.StateQuery,
+		prefix:     a.prefix,
+		db:         a.db,
+		log:        a.log,
+		tail:       a.tail,
+		deltas:     a.deltas,
+		keys:       a.keys,
+		replay:     Replay{chain: a.replay.chain, kind: a.Kind, id: a.ID, events: a.replay.events},
 	}
-	a.out = &RebuiltState{Source: source}
+	a.out = &LoadedState{Source: source}
 }
 
 // free returns a to the pool. The states that it produced do not share its memory.
@@ -121,10 +120,11 @@ func (a *attempt) free() {
 	attemptPool.Put(a)
 }
 
-// fromSnapshot rebuilds the state from the latest snapshot at or before snapTo.
-func (a *attempt) fromSnapshot(ctx context.Context, snapTo uint64, o attemptOptions) (*RebuiltState, error) {
+// fromSnapshot reads the latest snapshot at or before snapTo, and the records from there to the
+// target. The engine passes each of them to take.
+func (a *attempt) fromSnapshot(ctx context.Context, snapTo uint64, o attemptOptions) (*LoadedState, error) {
 	a.start(record.SourceSnapshot)
-	got, err := a.read(ctx, a.log, machinelog.NewestSnapshot(snapTo).AndRecords(a.to), o)
+	got, err := a.read(ctx, a.log, machinelog.NewestSnapshot(snapTo).AndRecords(a.To), o)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func (a *attempt) fromSnapshot(ctx context.Context, snapTo uint64, o attemptOpti
 	}
 	if err := a.setStored(got.head); err != nil {
 		// Without the head its state cannot be trusted.
-		a.out = &RebuiltState{Source: a.out.Source, From: a.out.From, Stored: a.stored}
+		a.out = &LoadedState{Source: a.out.Source, From: a.out.From, Stored: a.stored}
 		return nil, err
 	}
 	if a.deletedByNewer(nil) {
@@ -230,41 +230,13 @@ func (a *attempt) takeSnapshot(e *machinelog.Entry, skipToFullState bool) (stopR
 	reason := a.snap.OwnReason()
 	a.out.migrated = reason == record.Migrated || reason == record.SnapshotBeforeMigration
 	a.replay.ChainFrom(e.Seq, a.snap.Digest)
-	if skipToFullState || a.kind.Upcasts(a.snap.Version) {
+	if skipToFullState || a.Kind.Upcasts(a.snap.Version) {
 		return stopOlder, nil
 	}
 	if err := a.startAtSnapshot(); err != nil {
 		return stopFailed, err
 	}
 	return stopEnd, nil
-}
-
-// HeadAtSnapshot returns the head that a machine had at a snapshot.
-func HeadAtSnapshot(s *record.Snapshot) record.Head {
-	h := record.Head{
-		Deleted:      s.Deleted,
-		Version:      s.Version,
-		Phase:        s.Phase,
-		Created:      s.Created,
-		Updated:      s.Updated,
-		Bytes:        s.Bytes,
-		Digest:       s.Digest,
-		Revision:     s.Revision,
-		RevisionName: s.RevisionName,
-		Mark:         s.Mark,
-		Snapshot:     s.Seq,
-		SnapshotTime: s.Time,
-		Life:         s.Life,
-		Timing:       s.Timing,
-	}
-	if len(s.Delta) > 0 {
-		h.Recorded = true
-		h.RecordedShape = s.Shape
-	}
-	if s.Deleted && s.Life == 0 { // Format 1 did not count lives.
-		h.Life = 1
-	}
-	return h
 }
 
 // startAtSnapshot starts the replay at the snapshot's state, upcast if need be.
@@ -296,9 +268,9 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 		return nil
 	case e.Err != nil:
 		return a.log.Lost(e)
-	case a.limit > 0 && out.Replayed >= a.limit:
+	case a.MaxReplay > 0 && out.Replayed >= a.MaxReplay:
 		return fmt.Errorf("%s %q: more than %s would have to be replayed: raise the limit (RecoverOptions.MaxReplay) or take a snapshot",
-			a.kind.Name, a.id, plural.Count(a.limit, "record"))
+			a.Kind.Name, a.ID, plural.Count(a.MaxReplay, "record"))
 	case e.Seq < fullSeq:
 		err = a.replay.Pass(e)
 	case env.Recorded():
@@ -348,6 +320,63 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 	return nil
 }
 
+// pendingState describes a recorded state that an attempt has reached but not decoded. Of
+// consecutive recorded states, only the last one is decoded.
+type pendingState struct {
+	seq     uint64 // of its event; 0 if there is none
+	version uint64
+	shape   uint32
+}
+
+// takeRecorded advances the attempt past a recorded event.
+func (a *attempt) takeRecorded(e *machinelog.Entry) error {
+	r := &a.replay
+	env := e.Record
+	if a.reading.compare && r.recorded == nil {
+		if err := a.confirmByRecorded(e); err != nil {
+			return a.corrupt("event", e.Seq, err)
+		}
+	}
+	state, err := a.deltas.Next(r.recorded, env.Delta)
+	if err != nil {
+		return a.corrupt("event", e.Seq, fmt.Errorf("record %d (%s): %w", e.Seq, env.Name, err))
+	}
+	a.pending = pendingState{e.Seq, env.Version, env.RecordedShape}
+	r.recorded = state
+	if !r.older.deferred {
+		if err := a.decodePending(); err != nil {
+			return err
+		}
+	}
+	return r.Pass(e)
+}
+
+// decodePending makes the pending state, if there is one, the attempt's result so far. If that
+// fails, the attempt is left without a state.
+func (a *attempt) decodePending() error {
+	p := a.pending
+	if p.seq == 0 {
+		return nil
+	}
+	a.pending = pendingState{}
+	a.replay.recorded = bytes.Clone(a.replay.recorded) // It is in the memory of a.deltas.
+	enc, err := a.replay.decodeRecorded(p.seq, p.version)
+	if err == nil && p.shape != a.Kind.Shape { // A snapshot may be made of enc.
+		enc, err = a.Kind.Encode(a.Kind.Value(a.replay.State))
+	}
+	if err != nil {
+		a.out.State = nil
+		return a.corrupt("event", p.seq, fmt.Errorf("the state in record %d: %w", p.seq, err))
+	}
+	a.out.State = a.replay.State
+	a.out.enc = enc
+	a.out.encSeq = p.seq
+	a.out.unwalked = false
+	a.out.TailEnd = 0
+	a.tail.reset()
+	return nil
+}
+
 // startAtFullState makes the full state in record seq, which the replay has just applied, the
 // attempt's starting point.
 func (a *attempt) startAtFullState(seq uint64, e *record.Envelope) error {
@@ -370,31 +399,6 @@ func (a *attempt) updateHead(seq uint64, e *record.Envelope, b []byte) {
 	}
 }
 
-// follow advances the head, except for its digest, and the keys past record seq, which has size
-// bytes.
-func (r *RebuiltState) follow(seq uint64, e *record.Envelope, size int) {
-	h := &r.Head
-	life := h.Life
-	h.Follow(e, size)
-	if e.KeySum != DeletionSum { // see newKey
-		life = h.Life
-	}
-	if e.Key != "" {
-		r.Keys = appendKey(r.Keys, keyOfRecord(seq, life, e))
-		r.Keys[len(r.Keys)-1].Time = h.Active()
-	} else if EndsWrite(e) {
-		extendKey(r.Keys, seq)
-	}
-}
-
-// startAt sets the head and the keys to those of a snapshot.
-func (r *RebuiltState) startAt(s *record.Snapshot) {
-	r.Head = HeadAtSnapshot(s)
-	for _, key := range s.Keys {
-		r.Keys = appendKey(r.Keys, KnownKey{Key: key})
-	}
-}
-
 // maxTail is how many bytes of replayed records a rebuild keeps in its tail before it calls
 // shortenTail. For a large state, the limit is longestTail if that is higher.
 var maxTail = threshold.New("savepoint.maxTail", 1<<20, 64)
@@ -406,15 +410,15 @@ func (a *attempt) shortenTail() error {
 	if err := a.catchUp(); err != nil {
 		return err
 	}
-	value := a.kind.Value(a.out.State)
+	value := a.Kind.Value(a.out.State)
 	normalized := true
 	if a.out.unwalked {
-		normalized = a.kind.checkDeclaration(a.id, nil, value)
+		normalized = a.Kind.checkDeclaration(a.ID, nil, value)
 	}
-	if !normalized || a.kind.CheckDecodable(value) != nil {
+	if !normalized || a.Kind.CheckDecodable(value) != nil {
 		return nil
 	}
-	enc, err := a.kind.Encode(value)
+	enc, err := a.Kind.Encode(value)
 	if err != nil {
 		return a.corrupt("state", a.out.Seq, ProgramFault{err})
 	}
@@ -431,8 +435,8 @@ func (a *attempt) setStored(head engine.Head) error {
 	damage := head.Err
 	a.stored = head
 	a.out.Stored = head
-	if damage != nil && a.assumedSeq > 0 && !errors.Is(damage, record.ErrNewer) {
-		a.stored = engine.Head{Seq: a.assumedSeq}
+	if damage != nil && a.AssumedSeq > 0 && !errors.Is(damage, record.ErrNewer) {
+		a.stored = engine.Head{Seq: a.AssumedSeq}
 		a.out.Stored = a.stored
 		return nil
 	}
@@ -440,7 +444,7 @@ func (a *attempt) setStored(head engine.Head) error {
 		return a.corrupt("head", head.Seq, damage)
 	}
 	if head.Number == 0 {
-		return fmt.Errorf("%w: %s %q", savepoint.ErrNotFound, a.kind.Name, a.id)
+		return fmt.Errorf("%w: %s %q", savepoint.ErrNotFound, a.Kind.Name, a.ID)
 	}
 	err := a.out.Latest.Parse(head.Bytes, a.log.Key)
 	if err == nil && !record.IsHeadToken(head.Token, a.out.Latest.Digest) {
@@ -454,7 +458,7 @@ func (a *attempt) setStored(head engine.Head) error {
 }
 
 // lastSeq returns the seq that the attempt has to reach.
-func (a *attempt) lastSeq() uint64 { return min(a.to, a.stored.Seq) }
+func (a *attempt) lastSeq() uint64 { return min(a.To, a.stored.Seq) }
 
 // deletedByNewer reports whether the attempt is for the latest state of a machine that a newer
 // release has deleted, and whose state this application cannot read. failed is nil, or the error of
@@ -464,16 +468,16 @@ func (a *attempt) deletedByNewer(failed error) bool {
 	if !h.Deleted || a.lastSeq() != a.stored.Seq {
 		return false
 	}
-	_, err := a.kind.MigrationPath(savepoint.UnpackVersion(h.Version))
+	_, err := a.Kind.MigrationPath(savepoint.UnpackVersion(h.Version))
 	if newerVersion := errors.Is(err, savepoint.ErrNewer); newerVersion {
 		return true
 	}
-	return IsProgramError(failed) && !a.kind.Upcasts(h.Version)
+	return IsProgramError(failed) && !a.Kind.Upcasts(h.Version)
 }
 
 // deletedState returns the result for a deleted machine without reading its stored state, and uses
 // the result of New in its place. That is enough for a later write to recreate the machine.
-func (a *attempt) deletedState(ctx context.Context) (*RebuiltState, error) {
+func (a *attempt) deletedState(ctx context.Context) (*LoadedState, error) {
 	if err := a.readKeys(ctx); err != nil {
 		return nil, err
 	}
@@ -508,22 +512,22 @@ func (a *attempt) readKeys(ctx context.Context) error {
 }
 
 // absentState returns the state of a machine that does not exist yet.
-func (a *attempt) absentState() (*RebuiltState, error) {
-	enc, err := a.kind.EncodeInitial()
+func (a *attempt) absentState() (*LoadedState, error) {
+	enc, err := a.Kind.EncodeInitial()
 	if err != nil {
 		return nil, err
 	}
 	if err := a.replay.Begin(0, enc); err != nil {
 		return nil, err
 	}
-	phase, err := a.db.PhaseOfRebuilt(a.kind, a.id, &a.replay.State)
+	phase, err := a.db.PhaseOfLoaded(a.Kind, a.ID, &a.replay.State)
 	if err != nil {
 		return nil, err
 	}
 	a.out.Source = record.SourceNew
 	a.out.enc = enc
 	a.out.State = a.replay.State
-	a.out.Head = record.Head{Phase: phase, Version: a.kind.PackedVersion}
+	a.out.Head = record.Head{Phase: phase, Version: a.Kind.PackedVersion}
 	return a.out, nil
 }
 
@@ -570,7 +574,7 @@ func (a *attempt) replayRest(ctx context.Context, log StoredLog, o attemptOption
 
 // result returns the rebuilt state, after checking that the attempt reached the point, that the
 // digest of the records matches the head, and that the state is valid.
-func (a *attempt) result() (*RebuiltState, error) {
+func (a *attempt) result() (*LoadedState, error) {
 	out := a.out
 	out.setRecorded(a.replay.recorded)
 	end := a.lastSeq()
@@ -586,7 +590,7 @@ func (a *attempt) result() (*RebuiltState, error) {
 	if out.Seq != end {
 		return nil, a.log.Missing(out.Seq+1, end)
 	}
-	if end == a.stored.Seq && a.assumedSeq == 0 {
+	if end == a.stored.Seq && a.AssumedSeq == 0 {
 		if sum := a.replay.chain.At(); a.replay.chained && sum != out.Latest.Digest {
 			why := fmt.Errorf("the digest of the records is %x, but the head has %x", sum, out.Latest.Digest)
 			return nil, a.corrupt("chain", end, why)
@@ -609,9 +613,9 @@ func (a *attempt) result() (*RebuiltState, error) {
 	out.branch = a.replay.OlderBranch
 	out.FirstApplied = a.replay.FirstApplied
 	usesNewerState := out.branch.Converted != nil
-	mayHaveDroppedFields := a.kind.LacksFields() && out.encSeq == out.Seq
+	mayHaveDroppedFields := a.Kind.LacksFields() && out.encSeq == out.Seq
 	if usesNewerState || mayHaveDroppedFields { // The state may differ from its stored form.
-		enc, err := a.kind.Encode(a.kind.Value(out.State))
+		enc, err := a.Kind.Encode(a.Kind.Value(out.State))
 		if err != nil {
 			return nil, a.corrupt("state", out.Seq, ProgramFault{err})
 		}
@@ -619,24 +623,24 @@ func (a *attempt) result() (*RebuiltState, error) {
 		out.encSeq = out.Seq
 		out.tail = Tail{}
 	}
-	upcast := a.kind.Upcasts(out.Head.Version)
-	err := a.db.validRebuilt(a.kind, a.id, &out.State)
+	upcast := a.Kind.Upcasts(out.Head.Version)
+	err := a.db.validLoaded(a.Kind, a.ID, &out.State)
 	if err != nil {
 		err = fmt.Errorf("the state is not valid: %w", err)
 	} else if upcast && end == a.stored.Seq { // A past state may be in a phase that cannot be left.
-		err = a.kind.checkUpcastPhase(a.kind.Value(out.State))
+		err = a.Kind.checkUpcastPhase(a.Kind.Value(out.State))
 	}
 	switch {
 	case err == nil:
 		// A rollback may have stored the newer version's name for the phase.
-		mayHaveNewerPhase := out.migrated || a.kind.RolledBack
+		mayHaveNewerPhase := out.migrated || a.Kind.RolledBack
 		if mayHaveNewerPhase && !upcast {
-			if phase, err := a.db.PhaseOfRebuilt(a.kind, a.id, &out.State); err == nil {
+			if phase, err := a.db.PhaseOfLoaded(a.Kind, a.ID, &out.State); err == nil {
 				out.Head.Phase = phase
 			}
 		}
-		if a.to == engine.All && a.assumedSeq == 0 {
-			a.db.above.CheckRebuilt(a.db, a.kind, a.id, out)
+		if a.To == engine.All && a.AssumedSeq == 0 {
+			a.db.above.CheckLoaded(a.db, a.Kind, a.ID, out)
 		}
 		return out, nil
 	case upcast:
@@ -657,235 +661,5 @@ func (a *attempt) lacksTombstone() bool {
 }
 
 func (a *attempt) corrupt(part string, seq uint64, why error) error {
-	return Corrupt(a.kind, a.id, part, seq, why)
-}
-
-// replacedRecord is a machine's latest readable record that holds a full state (see
-// record.Replaced), with the data from earlier records that a replay from there needs.
-type replacedRecord struct {
-	machinelog.Entry
-	keys []KnownKey // from the records before it, latest first
-
-	revision     uint64 // the latest revision saved before the record, or 0
-	revisionName string
-	ends         []uint64 // the earlier records for which EndsWrite is true
-}
-
-// latestReplaced starts a new attempt, and finds the latest readable record up to the target that
-// holds a full state. fromReplaced continues the attempt from there.
-func (a *attempt) latestReplaced(ctx context.Context) (found replacedRecord, err error) {
-	a.start(record.SourceReplaced)
-	ended := false // The backward walk has passed a deletion, so only the keys of Delete calls count.
-	want := machinelog.Records(0, a.to).Backward(true).DespiteHead()
-	head, err := a.log.Walk(ctx, want, func(e *machinelog.Entry) error {
-		switch env := e.Record; {
-		case found.Record == nil && e.Standalone():
-			found.Entry = *e
-			found.Bytes = bytes.Clone(e.Bytes)
-			found.Record = new(e.KeepRecord())
-		case found.Record != nil && env != nil:
-			keyCounts := !ended || env.KeySum == DeletionSum
-			if env.Key != "" && keyCounts {
-				found.keys = append(found.keys, keyOfRecord(e.Seq, 0, env))
-			} else if EndsWrite(env) {
-				found.ends = append(found.ends, e.Seq)
-			}
-			if found.revision == 0 && env.Revision != 0 {
-				found.revision, found.revisionName = env.Revision, strings.Clone(env.RevisionName)
-			}
-			ended = ended || env.Name == record.Deleted
-		}
-		return nil
-	})
-	if err == nil {
-		err = a.setStored(head)
-	}
-	if err != nil {
-		return found, err
-	}
-	if found.Record == nil || a.to < a.out.Latest.Base { // Records before the base are leftovers.
-		return found, a.corrupt("event", 0, errors.New("no record with a full state is readable"))
-	}
-	if found.revision == 0 && a.out.Latest.Base > 0 && a.out.Latest.Revision > 0 {
-		err = a.findRevision(ctx, &found)
-	}
-	return found, err
-}
-
-// findRevision sets found.revision, the latest revision saved before the record in found. It is
-// needed when compaction has removed the record that saved this revision. It infers the number from
-// the next revision in the log, or from the head if there is no later revision. The revision's name
-// is known only in the latter case.
-func (a *attempt) findRevision(ctx context.Context, found *replacedRecord) error {
-	found.revision, found.revisionName = a.out.Latest.Revision, a.out.Latest.RevisionName
-	want := machinelog.Records(found.Seq-1, a.stored.Seq)
-	_, err := a.log.Walk(ctx, want, func(e *machinelog.Entry) error {
-		if e.Record == nil || e.Record.Revision == 0 {
-			return nil
-		}
-		found.revision, found.revisionName = e.Record.Revision-1, ""
-		return engine.Stop
-	})
-	return err
-}
-
-// fromReplaced rebuilds the state, starting at the record with a full state that latestReplaced has
-// found.
-func (a *attempt) fromReplaced(ctx context.Context, found replacedRecord) (*RebuiltState, error) {
-	a.out.From = found.Seq
-	a.out.Head = record.Head{
-		Created:      a.out.Latest.Created,
-		Revision:     found.revision,
-		RevisionName: found.revisionName,
-	}
-	for _, k := range slices.Backward(found.keys) {
-		a.out.Keys = appendKey(a.out.Keys, k)
-		if slices.Contains(found.ends, k.Seq+1) {
-			extendKey(a.out.Keys, k.Seq+1)
-		}
-	}
-	if err := a.followTimes(ctx, found.Seq-1); err != nil {
-		return nil, err
-	}
-	if found.Seq == 1 && found.Record.Recorded() { // The head can confirm the entire log.
-		a.replay.ChainFrom(0, record.Digest{})
-	}
-	if err := a.takeRecord(&found.Entry, found.Seq); err != nil {
-		return nil, err
-	}
-	if err := a.replayRest(ctx, a.log, attemptOptions{}); err != nil {
-		return nil, err
-	}
-	return a.result()
-}
-
-// followTimes reads the log up to record to, and sets the time fields in the attempt's head: when
-// the machine was last active, and by how much its timer is postponed. An attempt that starts at a
-// record with a full state needs this, because such a record contains neither value. Unreadable
-// entries are skipped.
-func (a *attempt) followTimes(ctx context.Context, to uint64) error {
-	h := &a.out.Head
-	base := a.out.Latest.Base
-	want := machinelog.NewestSnapshot(base).AndRecords(to).DespiteHead()
-	_, err := a.log.Walk(ctx, want, func(e *machinelog.Entry) error {
-		switch {
-		case e.Err != nil:
-		case e.IsSnapshot:
-			h.Updated = e.Snapshot.Updated
-			h.Timing = e.Snapshot.Timing
-		default:
-			h.FollowTime(e.Record)
-		}
-		return nil
-	})
-	return err
-}
-
-// fromNew rebuilds the state from the result of New and all records. It is the last resort if the
-// base of the log is corrupt. The application may have changed New since the first write, so the
-// result is used only if it agrees with everything stored: the phases in each record, the state
-// digests, and the digest of all records.
-func (a *attempt) fromNew(ctx context.Context) (*RebuiltState, error) {
-	to := a.to
-	defer func() { a.to = to }()
-	a.to = engine.All // the head has the digest of all records
-	state, err := a.replayFromNew(ctx)
-	if err != nil || to >= a.stored.Seq {
-		return state, err
-	}
-	a.to = to
-	return a.replayFromNew(ctx)
-}
-
-// replayFromNew replays the records from the result of New up to the attempt's target, and checks
-// each with compareRecord.
-func (a *attempt) replayFromNew(ctx context.Context) (*RebuiltState, error) {
-	a.start(record.SourceNew)
-	k := a.kind
-	enc, err := k.EncodeInitial()
-	if err != nil {
-		return nil, a.corrupt("state", 0, err)
-	}
-	again, err := k.EncodeInitial()
-	if err != nil {
-		return nil, a.corrupt("state", 0, err)
-	}
-	if !bytes.Equal(enc, again) && len(compare.Encoded(k, enc, again)) > 0 {
-		return nil, a.corrupt("snapshot", 0, errors.New("the initial state is lost, and Kind.New cannot recreate it because New returns a different state each time"))
-	}
-	if err := a.replay.Begin(0, enc); err != nil {
-		return nil, err
-	}
-	phase, err := a.db.PhaseOfRebuilt(k, a.id, &a.replay.State)
-	if err != nil {
-		return nil, a.corrupt("state", 0, err)
-	}
-	a.out.enc = enc
-	a.out.State = a.replay.State
-	a.out.Head = record.Head{Phase: phase, Version: k.PackedVersion}
-	a.prefix.extend(a, 0)
-	a.replay.ChainFrom(0, record.Digest{})
-	got, err := a.read(ctx, a.log, machinelog.Records(0, a.to), attemptOptions{compare: true})
-	if err != nil {
-		return nil, err
-	}
-	if err := a.setStored(got.head); err != nil {
-		// Without the head its state cannot be trusted.
-		a.out = &RebuiltState{Source: a.out.Source, Stored: a.stored}
-		return nil, err
-	}
-	h := &a.out.Latest
-	switch {
-	case h.Base > 0:
-		return nil, a.corrupt("snapshot", h.Base, fmt.Errorf("cannot replay from Kind.New, because the log has no records before seq %d",
-			h.Base+1))
-	case got.stop == stopFailed:
-		return nil, got.err
-	case a.assumedSeq > 0:
-		return nil, a.corrupt("chain", a.out.Seq, errors.New("cannot replay from the start of the log: without the head, there is no way to verify that New still returns the machine's original initial state"))
-	}
-	if h.StateSeq == a.out.Seq {
-		if err := a.compareState(h.State); err != nil {
-			return nil, a.corrupt("state", a.out.Seq, err)
-		}
-	}
-	a.out.Head.Created = h.Created
-	if a.out.Seq == 0 {
-		a.out.Head.Updated = h.Created
-	}
-	return a.result()
-}
-
-// compareRecord checks that the replay agrees with the phases and the state digest stored in e, the
-// record that was just applied. before is the replay's phase before that record.
-func (a *attempt) compareRecord(e *record.Envelope, before string) error {
-	if a.kind.Upcasts(e.Version) {
-		return fmt.Errorf("the record was written by version %s of the kind, so there is no way to verify that New still returns the same initial state as in that version",
-			savepoint.UnpackVersion(e.Version))
-	}
-	after, err := a.db.PhaseOfRebuilt(a.kind, a.id, &a.replay.State)
-	if err != nil {
-		return err
-	}
-	if e.From != before || e.To != after {
-		return fmt.Errorf("in a replay from the state that New returns, this event goes from phase %q to %q, but it originally went from %q to %q",
-			before, after, e.From, e.To)
-	}
-	return a.compareState(e.State)
-}
-
-// compareState returns an error if the replay's state does not match a stored state digest. It does
-// nothing if the digest is zero, or was computed for a different shape of the state.
-func (a *attempt) compareState(stored record.StateSum) error {
-	if stored == (record.StateSum{}) || stored.Shape != a.kind.Shape {
-		return nil
-	}
-	enc, err := a.kind.Encode(a.kind.Value(a.replay.State))
-	if err != nil {
-		return err
-	}
-	if sum, err := SumState(a.kind, enc); err != nil || sum != stored {
-		return errors.Join(errors.New("a replay from the state that New returns does not match the stored state digest (a checksum of the original state)"), err)
-	}
-	return nil
+	return Corrupt(a.Kind, a.ID, part, seq, why)
 }

@@ -15,7 +15,7 @@ import (
 
 // A preparedState is a machine's latest state at the time of the extract.
 type preparedState struct {
-	*RebuiltState
+	*LoadedState
 	sum record.StateSum
 }
 
@@ -27,7 +27,7 @@ func (p preparedState) size(k *Kind) int64 {
 }
 
 // canStartLoad reports whether a load may start at p. now holds the machine's stored head.
-func (p preparedState) canStartLoad(k *Kind, now *RebuiltState) bool {
+func (p preparedState) canStartLoad(k *Kind, now *LoadedState) bool {
 	h := &now.Latest
 	rewritten := p.LogVersion().Rewrites != now.LogVersion().Rewrites
 	otherMachine := p.Latest.Created != h.Created || p.Seq > now.Stored.Seq // with the same ID
@@ -80,9 +80,9 @@ func (db *DB) prepareState(ctx context.Context, k *Kind, id string) (p preparedS
 	if err != nil {
 		return p, err
 	}
-	a := newAttempt(db, rebuildTarget{kind: k, id: id, to: stored.Seq})
+	a := newAttempt(db, k.At(id).After(stored.Seq))
 	defer a.free()
-	if p.RebuiltState, err = a.fromSnapshotOf(ctx, max(h.Snapshot, h.Base)); err != nil {
+	if p.LoadedState, err = a.fromReadable(ctx, max(h.Snapshot, h.Base)); err != nil {
 		return p, err
 	}
 	enc, err := k.Encode(k.Value(p.State))
@@ -140,7 +140,7 @@ func (db *DB) Preload(ctx context.Context, k *Kind, id string) {
 // fromPrepared returns a machine's latest state, rebuilt from its prepared state and the records
 // after it. It returns nil if there is no prepared state, or the stored head does not confirm it.
 // Each prepared state is used at most once.
-func (db *DB) fromPrepared(ctx context.Context, k *Kind, id string) *RebuiltState {
+func (db *DB) fromPrepared(ctx context.Context, k *Kind, id string) *LoadedState {
 	if k.prepared == nil {
 		return nil
 	}
@@ -149,7 +149,7 @@ func (db *DB) fromPrepared(ctx context.Context, k *Kind, id string) *RebuiltStat
 		return nil
 	}
 	p := found.(preparedState)
-	a := newAttempt(db, rebuildTarget{kind: k, id: id, to: engine.All})
+	a := newAttempt(db, k.At(id).After(engine.All))
 	defer a.free()
 	a.start(p.Source)
 	head, err := a.log.Head(ctx)
@@ -161,7 +161,7 @@ func (db *DB) fromPrepared(ctx context.Context, k *Kind, id string) *RebuiltStat
 	}
 	p.Stored = a.out.Stored
 	p.Latest = a.out.Latest
-	a.out = p.RebuiltState
+	a.out = p.LoadedState
 	a.replay.State = p.State
 	a.replay.unwalked = p.unwalked
 	a.replay.recorded = p.recorded

@@ -8,9 +8,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/outdated"
 )
 
-// CannotRebuild records that a machine's latest state cannot be rebuilt. It returns the error for
+// CannotLoad records that a machine's latest state cannot be rebuilt. It returns the error for
 // callers: a *QuarantineError if stored bytes are corrupt, otherwise err.
-func (db *DB) CannotRebuild(k *Kind, id string, err error) error {
+func (db *DB) CannotLoad(k *Kind, id string, err error) error {
 	id = strings.Clone(id)
 	known := db.quarantine.Has(k.Name, id)
 	defer func() {

@@ -29,15 +29,12 @@ type Source interface {
 // file has failed with err. It uses the first source that has the missing data, and returns err if
 // none does, or an outage if one interrupts it. Sources are consulted only for corruption; if the
 // application cannot apply a record, the application must be fixed.
-func (db *DB) fromSources(
-	ctx context.Context, t rebuildTarget, res *rebuildResult, err error,
-) (*RebuiltState, error) {
+func (a *attempt) fromSources(ctx context.Context, res *StateResult, err error) (*LoadedState, error) {
+	db := a.db
 	sourceMayHelp := len(db.Sources) > 0 && IsDamaged(err) && !IsDamagedHead(err)
 	if !sourceMayHelp || ctx.Err() != nil {
 		return nil, err
 	}
-	a := newAttempt(db, t)
-	defer a.free()
 	for _, s := range db.Sources {
 		state, err := fromSource(ctx, a, s)
 		if err == nil {
@@ -45,13 +42,13 @@ func (db *DB) fromSources(
 				m.CountRebuilt()
 			}
 			db.Log.Warn("a machine cannot be rebuilt from the file, so it was rebuilt from a "+s.Name()+": call Store.Recover to store the result",
-				"kind", t.kind.Name, "id", t.id, "seq", state.Seq)
+				"kind", a.Kind.Name, "id", a.ID, "seq", state.Seq)
 			return state, nil
 		}
 		if IsOutage(err) {
 			return nil, err
 		}
-		res.tried = append(res.tried, report.Attempt{
+		res.Tried = append(res.Tried, report.Attempt{
 			Source: s.Name(),
 			From:   a.out.From,
 			Good:   a.out.From,
@@ -65,7 +62,7 @@ func (db *DB) fromSources(
 // applies the source's later records, and then the remaining records from the file. The digest of
 // all records must match the machine's head. That proves that the snapshot belongs to this machine,
 // and not to an earlier one with the same ID.
-func fromSource(ctx context.Context, a *attempt, s Source) (*RebuiltState, error) {
+func fromSource(ctx context.Context, a *attempt, s Source) (*LoadedState, error) {
 	a.start(s.Name())
 	head, err := a.log.Walk(ctx, machinelog.Range{}.DespiteHead(), nil)
 	if err == nil {
@@ -74,7 +71,7 @@ func fromSource(ctx context.Context, a *attempt, s Source) (*RebuiltState, error
 	if err != nil {
 		return nil, err
 	}
-	c, err := s.Find(ctx, a.kind.StoredName, a.id, a.lastSeq())
+	c, err := s.Find(ctx, a.Kind.StoredName, a.ID, a.lastSeq())
 	if errors.Is(err, fs.ErrNotExist) {
 		err = errors.New("it has no snapshot of the machine")
 	}

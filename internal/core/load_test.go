@@ -40,14 +40,14 @@ func TestFromSource_Tail(t *testing.T) {
 			c, err := db.LogOf(kind, "p").Copy(ctx, machinelog.NewestSnapshot(0).AndRecords(moves))
 			require.NoError(t, err)
 			c.Records = c.Records[:copied]
-			a := newAttempt(db, rebuildTarget{kind: kind, id: "p", to: moves})
+			a := newAttempt(db, kind.At("p").After(moves))
 			state, err := fromSource(ctx, a, copySource{c})
 			a.free()
 			require.NoError(t, err)
 			require.Equal(t, maxTail < normal, state.encSeq > 0, "whether the tail was shortened")
 
 			m := NewMachine(kind, "p")
-			m.SetRebuilt(db, state)
+			m.SetLoaded(db, state)
 			r, err := m.Replayed()
 			require.NoError(t, err)
 			require.EqualValues(t, moves, r.Seq, "%d records in the copy", copied)

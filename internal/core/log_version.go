@@ -98,14 +98,22 @@ func (l StoredLog) Unchanged(ctx context.Context, seen LogVersion) error {
 // MaxConflicts times. Errors of op must have passed through [StoredLog.Explain].
 func RetryRewritten(ctx context.Context, op func() error) error {
 	for n := 1; ; n++ {
-		err := op()
-		if err == nil || !errors.Is(err, ErrRewritten) || n >= MaxConflicts {
+		if again, err := retryRewritten(ctx, n, op()); !again {
 			return err
 		}
-		if !WaitAfterConflict(ctx, n) {
-			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
-		}
 	}
+}
+
+// retryRewritten waits and returns true if round n of an operation, which has ended with err, is to
+// be followed by another. Otherwise it returns the operation's error.
+func retryRewritten(ctx context.Context, n int, err error) (again bool, _ error) {
+	if err == nil || !errors.Is(err, ErrRewritten) || n >= MaxConflicts {
+		return false, err
+	}
+	if !WaitAfterConflict(ctx, n) {
+		return false, fmt.Errorf("%w: %w", context.Cause(ctx), err)
+	}
+	return true, nil
 }
 
 // RetryPruned calls read, and calls it again if snapshots were pruned while it ran. That can happen

@@ -258,8 +258,8 @@ func (m *Machine) Forget() {
 // origins provides the values of Machine.Origin.
 var origins atomic.Uint32
 
-// SetRebuilt sets the machine to the latest state, as returned by a rebuild.
-func (m *Machine) SetRebuilt(db *DB, r *RebuiltState) {
+// SetLoaded sets the machine to the latest state, as returned by a rebuild.
+func (m *Machine) SetLoaded(db *DB, r *LoadedState) {
 	m.Known = true
 	m.confirmed = false
 	m.Origin = origins.Add(1)
@@ -278,7 +278,7 @@ func (m *Machine) SetRebuilt(db *DB, r *RebuiltState) {
 	m.pos.Store(r.Pos)
 	m.durable.Store(r.Seq)
 	if r.Head.Version == m.Kind.PackedVersion && !r.Head.Deleted && m.Seq > 0 {
-		if phase, err := db.PhaseOfRebuilt(m.Kind, m.ID, &m.Live); err == nil {
+		if phase, err := db.PhaseOfLoaded(m.Kind, m.ID, &m.Live); err == nil {
 			m.Head.Phase = phase // The stored name may come from a newer version that was rolled back.
 		}
 	}
@@ -287,7 +287,7 @@ func (m *Machine) SetRebuilt(db *DB, r *RebuiltState) {
 
 // SetRecovering gives the machine its stored head, but the state s, which may be an earlier one.
 // The caller must queue a record with a full state before it releases the lock, or call Forget.
-func (m *Machine) SetRecovering(s *RebuiltState) {
+func (m *Machine) SetRecovering(s *LoadedState) {
 	m.Forget()
 	m.Known = true
 	m.Seq = s.Stored.Seq

@@ -1,7 +1,6 @@
 package core
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -111,7 +110,7 @@ func (l StoredLog) RecordedAt(e *machinelog.Entry, before []byte) (state []byte,
 // is not recorded, has another version than the record, or does not follow from the closest
 // snapshot because of corruption.
 func (l StoredLog) RecordedSnapshot(ctx context.Context, seq uint64) (*record.Snapshot, error) {
-	var r RebuiltState
+	var r LoadedState
 	var from *record.Snapshot
 	var version uint64 // of the latest recorded event, or 0
 	var deltas delta.Follower
@@ -199,90 +198,4 @@ func (r *Replay) Rerun(seq uint64, e *record.Envelope) (st any, err error) {
 	again.OlderBranch = r.OlderBranch
 	err = again.Apply(seq, e)
 	return again.State, err
-}
-
-// pendingState describes a recorded state that an attempt has reached but not decoded. Of
-// consecutive recorded states, only the last one is decoded.
-type pendingState struct {
-	seq     uint64 // of its event; 0 if there is none
-	version uint64
-	shape   uint32
-}
-
-// takeRecorded advances the attempt past a recorded event.
-func (a *attempt) takeRecorded(e *machinelog.Entry) error {
-	r := &a.replay
-	env := e.Record
-	if a.reading.compare && r.recorded == nil {
-		if err := a.confirmByRecorded(e); err != nil {
-			return a.corrupt("event", e.Seq, err)
-		}
-	}
-	state, err := a.deltas.Next(r.recorded, env.Delta)
-	if err != nil {
-		return a.corrupt("event", e.Seq, fmt.Errorf("record %d (%s): %w", e.Seq, env.Name, err))
-	}
-	a.pending = pendingState{e.Seq, env.Version, env.RecordedShape}
-	r.recorded = state
-	if !r.older.deferred {
-		if err := a.decodePending(); err != nil {
-			return err
-		}
-	}
-	return r.Pass(e)
-}
-
-// confirmByRecorded returns an error unless the replay's state leads to the one that e has recorded.
-// Later states say nothing about the result of New, because they do not depend on the replay.
-func (a *attempt) confirmByRecorded(e *machinelog.Entry) error {
-	env := e.KeepRecord()
-	replayed, err := a.replay.Rerun(e.Seq, &env)
-	if err != nil {
-		return err
-	}
-	stored := a.kind.NewReplay(a.id)
-	if err := stored.Apply(e.Seq, &env); err != nil {
-		return err
-	}
-	if same, _ := a.kind.CompareCommon(replayed, stored.State, env.RecordedShape); !same {
-		return errors.New("a replay from the state that New returns does not match the recorded state")
-	}
-	return nil
-}
-
-// decodePending makes the pending state, if there is one, the attempt's result so far. If that
-// fails, the attempt is left without a state.
-func (a *attempt) decodePending() error {
-	p := a.pending
-	if p.seq == 0 {
-		return nil
-	}
-	a.pending = pendingState{}
-	a.replay.recorded = bytes.Clone(a.replay.recorded) // It is in the memory of a.deltas.
-	enc, err := a.replay.decodeRecorded(p.seq, p.version)
-	if err == nil && p.shape != a.kind.Shape { // A snapshot may be made of enc.
-		enc, err = a.kind.Encode(a.kind.Value(a.replay.State))
-	}
-	if err != nil {
-		a.out.State = nil
-		return a.corrupt("event", p.seq, fmt.Errorf("the state in record %d: %w", p.seq, err))
-	}
-	a.out.State = a.replay.State
-	a.out.enc = enc
-	a.out.encSeq = p.seq
-	a.out.unwalked = false
-	a.out.TailEnd = 0
-	a.tail.reset()
-	return nil
-}
-
-// Recorded is like [Replay.Recorded].
-func (r *RebuiltState) Recorded() []byte { return r.recorded }
-
-// setRecorded sets r.recorded, in the memory of the encoded state if possible.
-func (r *RebuiltState) setRecorded(state []byte) {
-	if state != nil && bytes.Equal(state, r.enc) {
-		state = r.enc
-	}
-	r.recorded = state
 }

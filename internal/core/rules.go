@@ -51,7 +51,7 @@ func (db *DB) TailAdvice(k *Kind, h *record.Head) string {
 
 // WarnUnconfirmed logs that s replaces corrupt data, although it may follow other rules than the
 // players saw.
-func (db *DB) WarnUnconfirmed(k *Kind, id string, s *RebuiltState) {
+func (db *DB) WarnUnconfirmed(k *Kind, id string, s *LoadedState) {
 	db.Log.Warn("the recovered state of a machine cannot be confirmed: the rules have changed since its moves were played, so it may differ from what the players saw",
 		"kind", k.Name, "id", id, "from", s.FirstApplied, "to", s.Seq)
 }

@@ -352,7 +352,7 @@ func (d *Draft) repairSnapshots(ctx context.Context) {
 	damaged := m.damaged
 	m.damaged = nil
 	for _, seq := range damaged {
-		r, _, _, err := d.DB.Rebuild(ctx, k, m.ID, seq, 0)
+		r, err := d.DB.ReadState(ctx, k.At(m.ID).After(seq))
 		if err != nil || k.Upcasts(r.Head.Version) || k.CheckDecodable(k.Value(r.State)) != nil {
 			continue
 		}
@@ -362,7 +362,7 @@ func (d *Draft) repairSnapshots(ctx context.Context) {
 		}
 		first, _, _ := d.DB.LogOf(k, m.ID).Record(ctx, r.FirstApplied)
 		if r.FirstApplied > 0 && k.OtherRules(&first) {
-			d.DB.WarnUnconfirmed(k, m.ID, r)
+			d.DB.WarnUnconfirmed(k, m.ID, r.LoadedState)
 		}
 		s := r.Snapshot(m, enc)
 		s.Time = d.Now
@@ -370,17 +370,6 @@ func (d *Draft) repairSnapshots(ctx context.Context) {
 		s.Pinned = seq == d.Head.Base
 		d.AddSnapshot(s)
 	}
-}
-
-// Snapshot returns a snapshot of the rebuilt state, which is encoded as enc.
-func (r *RebuiltState) Snapshot(m *Machine, enc []byte) *record.Snapshot {
-	s := NewSnapshot(m, r.Seq, m.Kind.PackedVersion, &r.Head, enc)
-	s.Newer = r.newer
-	s.SetRecorded(r.recorded)
-	for i := range r.Keys {
-		s.Keys = append(s.Keys, r.Keys[i].Key)
-	}
-	return s
 }
 
 // ClosingSnapshot adds the snapshot that is due at Close. It replaces one that an earlier round has

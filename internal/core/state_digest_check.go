@@ -108,7 +108,7 @@ func (k *Kind) EncodesDifferently(s *record.Snapshot) bool {
 }
 
 // checkLatest calls checkReplay if r is the machine's latest state, and Apply has computed it.
-func (db *DB) checkLatest(ctx context.Context, k *Kind, id string, r *RebuiltState) {
+func (db *DB) checkLatest(ctx context.Context, k *Kind, id string, r *LoadedState) {
 	if r.FirstApplied == 0 || r.Seq != r.Stored.Seq {
 		return
 	}

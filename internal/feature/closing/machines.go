@@ -8,7 +8,6 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/closing/tails"
-	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/heads"
@@ -99,7 +98,7 @@ func (m Machines) judgeTail(ctx context.Context, id string) (v tails.Verdict, er
 // judgeReplay is judgeTail for a machine that an earlier run has written up to seq.
 func (m Machines) judgeReplay(ctx context.Context, id string, seq uint64) (tails.Verdict, error) {
 	k := m.Kind
-	r, err := history.Reach(ctx, m.DB, k, id, history.Latest())
+	r, err := m.DB.ReadState(ctx, k.At(id).Latest())
 	if err != nil || r.Seq != seq || k.CheckDecodable(k.Value(r.State)) != nil {
 		return tails.Exempt, err // A later move has made the machine this run's own.
 	}

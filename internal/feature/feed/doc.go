@@ -6,8 +6,8 @@
 // [OpenProjection] connects a projection to the feed.
 //
 // [Search] finds records, and [ListKind] finds machines. Lists rely on the phase and labels in
-// stored heads, which [Machines] derives for the catalog and [CheckRebuilt] compares with the
+// stored heads, which [Machines] derives for the catalog and [CheckLoaded] compares with the
 // states.
 //
-// [SubscribeView], [ReadThroughOutage] and [StatesForView] support package view.
+// [SubscribeView], [ReadForView] and [StatesForView] support package view.
 package feed

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -22,7 +21,7 @@ func (m Machines) Reopened(id string) { m.Kind.Timers.Recheck(id) }
 
 func (m Machines) Derive(ctx context.Context, id string) (out catalog.Derivation, err error) {
 	db, k := m.DB, m.Kind
-	r, err := history.Reach(ctx, db, k, id, history.Latest())
+	r, err := db.ReadState(ctx, k.At(id).Latest())
 	if core.IsUnreadable(err) || errors.Is(err, savepoint.ErrNotFound) {
 		return catalog.Derivation{
 			Entry:   catalog.Entry{ID: id, Err: err},
@@ -46,7 +45,7 @@ func (m Machines) Derive(ctx context.Context, id string) (out catalog.Derivation
 	}
 	out.Phase, out.Labels = d.Phase, d.Labels
 	if k.Catalog.TrustsOlder(&r.Latest) && !k.Upcasts(r.Latest.Version) { // deriveFrom has kept the stored phase.
-		if phase, err := db.PhaseOfRebuilt(k, id, &r.State); err == nil {
+		if phase, err := db.PhaseOfLoaded(k, id, &r.State); err == nil {
 			out.Phase = phase
 		}
 	}

@@ -26,7 +26,7 @@ type staleChecks struct {
 	migrating atomic.Int32 // see ExpectStale
 }
 
-// StartStaleChecks enables the checks of CheckRebuilt. Register calls it once it has corrected the
+// StartStaleChecks enables the checks of CheckLoaded. Register calls it once it has corrected the
 // phases that a rollback left.
 func StartStaleChecks(k *core.Kind) { core.Attached[staleChecks](k).started.Store(true) }
 
@@ -38,10 +38,10 @@ func ExpectStale(k *core.Kind) (resume func()) {
 	return func() { checks.migrating.Add(-1) }
 }
 
-// CheckRebuilt checks whether the phase and labels in a machine's head agree with r, its freshly
+// CheckLoaded checks whether the phase and labels in a machine's head agree with r, its freshly
 // rebuilt latest state. For package keep, the check costs an extra decoding and encoding of the
 // game, so only the kind's first rebuilds are checked, and those that FinalAsStored affects.
-func CheckRebuilt(db *core.DB, k *core.Kind, id string, r *core.RebuiltState) {
+func CheckLoaded(db *core.DB, k *core.Kind, id string, r *core.LoadedState) {
 	checkDerived(db, k, id, &r.Latest, &r.State)
 	checks := core.Attached[staleChecks](k)
 	switch {
@@ -83,7 +83,7 @@ func ListedAs(db *core.DB, k *core.Kind, id string, seq uint64, h *record.Head, 
 		}
 	}
 	l.Seq = seq
-	if l.Phase, err = db.PhaseOfRebuilt(k, id, st); err == nil && k.Labels != nil && k.Catalog.LabelsKnown(h) {
+	if l.Phase, err = db.PhaseOfLoaded(k, id, st); err == nil && k.Labels != nil && k.Catalog.LabelsKnown(h) {
 		l.Labels, _ = db.LabelsOfState(k, id, st) // If it fails, the next write reports that.
 	}
 	return l, err

@@ -35,44 +35,46 @@ func SubscribeView(db *core.DB, k *core.Kind, id string) bridge.Subscription {
 	return s
 }
 
-// ReadThroughOutage returns the latest durable state of a machine for a view. Unlike readForView,
-// it continues after the engine's timeout, until ctx is done or the database stops.
-func ReadThroughOutage(ctx context.Context, db *core.DB, at core.Address, changes *bridge.Changes) (bridge.Latest, error) {
-	for {
-		latest, err := readForView(ctx, db, at, changes)
-		unavailable := errors.Is(err, savepoint.ErrUnavailable) && !outdated.Is(err)
-		outage := unavailable || errors.Is(err, savepoint.ErrInDoubt)
-		if db.Timeout == nil || !outage || db.Stopped() != nil {
-			return latest, err
-		}
-		if pace.Rest(ctx, 100*time.Millisecond) != nil {
-			return latest, fmt.Errorf("%w: %w", err, context.Cause(ctx))
+// ReadForView returns the latest durable state of a machine for a view. A read waits for the queued
+// writes that it has seen, and fails if one of them is rolled back. That must not end a watch, so
+// ReadForView then tries again. It also continues after the engine's timeout, until ctx is done or
+// the database stops.
+func ReadForView(ctx context.Context, db *core.DB, at core.Address, changes *bridge.Changes) (bridge.Latest, error) {
+	r := viewRead{db: db, changes: changes}
+	for n := 1; ; n++ {
+		err := db.ReadDurable(ctx, at, r.take, r.setHead)
+		switch {
+		case err == nil:
+			return r.latest, nil
+		case n == 1 && errors.Is(err, savepoint.ErrDeleted): // The deletion may not be stored yet.
+			_, _ = db.AwaitDurable(ctx, at.Kind, at.ID) // The next read reports the outcome.
+		case n < core.MaxConflicts && sawFailedWrite(err):
+		case db.Timeout == nil || !isOutage(err) || db.Stopped() != nil:
+			return r.latest, err
+		case pace.Rest(ctx, 100*time.Millisecond) != nil:
+			return r.latest, fmt.Errorf("%w: %w", err, context.Cause(ctx))
+		default:
+			n = 0
 		}
 	}
 }
 
-// readForView returns the latest durable state of a machine. A read waits for the queued
-// writes that it has seen, and fails if one of them is rolled back. Such a failure must not end a
-// watch, so readForView then tries again.
-func readForView(ctx context.Context, db *core.DB, at core.Address, changes *bridge.Changes) (latest bridge.Latest, err error) {
-	read := func() error {
-		return db.ReadDurable(ctx, at, func(m *core.Machine) (err error) {
-			latest, err = latestForView(db, m, changes)
-			return err
-		}, func(head savepoint.Head) error {
-			latest.Head = head
-			return nil
-		})
-	}
-	// Load reports a deletion without waiting for it to be stored.
-	if err = read(); errors.Is(err, savepoint.ErrDeleted) {
-		_, _ = db.AwaitDurable(ctx, at.Kind, at.ID) // The next read reports the outcome.
-		err = read()
-	}
-	for n := 1; n < core.MaxConflicts && sawFailedWrite(err); n++ {
-		err = read()
-	}
-	return latest, err
+// A viewRead collects what the watchers of a machine need.
+type viewRead struct {
+	db      *core.DB
+	changes *bridge.Changes
+	latest  bridge.Latest
+}
+
+func (r *viewRead) setHead(head savepoint.Head) error {
+	r.latest.Head = head
+	return nil
+}
+
+// isOutage reports whether a read has failed because the engine cannot be reached.
+func isOutage(err error) bool {
+	unavailable := errors.Is(err, savepoint.ErrUnavailable) && !outdated.Is(err)
+	return unavailable || errors.Is(err, savepoint.ErrInDoubt)
 }
 
 // sawFailedWrite reports whether a read failed because a write that it waited for was rolled back.

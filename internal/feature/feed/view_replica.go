@@ -38,10 +38,11 @@ type replicaSource struct {
 	suspect *bridge.Reader // if not nil, advanced replicas are compared with the state
 }
 
-// latestForView returns what watchers need of a locked machine, except for the head.
-func latestForView(db *core.DB, m *core.Machine, changes *bridge.Changes) (latest bridge.Latest, err error) {
-	s := &replicaSource{db: db, kind: m.Kind, id: m.ID, seq: m.Seq, digest: m.Head.Digest, origin: m.Origin}
-	latest.Digest, latest.Origin = s.digest, s.origin
+// take reads what watchers need of a locked machine, except for the head.
+func (r *viewRead) take(m *core.Machine) (err error) {
+	latest, changes := &r.latest, r.changes
+	s := &replicaSource{db: r.db, kind: m.Kind, id: m.ID, seq: m.Seq, digest: m.Head.Digest, origin: m.Origin}
+	*latest = bridge.Latest{Digest: s.digest, Origin: s.origin}
 	if changes != nil && m.Kind.ReplaysExactly() {
 		latest.Advance = s.advance
 		var oldest uint64
@@ -49,7 +50,7 @@ func latestForView(db *core.DB, m *core.Machine, changes *bridge.Changes) (lates
 		if rate := changes.See.Rate(); (changes.Copy && rate.First(&changes.See.Comparisons)) || rate.Draw() {
 			s.suspect = changes.See
 		} else if !changes.Copy && changes.Origin == m.Origin && changes.After >= oldest {
-			return latest, nil
+			return nil
 		}
 		// A copy is normalized. If the live state is not, later events may act differently on the
 		// two. This check then makes ReplaysExactly false.
@@ -57,7 +58,7 @@ func latestForView(db *core.DB, m *core.Machine, changes *bridge.Changes) (lates
 	}
 	latest.Copy = s.copy
 	s.state, s.encoded, err = m.CopyLatest()
-	return latest, err
+	return err
 }
 
 // copy implements [bridge.Latest.Copy].

@@ -35,10 +35,10 @@ func StatesForView(ctx context.Context, db *core.DB, k *core.Kind, id string, p 
 	return nil
 }
 
-// rebuiltInLife is like [history.PlayedAt], but never returns a state of a deleted game. A point
+// rebuiltInLife is like [history.At], but never returns a state of a deleted game. A point
 // before the start of a fork, or before the ID was used again, stands for the start of the current
 // life.
-func rebuiltInLife(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (savepoint.Head, *core.RebuiltState, error) {
+func rebuiltInLife(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (savepoint.Head, *core.LoadedState, error) {
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
 		return savepoint.Head{}, nil, err
 	}
@@ -60,9 +60,9 @@ func rebuiltInLife(ctx context.Context, db *core.DB, k *core.Kind, id string, p 
 		}
 		p = history.AtSeq(max(seq, begin))
 	}
-	head, first, err := history.PlayedAt(ctx, db, k, id, p)
+	head, first, err := history.At(ctx, db, k.At(id), p)
 	for errors.Is(err, history.ErrDeletedAtPoint) && head.Seq < top.Seq { // The deletion was undone.
-		head, first, err = history.PlayedAt(ctx, db, k, id, history.AtSeq(head.Seq+1))
+		head, first, err = history.At(ctx, db, k.At(id), history.AtSeq(head.Seq+1))
 	}
 	if err == nil && first.Head.Life != first.Latest.Life {
 		return savepoint.Head{}, nil, fmt.Errorf("%w: the point belongs to a machine that has been deleted since",

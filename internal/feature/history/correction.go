@@ -78,7 +78,7 @@ type handedState struct {
 // correct recomputes the past state in s if Store.Rebuild has been called on the machine since that
 // state was written. s may have been rebuilt from data that still contains the mistakes that
 // Rebuild corrected.
-func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) error {
+func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.LoadedState) error {
 	if k.Patched != nil || s.Seq >= s.Stored.Seq || s.Seq < s.Latest.Base {
 		return nil
 	}
@@ -118,7 +118,7 @@ func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.
 // CorrectIfPossible is like correct, but if the log cannot be replayed, it logs a warning and
 // leaves s as it was stored. It is for operations such as Fork, where an uncorrected state is
 // better than none: an operator may have no other state to go back to.
-func CorrectIfPossible(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) error {
+func CorrectIfPossible(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.LoadedState) error {
 	err := correct(ctx, db, k, id, s)
 	impossible := core.IsUnreadable(err) || errors.Is(err, savepoint.ErrCompacted) || errors.Is(err, core.ErrOtherRules)
 	if !impossible {

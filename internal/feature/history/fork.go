@@ -24,10 +24,11 @@ func Fork(
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
 		return savepoint.Head{}, err
 	}
-	r, err := reachPlayed(ctx, db, k, id, p, CheckPast)
+	read, err := db.ReadState(ctx, Query(db, k.At(id), p, AsPlayed))
 	if err != nil {
 		return savepoint.Head{}, err
 	}
+	r := read.LoadedState
 	if r.Head.Deleted {
 		return savepoint.Head{}, ErrDeletedAtPoint
 	}
@@ -37,7 +38,7 @@ func Fork(
 	if err := CorrectIfPossible(ctx, db, k, id, r); err != nil {
 		return savepoint.Head{}, err
 	}
-	if r.Head.Phase, err = db.PhaseOfRebuilt(k, id, &r.State); err != nil {
+	if r.Head.Phase, err = db.PhaseOfLoaded(k, id, &r.State); err != nil {
 		// The stored phase may be another version's.
 		return savepoint.Head{}, err
 	}
@@ -62,7 +63,7 @@ func Fork(
 
 // startFork initializes the draft's new machine from r, a state of machine id. saved reports
 // whether the record at r saved a revision.
-func startFork(ctx context.Context, d *core.Draft, id string, r *core.RebuiltState, saved bool, origins record.Origins) error {
+func startFork(ctx context.Context, d *core.Draft, id string, r *core.LoadedState, saved bool, origins record.Origins) error {
 	m := d.Machine
 	if m.Seq > 0 {
 		return &savepoint.ConflictError{Kind: m.Kind.Name, ID: m.ID, Want: 0, Have: m.Seq}

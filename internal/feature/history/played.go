@@ -18,21 +18,6 @@ import (
 // A past state that was not recorded is computed by a replay, and so by today's rules. It is refused
 // if anything stored shows that the players saw another one.
 
-// reachPlayed is like [Reach], but returns ErrOtherRules for a state that is not what was played.
-// check is CheckPast or CheckAndCorrect.
-func reachPlayed(
-	ctx context.Context, db *core.DB, k *core.Kind, id string, p Point,
-	check func(context.Context, *core.DB, *core.Kind, string, *core.RebuiltState) error,
-) (s *core.RebuiltState, err error) {
-	err = core.RetryRewritten(ctx, func() error {
-		if s, err = Reach(ctx, db, k, id, p); err != nil {
-			return ExplainRejected(ctx, db, k, id, p, err)
-		}
-		return check(ctx, db, k, id, s)
-	})
-	return s, err
-}
-
 // ExplainRejected adds ErrOtherRules to err, the failure of a replay up to a past point, if Apply
 // has rejected a move of other rules.
 func ExplainRejected(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, err error) error {
@@ -49,12 +34,12 @@ func ExplainRejected(ctx context.Context, db *core.DB, k *core.Kind, id string, 
 // CheckPast returns ErrOtherRules if s is a past state that is not what was played. It returns
 // ErrRewritten if the log has changed since s was rebuilt. If a Rebuild follows s, the caller must
 // correct s.
-func CheckPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) error {
+func CheckPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.LoadedState) error {
 	_, err := checkPast(ctx, db, k, id, s)
 	return err
 }
 
-func checkPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) (span PlayedSpan, err error) {
+func checkPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.LoadedState) (span PlayedSpan, err error) {
 	if s.Seq == s.Stored.Seq { // Play continues from it, and the rebuild has reported any difference.
 		return span, nil
 	}
@@ -76,7 +61,7 @@ func checkPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *cor
 
 // firstOfEarlierRun returns the first event that was applied to compute s, unless this process has
 // played them all.
-func firstOfEarlierRun(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) (*record.Envelope, error) {
+func firstOfEarlierRun(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.LoadedState) (*record.Envelope, error) {
 	if s.FirstApplied == 0 || k.Patched != nil { // SnapshotOnly replays the records of an earlier strategy.
 		return nil, nil
 	}
@@ -89,7 +74,7 @@ func firstOfEarlierRun(ctx context.Context, db *core.DB, k *core.Kind, id string
 
 // LogUnconfirmed warns if s, a state that replaces corrupt data, may follow other rules than the
 // players saw. There may be no better state, so it is not refused.
-func LogUnconfirmed(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) {
+func LogUnconfirmed(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.LoadedState) {
 	first, _ := firstOfEarlierRun(ctx, db, k, id, s) // The recovery runs into an outage itself.
 	if first == nil {
 		return

@@ -12,7 +12,7 @@ import (
 // gives a state that is neither played nor corrected, so a read takes it from a Correction instead.
 
 // CheckAndCorrect is like [CheckPast], but also corrects s if a Rebuild explains its difference.
-func CheckAndCorrect(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.RebuiltState) error {
+func CheckAndCorrect(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.LoadedState) error {
 	span, err := checkPast(ctx, db, k, id, s)
 	if err != nil || span.rebuiltAt == 0 || s.FirstApplied == 0 {
 		return err

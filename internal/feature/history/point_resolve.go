@@ -215,18 +215,21 @@ func (r *pointReader) beforeFailure(ctx context.Context) (uint64, error) {
 	if r.Kind.NewState == nil {
 		return 0, notRegistered(r.Kind)
 	}
-	furthest, err := r.db.RebuildFromFile(ctx, r.Kind, r.ID)
+	q := core.StateQuery{Address: r.Kind.At(r.ID), To: engine.All, Mode: core.FileOnly}
+	failed, err := r.db.ReadState(ctx, q)
 	if err == nil {
 		return 0, r.noPoint("no record has an error mark, and all records apply")
 	}
-	if core.IsOutage(err) {
+	if core.IsOutage(err) || failed.Furthest == nil {
 		return 0, err
 	}
-	best, why := r.db.LongestValid(ctx, r.Kind, r.ID, 0, furthest)
+	q.To = failed.Furthest.Seq
+	q.Mode = core.LastValid
+	best, why := r.db.ReadState(ctx, q)
 	if core.IsOutage(why) {
 		return 0, why
 	}
-	if why != nil || best == nil || best.State == nil {
+	if why != nil || best.LoadedState == nil {
 		return 0, errors.Join(err, why)
 	}
 	return best.Seq, nil

@@ -13,7 +13,7 @@ import (
 
 // AddRestored adds the record of a recovery or a RevertTo, which holds an earlier state and the
 // report.
-func AddRestored(ctx context.Context, d *core.Draft, s *core.RebuiltState, rep *report.Recover) error {
+func AddRestored(ctx context.Context, d *core.Draft, s *core.LoadedState, rep *report.Recover) error {
 	r, err := timers.Resume(ctx, d, d.Machine.ID, s)
 	if err != nil {
 		return err

@@ -65,7 +65,7 @@ func States(
 		return storedStates(ctx, db, k, id, p, give)
 	}
 	start := time.Now()
-	head, first, err := PlayedAt(ctx, db, k, id, p)
+	head, first, err := At(ctx, db, k.At(id), p)
 	if bridge.IsInspection(ctx) {
 		db.Metrics.CountInspection(start, err)
 	} else {
@@ -116,7 +116,7 @@ func copier(k *core.Kind, value any, enc []byte) (reflect.Type, func() (any, err
 // the log is rewritten concurrently, for example by a redaction, it continues with the states that
 // the new log produces. It calls before with each record that it is about to apply.
 func StatesFrom(
-	ctx context.Context, db *core.DB, k *core.Kind, head savepoint.Head, from *core.RebuiltState,
+	ctx context.Context, db *core.DB, k *core.Kind, head savepoint.Head, from *core.LoadedState,
 	before func(*core.LogEntry) error, give func(*savepoint.Head, any) error,
 ) error {
 	if err := give(&head, from.State); err != nil {
@@ -125,9 +125,11 @@ func StatesFrom(
 	number := from.Stored.Number
 	return core.RetryRewritten(ctx, func() (err error) {
 		if from == nil {
-			if from, err = reachPlayed(ctx, db, k, head.ID, AtSeq(head.Seq), CheckAndCorrect); err != nil {
+			again, err := db.ReadState(ctx, Query(db, k.At(head.ID), AtSeq(head.Seq), AsCorrected))
+			if err != nil {
 				return err
 			}
+			from = again.LoadedState
 			if from.Stored.Number != number {
 				return core.ErrPurged
 			}
@@ -141,7 +143,7 @@ func StatesFrom(
 // statesAfter replays the records that follow the state from. After each record, it updates *head
 // and calls give with the new state.
 func statesAfter(
-	ctx context.Context, db *core.DB, k *core.Kind, head *savepoint.Head, from *core.RebuiltState,
+	ctx context.Context, db *core.DB, k *core.Kind, head *savepoint.Head, from *core.LoadedState,
 	before func(*core.LogEntry) error, give func(*savepoint.Head, any) error,
 ) error {
 	r := from.Continue(k, head.ID)

@@ -81,7 +81,7 @@ func revert(ctx context.Context, d *core.Draft, p Point) error {
 // which the machine had that state. For an undo or a redo, that may be a record that the draft has
 // added and that is not stored yet. The state is then read at a stored record that has the same
 // state.
-func revertTarget(ctx context.Context, d *core.Draft, p Point) (s *core.RebuiltState, seq uint64, err error) {
+func revertTarget(ctx context.Context, d *core.Draft, p Point) (s *core.LoadedState, seq uint64, err error) {
 	m, k := d.Machine, d.Machine.Kind
 	if m.Seq == 0 {
 		return nil, 0, core.NotFoundError(m)
@@ -119,11 +119,12 @@ func pointReaderOf(d *core.Draft, p Point) *pointReader {
 // stateAt returns the state of the draft's machine at a point. Under SnapshotOnly, the latest
 // writes by Store.Go may exist only in memory; the result is the same as if they had just been
 // stored.
-func stateAt(ctx context.Context, d *core.Draft, p Point) (*core.RebuiltState, error) {
+func stateAt(ctx context.Context, d *core.Draft, p Point) (*core.LoadedState, error) {
 	m := d.Machine
 	queued, unsaved := m.UnsavedAfter()
 	if !unsaved {
-		return reachPlayed(ctx, d.DB, m.Kind, m.ID, p, CheckPast)
+		s, err := d.DB.ReadState(ctx, Query(d.DB, m.Kind.At(m.ID), p, AsPlayed))
+		return s.LoadedState, err
 	}
 	bySeq := p.What == PointSeq || p.What == PointSnapshot
 	atLatestSeq := bySeq && p.Seq == m.Seq
@@ -133,7 +134,7 @@ func stateAt(ctx context.Context, d *core.Draft, p Point) (*core.RebuiltState, e
 		if err != nil {
 			return nil, err
 		}
-		return &core.RebuiltState{
+		return &core.LoadedState{
 			Seq:    m.Seq,
 			Head:   m.Head,
 			State:  r.State,
@@ -146,9 +147,9 @@ func stateAt(ctx context.Context, d *core.Draft, p Point) (*core.RebuiltState, e
 	if queued == 0 {
 		return nil, notKept
 	}
-	s, err := Reach(ctx, d.DB, m.Kind, m.ID, p)
+	s, err := d.DB.ReadState(ctx, Query(d.DB, m.Kind.At(m.ID), p, AsReplayed))
 	if err == nil && p.What == PointTime && s.Seq == queued && m.Seq > queued+1 {
 		return nil, notKept
 	}
-	return s, err
+	return s.LoadedState, err
 }

@@ -143,7 +143,7 @@ func (m *Migrator) restoreNewer(d *core.Draft, n *record.Newer) error {
 	}
 	timesDiffer := d.Head.Active() != n.Active || d.Head.Timing.Postponed != n.Timing.Postponed
 	if d.Head.Deleted || timesDiffer { // TakeBack has restarted the clock.
-		resumed.Postponed = timers.RestartPostponement(d, &core.RebuiltState{Seq: n.Seq, Head: then, State: st})
+		resumed.Postponed = timers.RestartPostponement(d, &core.LoadedState{Seq: n.Seq, Head: then, State: st})
 	}
 	if err := timers.AddResumed(d, &env, resumed); err != nil || k.Strategy == savepoint.EventSourced {
 		return err

@@ -9,7 +9,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/core/compare"
-	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -21,18 +20,18 @@ func (m *Migrator) try(ctx context.Context, id string) (c *savepoint.MachineChan
 		return nil, err
 	}
 	err = core.RetryRewritten(ctx, func() error {
-		r, err := history.Reach(ctx, m.DB, m.Kind, id, history.Latest()) // upcasts, applies and validates
+		r, err := m.DB.ReadState(ctx, m.Kind.At(id).Latest()) // upcasts, applies and validates
 		if err != nil {
 			return err
 		}
-		c, err = m.tryFrom(ctx, id, r)
+		c, err = m.tryFrom(ctx, id, r.LoadedState)
 		return m.DB.LogOf(m.Kind, id).Explain(ctx, r.LogVersion(), err)
 	})
 	return c, err
 }
 
 // tryFrom is like try, for a machine whose latest state is r.
-func (m *Migrator) tryFrom(ctx context.Context, id string, r *core.RebuiltState) (*savepoint.MachineChange, error) {
+func (m *Migrator) tryFrom(ctx context.Context, id string, r *core.LoadedState) (*savepoint.MachineChange, error) {
 	u := &core.Upcaster{Kind: m.Kind, ID: id}
 	if !m.upgrades() {
 		return m.tryBack(ctx, u, r)
@@ -47,7 +46,7 @@ func (m *Migrator) tryFrom(ctx context.Context, id string, r *core.RebuiltState)
 // before and after the migration. The state before is the one that the older version stored or, if
 // there is none, the result of Down. If neither is available, tryUp compares only the fields of the
 // two versions; see MachineChange.FieldsOnly.
-func (m *Migrator) tryUp(ctx context.Context, u *core.Upcaster, r *core.RebuiltState) (*savepoint.MachineChange, error) {
+func (m *Migrator) tryUp(ctx context.Context, u *core.Upcaster, r *core.LoadedState) (*savepoint.MachineChange, error) {
 	k, version := m.Kind, r.Head.Version
 	now, err := k.Encode(k.Value(r.State))
 	if err != nil {

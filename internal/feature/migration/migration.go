@@ -12,7 +12,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
-	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
@@ -177,7 +176,7 @@ func (m *Migrator) machines(ctx context.Context) (ids []string, err error) {
 // computes. After an error it returns false, so that the attempt to migrate reports the error.
 func (m *Migrator) listedSame(ctx context.Context, id string) (same bool) {
 	k := m.Kind
-	r, err := history.Reach(ctx, m.DB, k, id, history.Latest())
+	r, err := m.DB.ReadState(ctx, k.At(id).Latest())
 	if err != nil {
 		return false
 	}

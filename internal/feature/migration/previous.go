@@ -12,7 +12,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/patch"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/timers"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -236,7 +235,7 @@ func (m *Migrator) handsBack(ctx context.Context, h *heads.Stored) bool {
 	}
 	other := false
 	_ = m.DB.Callbacks.Run(func() error { // The attempt to hand it back reports an error.
-		r, err := m.DB.RebuildUnchecked(ctx, k, h.ID, h.Raw.Seq)
+		r, err := m.DB.ReadState(ctx, core.StateQuery{Address: k.At(h.ID), To: h.Raw.Seq, Mode: core.Unchecked})
 		other = err == nil && writtenByOther(k, r.State, h.Raw.Seq, head)
 		return err
 	})
@@ -280,20 +279,20 @@ func (m *Migrator) skips(ctx context.Context, id string, err error) bool {
 		return false
 	}
 	return parallel.Contain(func() error {
-		s, err := history.Reach(ctx, m.DB, m.Kind, id, history.Latest())
+		s, err := m.DB.ReadState(ctx, m.Kind.At(id).Latest())
 		if err != nil {
 			return err
 		}
 		return m.DB.Callbacks.Run(func() error {
-			return TryFunctions(m.DB, m.Kind, core.PublicHead(m.Kind, id, s.Seq, &s.Head), s)
+			return TryFunctions(m.DB, m.Kind, core.PublicHead(m.Kind, id, s.Seq, &s.Head), s.LoadedState)
 		})
 	}) != nil
 }
 
 // TryFunctions calls the kind's functions that a server would call on a loaded machine, such as
 // Phase, Timer and Labels, and encodes the state. It returns the first error.
-func TryFunctions(db *core.DB, k *core.Kind, h savepoint.Head, s *core.RebuiltState) error {
-	if _, err := db.PhaseOfRebuilt(k, h.ID, &s.State); err != nil {
+func TryFunctions(db *core.DB, k *core.Kind, h savepoint.Head, s *core.LoadedState) error {
+	if _, err := db.PhaseOfLoaded(k, h.ID, &s.State); err != nil {
 		return err
 	}
 	if k.Timer != nil {

@@ -154,7 +154,7 @@ func (m *Migrator) migrateBack(ctx context.Context, d *core.Draft) (*savepoint.M
 	env.Payload = old.state
 	env.Newer = newer
 	if c.TakenBack > 0 { // Kind.Resume cannot change the state of an older version.
-		env.Postponed = timers.RestartPostponement(d, &core.RebuiltState{Seq: old.seq, Head: old.head, State: st})
+		env.Postponed = timers.RestartPostponement(d, &core.LoadedState{Seq: old.seq, Head: old.head, State: st})
 	}
 	if err := d.AddState(&env, st, up, false); err != nil {
 		return nil, err
@@ -285,7 +285,7 @@ func (m *Migrator) createdByNewer(h *record.Head) bool {
 }
 
 // tryBack is the dry run of migrateBack. It works on a copy of the state.
-func (m *Migrator) tryBack(ctx context.Context, u *core.Upcaster, r *core.RebuiltState) (*savepoint.MachineChange, error) {
+func (m *Migrator) tryBack(ctx context.Context, u *core.Upcaster, r *core.LoadedState) (*savepoint.MachineChange, error) {
 	k, to := m.Kind, m.Options.To
 	now, err := k.Encode(k.Value(r.State))
 	if err != nil {

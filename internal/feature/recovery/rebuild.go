@@ -70,7 +70,7 @@ func (r *rebuilder) run(ctx context.Context) error {
 
 // rebuildHeld rebuilds a locked machine. The Ack is nil if nothing is written.
 func (r *rebuilder) rebuildHeld(ctx context.Context, m *core.Machine) (*core.Ack, error) {
-	latest, err := r.db.RebuildUnchecked(ctx, r.Kind, r.ID, engine.All)
+	latest, err := r.db.ReadState(ctx, core.StateQuery{Address: r.Kind.At(r.ID), To: engine.All, Mode: core.Unchecked})
 	if err == nil && (latest.Stored.Number == 0 || latest.Head.Deleted) {
 		err = core.NotFoundError(&core.Machine{Kind: r.Kind, ID: r.ID, Seq: latest.Seq, Head: latest.Head})
 	}
@@ -118,7 +118,7 @@ func (r *rebuilder) rebuildHeld(ctx context.Context, m *core.Machine) (*core.Ack
 	if r.opt.DryRun {
 		return nil, nil
 	}
-	ack, err := r.store(ctx, m, latest, enc)
+	ack, err := r.store(ctx, m, latest.LoadedState, enc)
 	if err != nil {
 		m.Forget()
 		r.rep.Rebuilt, r.rep.Snapshots = 0, 0
@@ -128,9 +128,9 @@ func (r *rebuilder) rebuildHeld(ctx context.Context, m *core.Machine) (*core.Ack
 }
 
 // store queues the write of the new state, enc, and updates the locked machine to match.
-func (r *rebuilder) store(ctx context.Context, m *core.Machine, latest *core.RebuiltState, enc []byte) (*core.Ack, error) {
+func (r *rebuilder) store(ctx context.Context, m *core.Machine, latest *core.LoadedState, enc []byte) (*core.Ack, error) {
 	m.Forget()
-	m.SetRebuilt(r.db, latest)
+	m.SetLoaded(r.db, latest)
 	d := newDraft(r.db, m, r.opt.Actor, r.opt.Reason)
 	changed := len(r.rep.Differences) > 0 || r.Stale
 	if h := &latest.Head; !changed && latest.FirstApplied > 0 && h.StateSeq == latest.Seq {
@@ -185,14 +185,14 @@ func (r *rebuilder) store(ctx context.Context, m *core.Machine, latest *core.Reb
 // addRebuilt adds the "rebuilt" record, which holds the corrected state enc. The correction may
 // make a timer overdue, for example by reopening a finished game. In that case the timer is
 // postponed, so that the players get the time that they would have had.
-func (r *rebuilder) addRebuilt(d *core.Draft, faulty *core.RebuiltState, enc []byte) (err error) {
+func (r *rebuilder) addRebuilt(d *core.Draft, faulty *core.LoadedState, enc []byte) (err error) {
 	var resumed timers.Resumption
 	if resumed.Encoded, err = r.Kind.Adopt(enc); err != nil {
 		return err
 	}
 	if r.Kind.Timer != nil {
-		corrected := &core.RebuiltState{Seq: faulty.Seq, Head: faulty.Head, State: r.Replay.State}
-		if corrected.Head.Phase, err = r.db.PhaseOfRebuilt(r.Kind, r.ID, &corrected.State); err != nil {
+		corrected := &core.LoadedState{Seq: faulty.Seq, Head: faulty.Head, State: r.Replay.State}
+		if corrected.Head.Phase, err = r.db.PhaseOfLoaded(r.Kind, r.ID, &corrected.State); err != nil {
 			return err
 		}
 		if timers.DueOf(d, corrected) <= d.Now && timers.DueOf(d, faulty) > d.Now {

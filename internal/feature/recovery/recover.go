@@ -133,7 +133,7 @@ func (r *recoverer) recoverHeld(ctx context.Context, m *core.Machine) (ack *core
 	if r.rep.Status == report.Healthy {
 		r.db.Unquarantine(r.kind, r.id)
 		m.Forget()
-		m.SetRebuilt(r.db, found)
+		m.SetLoaded(r.db, found)
 		r.db.Metrics.CountSucceeded(core.OpRecover, r.rep.Took)
 		return nil, nil
 	}
@@ -156,7 +156,7 @@ func (r *recoverer) recoverHeld(ctx context.Context, m *core.Machine) (ack *core
 }
 
 // noteViolations calls the Violations hooks on a state, and adds their results to the report.
-func (r *recoverer) noteViolations(s *core.RebuiltState) error {
+func (r *recoverer) noteViolations(s *core.LoadedState) error {
 	for _, h := range r.db.Options.Hooks {
 		if h.Violations == nil {
 			continue
@@ -180,11 +180,11 @@ func (r *recoverer) noteViolations(s *core.RebuiltState) error {
 // its latest record. The recovery keeps them because a write that it reverts still happened, and
 // must not be repeated by a retry. If the latest state cannot be rebuilt, latestKeys returns the
 // values at the restored point. It fails only because of an outage.
-func (r *recoverer) latestKeys(ctx context.Context, m *core.Machine, found *core.RebuiltState) ([]core.KnownKey, uint64, error) {
+func (r *recoverer) latestKeys(ctx context.Context, m *core.Machine, found *core.LoadedState) ([]core.KnownKey, uint64, error) {
 	if m.Known {
 		return m.Keys, m.Head.Life, nil
 	}
-	latest, _, _, err := r.db.Rebuild(ctx, r.kind, r.id, engine.All, r.opt.MaxReplay)
+	latest, err := r.db.ReadState(ctx, r.query(engine.All, core.Checked))
 	switch {
 	case err == nil:
 		return latest.Keys, latest.Head.Life, nil
@@ -195,7 +195,7 @@ func (r *recoverer) latestKeys(ctx context.Context, m *core.Machine, found *core
 }
 
 // restore queues the record that restores the state s, and updates the locked machine to match.
-func (r *recoverer) restore(ctx context.Context, m *core.Machine, s *core.RebuiltState) (*core.Ack, error) {
+func (r *recoverer) restore(ctx context.Context, m *core.Machine, s *core.LoadedState) (*core.Ack, error) {
 	m.SetRecovering(s)
 	d := newDraft(r.db, m, r.opt.Actor, r.opt.Reason)
 	if err := r.upgrade(ctx, d); err != nil {
@@ -234,7 +234,7 @@ func (r *recoverer) upgrade(ctx context.Context, d *core.Draft) error {
 	if !m.Kind.Upcasts(d.Head.Version) {
 		return nil
 	}
-	latest, _, _, err := r.db.Rebuild(ctx, r.kind, r.id, engine.All, r.opt.MaxReplay)
+	latest, err := r.db.ReadState(ctx, r.query(engine.All, core.Checked))
 	switch {
 	case core.IsOutage(err):
 		return err
@@ -242,6 +242,6 @@ func (r *recoverer) upgrade(ctx context.Context, d *core.Draft) error {
 		d.KeepOlder()
 		return nil
 	}
-	d.SetLatestState(latest)
+	d.SetLatestState(latest.LoadedState)
 	return d.MigrateHere()
 }

@@ -140,11 +140,11 @@ func (r *AllRecoverer) check(ctx context.Context, k *core.Kind, id string) (*rep
 			return nil, nil
 		}
 	}
-	s, _, tried, err := db.Rebuild(ctx, k, id, engine.All, 0)
+	s, err := db.ReadState(ctx, k.At(id).After(engine.All))
 	if err == nil {
-		if len(tried) > 0 {
+		if len(s.Tried) > 0 {
 			db.Log.Warn("the first attempt to rebuild a machine failed, so it was rebuilt from other data, such as an older snapshot: the machine is usable, but check it with Store.Verify",
-				"kind", k.Name, "id", id, "attempt", tried[0].String())
+				"kind", k.Name, "id", id, "attempt", s.Tried[0].String())
 		}
 		if !s.Head.Deleted {
 			db.Unquarantine(k, id)
@@ -163,13 +163,13 @@ func (r *AllRecoverer) check(ctx context.Context, k *core.Kind, id string) (*rep
 			return rep, nil
 		}
 	}
-	_ = db.CannotRebuild(k, id, err)
+	_ = db.CannotLoad(k, id, err)
 	rep := &report.Recover{
 		Kind:   k.Name,
 		ID:     id,
 		To:     record.PointLatest,
 		Status: report.Failed,
-		Tried:  tried,
+		Tried:  s.Tried,
 		DryRun: r.Options.DryRun,
 	}
 	db.Hooks.Recovered(rep)

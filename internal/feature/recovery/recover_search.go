@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,11 +17,11 @@ import (
 
 // search finds the state to restore and fills in the report. It tries To, then each point in Else,
 // and then, if allowed, the longest valid prefix. If all of them fail, it returns the error for To.
-func (r *recoverer) search(ctx context.Context) (*core.RebuiltState, error) {
+func (r *recoverer) search(ctx context.Context) (*core.LoadedState, error) {
 	var first error
-	var best *core.RebuiltState
+	var best *core.LoadedState
 	for _, p := range append([]history.Point{r.opt.To}, r.opt.Else...) {
-		state, prefix, err := r.rebuildAt(ctx, p)
+		state, prefix, err := r.readAt(ctx, p)
 		if err == nil {
 			return state, nil
 		}
@@ -36,7 +37,7 @@ func (r *recoverer) search(ctx context.Context) (*core.RebuiltState, error) {
 		return nil, first
 	}
 	if r.opt.To.What != history.PointLatest {
-		if _, _, _, err := r.db.Rebuild(ctx, r.kind, r.id, engine.All, r.opt.MaxReplay); err == nil {
+		if _, err := r.db.ReadState(ctx, r.query(engine.All, core.Checked)); err == nil {
 			// Nothing needs to be discarded.
 			return nil, first
 		} else if core.IsOutage(err) {
@@ -45,9 +46,9 @@ func (r *recoverer) search(ctx context.Context) (*core.RebuiltState, error) {
 	}
 	var err error
 	if best == nil && core.IsDamagedHead(first) {
-		best, err = r.rebuildWithoutHead(ctx)
+		best, err = r.readWithoutHead(ctx)
 	} else {
-		best, err = r.db.LongestValid(ctx, r.kind, r.id, r.opt.MaxReplay, best)
+		best, err = r.lastValid(ctx, best, 0)
 	}
 	if core.IsOutage(err) {
 		return nil, err
@@ -62,11 +63,34 @@ func (r *recoverer) search(ctx context.Context) (*core.RebuiltState, error) {
 	return best, r.partial(ctx, best, first)
 }
 
-// rebuildAt rebuilds the state at a point, and records the outcome in the report. On failure, it
+// query returns the query for the machine's state after record seq.
+func (r *recoverer) query(seq uint64, mode core.ReadMode) core.StateQuery {
+	return core.StateQuery{Address: r.kind.At(r.id), To: seq, Mode: mode, MaxReplay: r.opt.MaxReplay}
+}
+
+// lastValid returns the latest valid state at or before furthest. Either may be nil.
+func (r *recoverer) lastValid(ctx context.Context, furthest *core.LoadedState, assumedSeq uint64) (*core.LoadedState, error) {
+	if furthest == nil {
+		return nil, nil
+	}
+	q := r.query(furthest.Seq, core.LastValid)
+	q.AssumedSeq = assumedSeq
+	res, err := r.db.ReadState(ctx, q)
+	return res.LoadedState, err
+}
+
+// readAt reads the state at a point, and records the outcome in the report. On failure, it
 // returns an error and, as best, the latest state that the replay reached.
-func (r *recoverer) rebuildAt(ctx context.Context, p history.Point) (state, best *core.RebuiltState, err error) {
+func (r *recoverer) readAt(ctx context.Context, p history.Point) (state, best *core.LoadedState, err error) {
 	p.Recovering = true
-	state, best, tried, err := history.RebuildAt(ctx, r.db, r.kind, r.id, p, r.opt.MaxReplay)
+	q := history.Query(r.db, r.kind.At(r.id), p, history.AsReplayed)
+	q.MaxReplay = r.opt.MaxReplay
+	res, err := r.db.ReadState(ctx, q)
+	state, tried := res.LoadedState, res.Tried
+	best = cmp.Or(state, res.Furthest)
+	if errors.Is(err, savepoint.ErrNoPoint) { // Its records were removed on purpose, so nothing has failed.
+		best, tried = nil, nil
+	}
 	r.rep.Tried = append(r.rep.Tried, tried...)
 	if err == nil && state.Head.Deleted {
 		err = fmt.Errorf("%w: the machine is deleted at the target point (%s)", savepoint.ErrDeleted, p)
@@ -88,11 +112,11 @@ func (r *recoverer) rebuildAt(ctx context.Context, p history.Point) (state, best
 
 // checkChosen refuses a past state that is not what was played, unless the machine cannot be
 // loaded. Any state is then better than none.
-func (r *recoverer) checkChosen(ctx context.Context, s *core.RebuiltState) error {
+func (r *recoverer) checkChosen(ctx context.Context, s *core.LoadedState) error {
 	if (s.FirstApplied == 0 && s.TailEnd == 0) || s.Seq == s.Stored.Seq {
 		return nil
 	}
-	_, err := r.db.RebuildUnchecked(ctx, r.kind, r.id, s.Stored.Seq)
+	_, err := r.db.ReadState(ctx, core.StateQuery{Address: r.kind.At(r.id), To: s.Stored.Seq, Mode: core.Unchecked})
 	r.unloadable = core.IsUnreadable(err)
 	if r.unloadable {
 		return nil
@@ -104,7 +128,7 @@ func (r *recoverer) checkChosen(ctx context.Context, s *core.RebuiltState) error
 }
 
 // report adds the state that the recovery has found to the report.
-func (r *recoverer) report(status report.Status, s *core.RebuiltState) {
+func (r *recoverer) report(status report.Status, s *core.LoadedState) {
 	rep := r.rep
 	rep.Status = status
 	rep.Source = s.Source
@@ -115,19 +139,27 @@ func (r *recoverer) report(status report.Status, s *core.RebuiltState) {
 	rep.Time = core.TimeOf(s.Head.Updated)
 }
 
-// rebuildWithoutHead rebuilds a machine whose head is corrupt. It returns the latest state that can
+// readWithoutHead reads a machine whose head is corrupt. It returns the latest state that can
 // be rebuilt from the snapshots and records, with a new head derived from them, or nil if there is
 // none. Records missing at the end of the log cannot be detected, because only the head held their
 // count and digest. If the replay stops for a reason other than corruption, such as MaxReplay,
-// rebuildWithoutHead returns an error, because the remaining records are intact.
-func (r *recoverer) rebuildWithoutHead(ctx context.Context) (*core.RebuiltState, error) {
+// readWithoutHead returns an error, because the remaining records are intact.
+func (r *recoverer) readWithoutHead(ctx context.Context) (*core.LoadedState, error) {
 	log := r.db.LogOf(r.kind, r.id)
 	top, err := log.End(ctx)
 	if err != nil || top == 0 {
 		return nil, err
 	}
-	best, tried, err := r.db.RebuildWithoutHead(ctx, r.kind, r.id, top, r.opt.MaxReplay)
-	r.rep.Tried = append(r.rep.Tried, tried...)
+	q := r.query(top, core.FileOnly)
+	q.AssumedSeq = top
+	res, err := r.db.ReadState(ctx, q)
+	for _, err := range []error{err, res.FullStateErr} {
+		if err != nil && !core.IsDamaged(err) {
+			return nil, err
+		}
+	}
+	r.rep.Tried = append(r.rep.Tried, res.Tried...)
+	best, err := r.lastValid(ctx, cmp.Or(res.LoadedState, res.Furthest), top)
 	if best != nil && err == nil {
 		best.Latest = best.Head
 		best.Latest.Base, best.Latest.Gaps, err = r.logFacts(ctx, log, top)
@@ -155,7 +187,7 @@ func (r *recoverer) logFacts(ctx context.Context, log core.StoredLog, top uint64
 
 // partial records in the report that the machine is rolled back to s, the end of its longest valid
 // prefix, if the options allow that. why is the reason that the latest state cannot be rebuilt.
-func (r *recoverer) partial(ctx context.Context, s *core.RebuiltState, why error) error {
+func (r *recoverer) partial(ctx context.Context, s *core.LoadedState, why error) error {
 	top := s.Stored.Seq
 	later, err := r.laterRecords(ctx, s)
 	if err != nil {
@@ -188,7 +220,7 @@ type laterRecords struct {
 }
 
 // laterRecords counts the intact records after s, and finds the first corrupt one.
-func (r *recoverer) laterRecords(ctx context.Context, s *core.RebuiltState) (l laterRecords, err error) {
+func (r *recoverer) laterRecords(ctx context.Context, s *core.LoadedState) (l laterRecords, err error) {
 	log := r.db.LogOf(r.kind, r.id)
 	recorded := s.Recorded()
 	records := machinelog.Records(s.Seq, s.Stored.Seq).Complete().DespiteHead()

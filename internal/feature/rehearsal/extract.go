@@ -241,7 +241,7 @@ func withStateAt(ctx context.Context, db *core.DB, k *core.Kind, id string, seq 
 		}
 	}
 	return db.Callbacks.Run(func() error {
-		r, _, _, err := db.Rebuild(ctx, k, id, seq, 0)
+		r, err := db.ReadState(ctx, k.At(id).After(seq))
 		if errors.Is(err, savepoint.ErrCompacted) || errors.Is(err, savepoint.ErrNoPoint) {
 			return nil
 		}

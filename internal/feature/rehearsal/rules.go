@@ -31,7 +31,7 @@ func (r *rehearser) storesAtClose(k *core.Kind, id string, h *record.Head) bool 
 
 // compareTail is called for s, the latest state of a machine, if nothing stored has confirmed or
 // contradicted it. It finds out whether the release would apply other rules to the last moves.
-func (r *rehearser) compareTail(k *core.Kind, id string, s *core.RebuiltState, t *trial) {
+func (r *rehearser) compareTail(k *core.Kind, id string, s *core.LoadedState, t *trial) {
 	h := &s.Latest
 	replaysTail := !t.Closing && k.ReplaysApply() && tails.Has(h, s.Seq)
 	if !replaysTail || h.Version > k.PackedVersion || k.SameRules(h.Version) {

@@ -70,7 +70,7 @@ func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id strin
 		return savepoint.ErrNotFound
 	}
 	// A rebuild of engine.All would also update what List knows about the machine.
-	s, err := db.RebuildUnchecked(ctx, k, id, stored.Seq)
+	s, err := db.ReadState(ctx, core.StateQuery{Address: k.At(id), To: stored.Seq, Mode: core.Unchecked})
 	if err != nil {
 		if k.Final[h.Phase] && core.IsProgramError(err) { // As in List, the stored phase counts.
 			return savepoint.ErrNotFound
@@ -82,11 +82,11 @@ func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id strin
 	if head.Deleted || k.Final[head.Phase] {
 		return savepoint.ErrNotFound
 	}
-	if err := migration.TryFunctions(db, k, head, s); err != nil {
+	if err := migration.TryFunctions(db, k, head, s.LoadedState); err != nil {
 		return fmt.Errorf("after record %d: %w", s.Seq, functionError{err})
 	}
 	if savepoint.KeepsEvents(k.Strategy) {
-		err = t.verify(ctx, r, k, id, &h, s)
+		err = t.verify(ctx, r, k, id, &h, s.LoadedState)
 	}
 	if err != nil || len(t.Differences) > 0 || !feed.CanBeStale(k, &s.Head) || s.Seq != s.Stored.Seq {
 		return err
@@ -102,7 +102,7 @@ func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id strin
 
 // verify replays the log of a machine with the head h. latest is its latest state, or nil if the
 // machine is finished.
-func (t *trial) verify(ctx context.Context, r *rehearser, k *core.Kind, id string, h *record.Head, latest *core.RebuiltState) error {
+func (t *trial) verify(ctx context.Context, r *rehearser, k *core.Kind, id string, h *record.Head, latest *core.LoadedState) error {
 	return core.RetryRewritten(ctx, func() error {
 		*t = trial{
 			version:       h.Version,

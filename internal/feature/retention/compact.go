@@ -292,7 +292,8 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 			return nil
 		}
 	}
-	r, _, tried, err := c.db.Rebuild(ctx, k, c.id, c.to, 0)
+	read, err := c.db.ReadState(ctx, k.At(c.id).After(c.to))
+	r, tried := read.LoadedState, read.Tried
 	if err == nil {
 		err = history.CheckAndCorrect(ctx, c.db, k, c.id, r)
 	}

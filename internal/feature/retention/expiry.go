@@ -110,7 +110,7 @@ func (p *expiredPurge) confirm(ctx context.Context, m *core.Machine) (engine.Hea
 		return head, core.ErrRewritten
 	}
 	if !h.Deleted {
-		r, _, _, err := db.Rebuild(ctx, k, m.ID, engine.All, 0)
+		r, err := db.ReadState(ctx, k.At(m.ID).After(engine.All))
 		if err == nil && r.Stored.Number != c.Number {
 			err = core.ErrRewritten
 		}
@@ -141,7 +141,7 @@ func (p *expiredPurge) isExempt(m *core.Machine) bool {
 func (p *expiredPurge) currentPhase(st *any) (_ string, err error) {
 	k := p.kind
 	if k.Patched == nil || !k.HasPhase {
-		return p.db.PhaseOfRebuilt(k, p.machine.ID, st)
+		return p.db.PhaseOfLoaded(k, p.machine.ID, st)
 	}
 	defer savepoint.Guard("Phase", &err)
 	game, err := k.Patched.Game(k.Value(*st))

@@ -24,7 +24,7 @@ type Resumption struct {
 // Resume prepares s, an earlier state of the machine id, to become the current state. It lets
 // Kind.Resume move the deadlines in the state, and postpones the timer if it would still be
 // overdue. It leaves s unchanged.
-func Resume(ctx context.Context, d *core.Draft, id string, s *core.RebuiltState) (r Resumption, err error) {
+func Resume(ctx context.Context, d *core.Draft, id string, s *core.LoadedState) (r Resumption, err error) {
 	k := d.Machine.Kind
 	if r.Encoded, err = k.Encode(k.Value(s.State)); err == nil {
 		r.Encoded, err = k.Adopt(r.Encoded)
@@ -32,7 +32,7 @@ func Resume(ctx context.Context, d *core.Draft, id string, s *core.RebuiltState)
 	if err != nil || (k.Timer == nil && k.Resume == nil) {
 		return r, err
 	}
-	resumed := &core.RebuiltState{Seq: s.Seq, Head: s.Head}
+	resumed := &core.LoadedState{Seq: s.Seq, Head: s.Head}
 	if resumed.State, err = k.Decode(r.Encoded); err != nil {
 		return r, err
 	}
@@ -71,7 +71,7 @@ func Resume(ctx context.Context, d *core.Draft, id string, s *core.RebuiltState)
 // past an outage, the deadline loses the extension for that outage.
 //
 // The result is 0 if no amount would help, as for a deadline on a fixed date.
-func lostExtension(d *core.Draft, s *core.RebuiltState, r Resumption, since, due int64) time.Duration {
+func lostExtension(d *core.Draft, s *core.LoadedState, r Resumption, since, due int64) time.Duration {
 	k := d.Machine.Kind
 	limit := d.DB.Uptime.Credit(0, never)
 	if limit == 0 || due == never || s.Head.Timing.Postponed != 0 {
@@ -86,7 +86,7 @@ func lostExtension(d *core.Draft, s *core.RebuiltState, r Resumption, since, due
 		if err != nil {
 			return 0 // The caller reports it.
 		}
-		got := dueFromNow(d, &core.RebuiltState{Seq: s.Seq, Head: s.Head, State: st})
+		got := dueFromNow(d, &core.LoadedState{Seq: s.Seq, Head: s.Head, State: st})
 		switch {
 		case got >= want:
 			return core.MicrosBetween(got-want, extra) // without what the last step added too much
@@ -103,7 +103,7 @@ func lostExtension(d *core.Draft, s *core.RebuiltState, r Resumption, since, due
 // time of the next record that counts as activity (see Head.Updated), or the draft's time if there
 // is no such record. If the log cannot tell, supersededAt returns the time at which s became
 // current.
-func supersededAt(ctx context.Context, d *core.Draft, id string, s *core.RebuiltState) (int64, error) {
+func supersededAt(ctx context.Context, d *core.Draft, id string, s *core.LoadedState) (int64, error) {
 	neverStored := s.Stored.Number == 0
 	laterInLog := s.Seq < s.Stored.Seq
 	laterInMemory := id == d.Machine.ID && s.Seq < d.Machine.Seq
@@ -138,7 +138,7 @@ const never = math.MaxInt64
 
 // DueOf returns when the timer of a state is due, in microseconds. It returns math.MaxInt64 if
 // there is no timer, or if Kind.Timer fails.
-func DueOf(d *core.Draft, s *core.RebuiltState) int64 {
+func DueOf(d *core.Draft, s *core.LoadedState) int64 {
 	if d.Machine.Kind.Timer == nil {
 		return never
 	}
@@ -150,7 +150,7 @@ func DueOf(d *core.Draft, s *core.RebuiltState) int64 {
 }
 
 // dueAsOf is like DueOf, but omits what the outages after t have added to the deadline.
-func dueAsOf(d *core.Draft, s *core.RebuiltState, t int64) int64 {
+func dueAsOf(d *core.Draft, s *core.LoadedState, t int64) int64 {
 	due := DueOf(d, s)
 	if due != never && d.DB.Uptime.Credit(t, never) > 0 {
 		scheduler.AsOf(t, func() { due = DueOf(d, s) })
@@ -159,8 +159,8 @@ func dueAsOf(d *core.Draft, s *core.RebuiltState, t int64) int64 {
 }
 
 // dueFromNow is like DueOf, for a state that becomes current now.
-func dueFromNow(d *core.Draft, s *core.RebuiltState) int64 {
-	current := &core.RebuiltState{Seq: s.Seq, Head: s.Head, State: s.State}
+func dueFromNow(d *core.Draft, s *core.LoadedState) int64 {
+	current := &core.LoadedState{Seq: s.Seq, Head: s.Head, State: s.State}
 	current.Head.Updated = d.Now
 	current.Head.Timing = record.Timing{}
 	return DueOf(d, current)
@@ -169,7 +169,7 @@ func dueFromNow(d *core.Draft, s *core.RebuiltState) int64 {
 // postponement returns the microseconds by which to delay the timer of s, a state that becomes
 // current now. The delay leaves the timer as much time as it originally had, which is due minus
 // since. The result is 0 unless the timer would otherwise be overdue.
-func postponement(d *core.Draft, s *core.RebuiltState, since, due int64) int64 {
+func postponement(d *core.Draft, s *core.LoadedState, since, due int64) int64 {
 	if due == never || due <= since {
 		return 0
 	}
@@ -183,7 +183,7 @@ func postponement(d *core.Draft, s *core.RebuiltState, since, due int64) int64 {
 // rollback. The record must count as activity (see Head.Updated), so that the timer's clock
 // restarts with it. A maintenance record counts only if its postponement is nonzero, so the result
 // is at least 1.
-func RestartPostponement(d *core.Draft, s *core.RebuiltState) int64 {
+func RestartPostponement(d *core.Draft, s *core.LoadedState) int64 {
 	since := s.Head.Active()
 	due := dueAsOf(d, s, since)
 	return max(1, postponement(d, s, since, due))

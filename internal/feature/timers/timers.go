@@ -114,7 +114,7 @@ func (t timed) Look(ctx context.Context, id string) (none scheduler.Timer, err e
 	if !db.Options.Shared && k.Cached(id) != nil { // Its latest writes may not be durable yet.
 		return none, errInMemory
 	}
-	s, _, _, err := db.Rebuild(ctx, k, id, engine.All, 0)
+	s, err := db.ReadState(ctx, k.At(id).After(engine.All))
 	if errors.Is(err, savepoint.ErrNotFound) || outdated.Is(err) {
 		// A rollback writes, which causes another Look.
 		return none, nil
@@ -122,7 +122,7 @@ func (t timed) Look(ctx context.Context, id string) (none scheduler.Timer, err e
 	if err != nil {
 		return none, err
 	}
-	due, err := timerOfRebuilt(db, k, id, s)
+	due, err := timerOfRebuilt(db, k, id, s.LoadedState)
 	if err != nil || due.IsZero() {
 		return none, err
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
-	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/recovery"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -79,7 +78,7 @@ func (m Machines) MayBeStale(h *heads.Stored) bool {
 // CheckHead ignores errors, which the calls that need the machine will report.
 func (m Machines) CheckHead(ctx context.Context, id string) {
 	_ = parallel.Contain(func() error {
-		r, err := history.Reach(ctx, m.DB, m.Kind, id, history.Latest())
+		r, err := m.DB.ReadState(ctx, m.Kind.At(id).Latest())
 		if err == nil && m.Kind.Patched != nil { // For other kinds, the rebuild has already checked the head.
 			feed.CheckHead(m.DB, m.Kind, id, r.Seq, &r.Latest, &r.State)
 		}

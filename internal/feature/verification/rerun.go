@@ -99,7 +99,7 @@ func (v *Verifier) differenceOf(m *rerunMove) (string, error) {
 	if !same && !history.SameAsImported(v.Kind, &v.replay, m.Record, m.after) {
 		return firstOf(how), nil
 	}
-	phase, err := v.DB.PhaseOfRebuilt(v.Kind, v.Machine.ID, &v.replay.State)
+	phase, err := v.DB.PhaseOfLoaded(v.Kind, v.Machine.ID, &v.replay.State)
 	if err != nil || phase == m.Record.To {
 		return "", err
 	}
