@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/queue"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -216,6 +217,13 @@ func (a *Ack) OwnError() error { return a.err }
 
 // WasRead reports whether Wait or Err has returned the error.
 func (a *Ack) WasRead() bool { return a.read.Load() }
+
+// describe gives the Ack the result of w, after which the machine has the head h.
+func (a *Ack) describe(k *Kind, id string, w *engine.Write, h *record.Head) {
+	a.head = PublicHead(k, id, w.Seq, h)
+	a.kind = k
+	a.digest = digestAfter(w, h)
+}
 
 // LostToOtherProcess reports whether the write failed because another process changed the machine
 // first, and so may be retried. The Ack must be resolved.

@@ -105,48 +105,48 @@ type appliedEvent struct {
 
 // stateBefore returns the encoded state before the event that is about to be applied, if it is
 // needed: for a second run, which tests that Apply is deterministic, or for the outcome of an Apply
-// that is known not to be. Otherwise it returns nil.
-func (d *Draft) stateBefore(t *EventType) []byte {
-	k := d.Machine.Kind
+// that is known not to be. Otherwise it returns nil. unsaved is as in draftState.
+func (m *Machine) stateBefore(t *EventType, unsaved bool) []byte {
+	k := m.Kind
 	if t.again.unsteady.Load() {
 		if !savepoint.KeepsEvents(k.Strategy) {
 			return nil
 		}
-	} else if !d.sampleSecondRun(t) {
+	} else if !m.sampleSecondRun(t, unsaved) {
 		return nil
 	}
-	if !k.roundTrips(d.Value()) { // A second run would start from a different state.
+	if !k.roundTrips(m.value()) { // A second run would start from a different state.
 		return nil
 	}
-	return k.EncodeOrNil(d.Machine.Live)
+	return k.EncodeOrNil(m.Live)
 }
 
 // sampleSecondRun reports whether the next event of type t is to get a second run, and if so counts
 // the attempt.
-func (d *Draft) sampleSecondRun(t *EventType) bool {
+func (m *Machine) sampleSecondRun(t *EventType, unsaved bool) bool {
 	if t.again.made.Load() >= sampling.SecondRuns {
 		return false
 	}
-	mayBeReplayed := savepoint.KeepsEvents(d.Machine.Kind.Strategy) || d.state.unsaved
-	tooLarge := len(d.Machine.encoded.state) > sampling.MaxSecondRun
+	mayBeReplayed := savepoint.KeepsEvents(m.Kind.Strategy) || unsaved
+	tooLarge := len(m.encoded.state) > sampling.MaxSecondRun
 	if !mayBeReplayed || tooLarge {
 		return false
 	}
 	return sampling.SecondRunAttempts.First(&t.again.tried)
 }
 
-// runAgain tests that Apply is deterministic, by applying the draft's latest event a second time.
+// runAgain tests that Apply is deterministic, by applying the event in record seq a second time.
 // before is the result of stateBefore; if it is nil, the event gets no second run.
 //
 // An immediate second run would miss an Apply that reads a clock in seconds. So runAgain keeps the
 // first tested event of each type, unless it takes more than maxKeptEventBytes bytes. A later call
 // applies that event once more, when laterRunDelay has passed.
-func (d *Draft) runAgain(t *EventType, before []byte) {
-	k := d.Machine.Kind
+func (db *DB) runAgain(m *Machine, t *EventType, seq uint64, record, before []byte) {
+	k := m.Kind
 	r := &t.again
 	if kept := r.kept.Load(); kept != nil && time.Since(kept.at) >= laterRunDelay {
 		if r.kept.CompareAndSwap(kept, nil) { // Only one write runs it.
-			applyAgain(d.DB, k, kept)
+			applyAgain(db, k, kept)
 		}
 	}
 	if before == nil || r.unsteady.Load() {
@@ -154,15 +154,15 @@ func (d *Draft) runAgain(t *EventType, before []byte) {
 	}
 	a := &appliedEvent{
 		typ:    t,
-		id:     d.Machine.ID,
-		seq:    d.Seq,
-		record: bytes.Clone(d.made.records[len(d.made.records)-1]),
+		id:     m.ID,
+		seq:    seq,
+		record: bytes.Clone(record),
 		before: before,
-		after:  k.EncodeOrNil(d.Machine.Live),
+		after:  k.EncodeOrNil(m.Live),
 		at:     time.Now(),
 	}
 	first := r.made.Add(1) == 1
-	same := applyAgain(d.DB, k, a)
+	same := applyAgain(db, k, a)
 	small := len(a.before)+len(a.after)+len(a.record) <= maxKeptEventBytes
 	if first && same && small {
 		r.kept.Store(a)

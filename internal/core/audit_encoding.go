@@ -114,8 +114,8 @@ func sampleInterfaces(writes *sampling.Counter) codec.Scope {
 // auditEvent returns an error if two parts of an event share a pointer or a map, because decoding
 // would separate them. It also logs the parts of the event that would change when stored and
 // loaded. The returned scope selects what to audit in the state once the event has been applied.
-func (d *Draft) auditEvent(t *EventType, ev any) (after codec.Scope, err error) {
-	k := d.Machine.Kind
+func (db *DB) auditEvent(m *Machine, t *EventType, ev any) (after codec.Scope, err error) {
+	k := m.Kind
 	a := &t.audit
 	if !t.audited {
 		return 0, nil
@@ -145,7 +145,7 @@ func (d *Draft) auditEvent(t *EventType, ev any) (after codec.Scope, err error) 
 		}
 	}
 	if scope != 0 {
-		d.DB.reportLosses(k, d.Machine.ID, t, a.auditor.Audit(ev, scope))
+		db.reportLosses(k, m.ID, t, a.auditor.Audit(ev, scope))
 	}
 	return after, nil
 }
@@ -153,35 +153,35 @@ func (d *Draft) auditEvent(t *EventType, ev any) (after codec.Scope, err error) 
 // normalizeAudited normalizes the live state, like Kind.normalize, but audits the state first. The
 // audit must come first because normalizing changes the types of the values that Apply put in
 // interfaces, and clears omitted fields.
-func (d *Draft) normalizeAudited(t *EventType, scope codec.Scope, marks *codec.Marks) (elements int64, err error) {
-	k := d.Machine.Kind
+func (db *DB) normalizeAudited(m *Machine, t *EventType, scope codec.Scope, marks *codec.Marks) (elements int64, err error) {
+	k := m.Kind
 	if scope == 0 {
-		return k.normalize(d.Machine.ID, t, d.Value(), marks)
+		return k.normalize(m.ID, t, m.value(), marks)
 	}
 	defer savepoint.Guard("a method of the state", &err)
-	found := k.audit.state.Audit(d.Value(), scope)
-	if elements, err = k.normalize(d.Machine.ID, t, d.Value(), marks); err != nil {
+	found := k.audit.state.Audit(m.value(), scope)
+	if elements, err = k.normalize(m.ID, t, m.value(), marks); err != nil {
 		// Nothing is stored, so nothing is lost.
 		return 0, err
 	}
-	d.DB.reportLosses(k, d.Machine.ID, nil, found)
+	db.reportLosses(k, m.ID, nil, found)
 	return elements, nil
 }
 
 // EncodeAudited encodes a *S that the application has made or changed, and audits it.
-func (d *Draft) EncodeAudited(value any) ([]byte, error) {
-	k := d.Machine.Kind
+func (db *DB) EncodeAudited(m *Machine, value any) ([]byte, error) {
+	k := m.Kind
 	enc, err := k.encodeGiven(value)
 	if scope := k.stateScope(); err == nil && scope != 0 {
 		scope &= codec.Methods | codec.Omissions | sampleInterfaces(&k.audit.saves)
-		err = d.DB.auditState(k, d.Machine.ID, value, scope)
+		err = db.auditState(k, m.ID, value, scope)
 	}
 	return enc, err
 }
 
 // encodeSaved is like EncodeAudited, for the *S that was passed to Save or returned by Merge.
-func (d *Draft) encodeSaved(value any) ([]byte, error) {
-	enc, err := d.EncodeAudited(value)
+func (db *DB) encodeSaved(m *Machine, value any) ([]byte, error) {
+	enc, err := db.EncodeAudited(m, value)
 	if _, panicked := errors.AsType[*savepoint.PanicError](err); err != nil && !panicked {
 		return nil, badState{err}
 	}
@@ -193,29 +193,6 @@ func (d *Draft) encodeSaved(value any) ([]byte, error) {
 type badState struct{ error }
 
 func (e badState) Unwrap() []error { return []error{savepoint.ErrBadEvent, e.error} }
-
-// auditResult returns an error if the draft's events leave a state that cannot be decoded. It makes
-// an exception if the state was already undecodable before the write. Earlier releases of the
-// library allowed that, and such a machine may need several events to reach a decodable state
-// again.
-func (d *Draft) auditResult() error {
-	m := d.Machine
-	k := m.Kind
-	if !d.state.appended || !k.SelfCoded() {
-		return nil
-	}
-	err := d.DB.auditState(k, m.ID, d.Value(), codec.Methods)
-	if err == nil {
-		return nil
-	}
-	if m.Exists() {
-		before, replayErr := m.Replayed()
-		if replayErr != nil || k.CheckDecodable(k.Value(before.State)) != nil {
-			return nil
-		}
-	}
-	return fmt.Errorf("%w: Apply leaves a state that cannot be loaded: %w", savepoint.ErrBadEvent, err)
-}
 
 // auditState reports the parts of a state, a *S, that would change when stored and loaded. It
 // returns an error if the state could not be loaded at all.

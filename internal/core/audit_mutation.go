@@ -1,7 +1,6 @@
 package core
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"path"
@@ -10,10 +9,12 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/run/logonce"
 	"github.com/liap-tui/savepoint/internal/run/sampling"
+	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -94,57 +95,6 @@ func (l *mutationLog) snapshot() (report.Mutations, report.Nondeterminism) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.stats, l.again
-}
-
-// sampleRejected reports whether to check the live state for mutations now that the draft's write
-// has been rejected. A small state is always checked. A large state is checked in a sample of the
-// rejections, and in the first rejections that involve a given Check method or Update callback.
-// Rejections with small states count toward those too.
-func (d *Draft) sampleRejected() bool {
-	k := d.Machine.Kind
-	s := &d.state
-	size := len(d.Machine.encoded.state)
-	sampled := k.mutations.due(sampling.Rejections.For(size), &k.mutations.rejected)
-	newCheck := s.checked != nil && sampling.NewFunctions.First(&s.checked.rejected)
-	newCallback := s.asked && sampling.NewFunctions.FirstOf(&k.mutations.rejecting, s.callback)
-	small := sampling.Weight(size) == 1
-	return small || sampled || newCheck || newCallback
-}
-
-// revertMutations undoes any change that the functions of a rejected write have made to the live
-// state. If sampleRejected returns false, it only marks the machine as unproven, and EncodeProven
-// checks the state before it is next stored.
-//
-// A change is found by comparing the live state with a replay. The encoded result of the replay is
-// cached, so that each further rejected write costs only one encoding.
-func (d *Draft) revertMutations() {
-	m := d.Machine
-	if m.Live == nil || !m.Known {
-		return
-	}
-	m.unproven = !d.sampleRejected()
-	if m.unproven {
-		return
-	}
-	m.CheckSkipped() // The encoding may become the start of later replays.
-	live, err := appendState(d.made.payload[:0], m.Kind.Value(m.Live))
-	if err != nil { // A state that cannot be encoded cannot have been stored.
-		m.Live = nil
-		return
-	}
-	d.made.payload = live
-	if !m.encoded.current(m.Seq) {
-		enc := replayedState(d.DB, m, nil, nil, live)
-		if enc == nil {
-			enc = live
-		}
-		m.encoded.reset(bytes.Clone(enc), m.Seq)
-	}
-	if changed(m.Kind, m.encoded.state, live) {
-		m.Live = nil
-		by := borrower{function: "a function that saw the state of a refused write"}
-		d.DB.reportMutation(m.Kind, m.ID, by, changedField(m.Kind, m.encoded.state, live))
-	}
 }
 
 // EncodeProven returns the encoded live state, for storing. In a sample of the calls, and whenever
@@ -336,56 +286,6 @@ func (b borrower) String() string {
 	return b.name()
 }
 
-// lend lends the live state to functions of the kind. Whether that is compared is decided once for
-// each event or full state, by checkEvent or AddState.
-func (d *Draft) lend() *loan {
-	d.NoteLent()
-	return d.DB.lend(d.Machine.Kind, d.Machine.ID, &d.Machine.Live, d.state.compared)
-}
-
-// NoteLent records that an application function sees the live state, so that Draft.rollback checks
-// it for mutations.
-func (d *Draft) NoteLent() { d.state.lent = true }
-
-// checkEvent calls the Check of an event, if it has one.
-func (d *Draft) checkEvent(t *EventType, ev any) (err error) {
-	k := d.Machine.Kind
-	d.state.compared = k.mutations.due(sampling.Events.For(d.stateSize()), &t.writes)
-	if t.checks {
-		d.state.checked = t
-		d.lend().to(borrower{function: "Check", which: t}, func() { err = k.check(ev, d.Value(), &d.meta) })
-	}
-	return err
-}
-
-// lendToCallback lends the live state to the callback of an Update, which has asked for it. The
-// callback keeps running while the library appends its events, so there is no call to wrap:
-// reclaimFromCallback ends the loan.
-func (d *Draft) lendToCallback() {
-	s := &d.state
-	k := d.Machine.Kind
-	if d.Head.Deleted || s.loan != nil {
-		return
-	}
-	if !s.asked {
-		s.asked = true
-		s.watched = k.mutations.due(sampling.Updates.For(d.stateSize()), &k.mutations.updates)
-		if !s.watched {
-			s.watched = sampling.NewFunctions.FirstOf(&k.mutations.callbacks, s.callback)
-		}
-	}
-	s.loan = d.DB.lend(k, d.Machine.ID, &d.Machine.Live, s.watched)
-	s.lent = true
-}
-
-// reclaimFromCallback ends the loan that lendToCallback began, if there is one.
-func (d *Draft) reclaimFromCallback() {
-	if s := &d.state; s.loan != nil {
-		s.loan.reclaim(borrower{function: "the callback of an Update", which: s.callback})
-		s.loan = nil
-	}
-}
-
 // lendToView lends the live state to the callback of a View. timed is set if the View is one of
 // sampling.TimedViews.
 func (db *DB) lendToView(m *Machine, timed bool) *loan {
@@ -435,4 +335,14 @@ func (db *DB) validLoaded(k *Kind, id string, st *any) (err error) {
 		lent.to(borrower{function: "Validate"}, func() { err = k.Validate(k.Value(*st)) })
 	}
 	return err
+}
+
+// CallTimer returns the results of Kind.Timer for a state with the head h. If Timer is caught
+// modifying the state, *st is replaced by an unmodified copy.
+func (db *DB) CallTimer(k *Kind, st *any, h savepoint.Head) (due time.Time, ev any, err error) {
+	k.SetHead(*st, &h)
+	lent := db.lendToDerive(k, h.ID, st, &k.mutations.timers)
+	lent.to(borrower{function: "Timer"}, func() { due, ev, err = k.Timer(*st) })
+	k.SetHead(*st, &h) // A View shows the head next, and Timer may have changed it.
+	return due, ev, err
 }

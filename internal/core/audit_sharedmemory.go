@@ -318,12 +318,12 @@ func (m *Machine) separateFromReplay(db *DB, replayed any, live []byte) bool {
 	if k.Patched != nil {
 		return false
 	}
-	path, shares := codec.SharedWith(k.Value(m.Live), codec.ReferencesOf(replayed))
+	path, shares := codec.SharedWith(m.value(), codec.ReferencesOf(replayed))
 	if !shares {
 		return false
 	}
 	if st, err := k.Decode(live); err == nil {
-		reflect.ValueOf(k.Value(m.Live)).Elem().Set(reflect.ValueOf(k.Value(st)).Elem())
+		reflect.ValueOf(m.value()).Elem().Set(reflect.ValueOf(k.Value(st)).Elem())
 	}
 	if k.normal.shared.missed.Swap(true) {
 		return true
@@ -408,7 +408,7 @@ func (s *eventSharing) probeOther(k *Kind, id string, end uintptr) bool {
 	if m.Live == nil {
 		return true
 	}
-	value := k.Value(m.Live)
+	value := m.value()
 	var marks codec.MarkSet
 	s.surface.Ends(value, codec.AllMarks, func(mark codec.MarkSet, own uintptr) {
 		if own == end {

@@ -84,19 +84,6 @@ func (db *DB) StoreAtClose(ctx context.Context, machines []*Machine) error {
 	})
 }
 
-// addDueAtClose adds the closing snapshot or digest to the draft, if the machine still lacks it.
-func (d *Draft) addDueAtClose(ctx context.Context) error {
-	switch {
-	case !d.Machine.Exists():
-		return nil
-	case d.Machine.snapshotAtClose():
-		return d.ClosingSnapshot(ctx)
-	case d.Machine.SumAtClose():
-		return d.EncodeState()
-	}
-	return nil
-}
-
 // AbandonAll fails all writes that are still only in memory, because no snapshot has stored them
 // (see unsavedWrites).
 func (db *DB) AbandonAll(ctx context.Context) {

@@ -21,10 +21,9 @@
 //
 // # Writing
 //
-// [DB.Write] locks and loads a machine, and calls your function with a draft. Fill the draft with
-// methods such as [Draft.Append], [Draft.Replace] and [Draft.Snapshot], or return an error to
-// reject the write. You may read the fields of a draft or a machine, but only the core changes
-// them.
+// [DB.WriteEvent] shows all steps of a move. For any other write, [DB.Write] locks a machine, and
+// calls your function with a draft. Fill the draft with methods such as [Draft.Append],
+// [Draft.Replace] and [Draft.Snapshot], or return an error to reject the write.
 //
 // Write returns once the write is queued. One goroutine, the committer, stores the queued writes in
 // groups and resolves their Acks. [WaitForWrite] waits for that, and retries if another process
@@ -45,11 +44,8 @@
 // [DB.AwaitDurable] first if the stored log must include the earlier writes. Reading a log needs no
 // lock, so a rewrite can intervene: [LogVersion] detects that, and [RetryRewritten] starts again.
 //
-// # Rebuilding
-//
-// [DB.Rebuild] computes a machine's state at a given seq from its snapshots and records, and falls
-// back on older snapshots and mirrors if it must. Unlike the public Store.Rebuild, it does not
-// store that state. To follow a state record by record, use a [Replay].
+// [DB.ReadState] computes a state from a machine's snapshots and records. To follow a state record
+// by record, use a [Replay].
 //
 // # A feature's own data
 //

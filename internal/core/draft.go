@@ -1,22 +1,28 @@
 package core
 
 import (
-	"cmp"
-	"errors"
-	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/run/sampling"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // A Draft is one machine's part of a write that is under construction. All checking, applying and
-// encoding happens here, in the caller's goroutine, with the machine's lock held from NewDraft
-// until publish or rollback. The committer only stores the result.
+// encoding happens here, in the caller's goroutine, with the machine's lock held. The committer only
+// stores the result. A draft goes through these stages, and each file draft_*.go belongs to one:
+//
+//  1. Begin: look for a repeated idempotency key, and check conditions such as IfSeq (draft_begin.go).
+//  2. Fill: check and apply an event (draft_event.go), or set a full state (draft_state.go), migrate
+//     (draft_migrate.go), take over a past (draft_past.go) or add a snapshot (draft_snapshot.go).
+//     Functions that may only read the state borrow it (draft_loan.go).
+//  3. Record: validate the new state, and encode its record (draft_record.go). A write with several
+//     records repeats stages 2 and 3.
+//  4. Complete: add the snapshots that are due (draft_policy.go), and the labels, the timer and the
+//     head (draft_complete.go).
+//  5. Queue: make the result the machine's latest state, and hand it to the committer. Or, if any
+//     stage has failed, roll the machine back (draft_queue.go).
 //
 // Only the core changes the fields of a draft or a machine. Features read them, and call methods.
 type Draft struct {
@@ -76,8 +82,7 @@ type draftState struct {
 	later       int    // size of the records after that one, or of all records if there is none
 	grows       bool   // an event was applied, so the state may be larger than before
 
-	checked   *EventType // the type of the latest event whose Check was called
-	skipsWalk bool       // the state is not normalized after the current event; see the type normalization
+	checked *EventType // the type of the latest event whose Check was called
 
 	appended bool // the application has appended an event since the last full state; see auditResult
 	unsaved  bool // the write may stay in memory, where a replay can happen even under SnapshotOnly
@@ -94,40 +99,6 @@ type draftState struct {
 
 // draftPool holds unused drafts.
 var draftPool = sync.Pool{New: func() any { return new(Draft) }}
-
-// maxMeta is the maximum size of a record in bytes, excluding its event.
-const maxMeta = 64 << 10
-
-// NewDraft returns an empty draft for a locked machine. read is a recent reading of the clock,
-// or zero; see timeOfRecords.
-func NewDraft(db *DB, m *Machine, opt *savepoint.WriteOptions, read time.Time) *Draft {
-	m.rescue()
-	m.trim(db)
-	d := draftPool.Get().(*Draft)
-	d.DB = db
-	d.Machine = m
-	d.Options = opt
-	d.Seq = m.Seq
-	d.Head = m.Head
-	d.Newer = m.Newer
-	d.recorded = m.recorded
-	d.Now, d.badNow = db.timeOfRecords(m, read)
-	d.snaps.before = m.snaps
-	d.back = m.Kind.Rollback()
-	d.made.step = stepPool.Get().(*step)
-	d.made.events = d.made.step.events
-	d.Head.Gaps = slices.Clip(m.Head.Gaps) // An append must not write to the machine's array.
-	return d
-}
-
-// takeStep detaches the draft's step and returns it. The step holds the memory of the draft's
-// records, and now belongs to the caller.
-func (d *Draft) takeStep() *step {
-	s := d.made.step
-	s.events = d.made.events
-	d.made.step = nil
-	return s
-}
 
 // free returns d to the pool. There must be no remaining references to it.
 func (d *Draft) free() {
@@ -162,29 +133,10 @@ func (d *Draft) freeBuffers() {
 }
 
 // Value returns the live *S.
-func (d *Draft) Value() any { return d.Machine.Kind.Value(d.Machine.Live) }
+func (d *Draft) Value() any { return d.Machine.value() }
 
 // Record returns the encoding of a record that the draft has added. The draft owns the bytes.
 func (d *Draft) Record(seq uint64) []byte { return d.made.records[seq-d.Machine.Seq-1] }
-
-// valueForCallback returns the *S that a callback sees. For a deleted machine, that is the state
-// that the next event starts from.
-func (d *Draft) valueForCallback() any {
-	if !d.Head.Deleted {
-		return d.Value()
-	}
-	if d.state.blank == nil {
-		k := d.Machine.Kind
-		enc, err := k.EncodeInitial()
-		if err == nil {
-			d.state.blank, err = k.Decode(enc)
-		}
-		if err != nil { // The next event will fail with this error.
-			d.state.blank = k.NewState()
-		}
-	}
-	return d.Machine.Kind.Value(d.state.blank)
-}
 
 // PublicHead returns the machine's public head, including the draft's records.
 func (d *Draft) PublicHead() savepoint.Head {
@@ -193,11 +145,6 @@ func (d *Draft) PublicHead() savepoint.Head {
 		d.Machine.Kind.setUpcastPhase(&h, d.valueForCallback())
 	}
 	return h
-}
-
-// errorf wraps err with the operation and the machine.
-func (d *Draft) errorf(what string, err error) error {
-	return fmt.Errorf("%s %s %q: %w", what, d.Machine.Kind.Name, d.Machine.ID, err)
 }
 
 // SetOptions sets the actor, the cause and the other options of the draft's next records, and
@@ -218,278 +165,6 @@ func (d *Draft) Empty() bool {
 	return sameSnapshots && sameDigest
 }
 
-// Replace adds a record that contains the full encoded state enc, with the given reason.
-func (d *Draft) Replace(reason string, enc []byte) error {
-	k := d.Machine.Kind
-	enc, err := k.Adopt(enc)
-	if err == nil {
-		err = d.CheckStateSize(enc)
-	}
-	if err != nil {
-		return err
-	}
-	saved := reason == record.Saved
-	recreates := d.Head.Deleted && (saved || reason == record.Created)
-	if recreates && k.Upcasts(d.Head.Version) {
-		d.KeepOlder() // A rollback has to find the machine deleted, even after a compaction.
-	}
-	if saved {
-		if err := d.Migrate(); err != nil {
-			return err
-		}
-	}
-	st, err := k.Decode(enc)
-	if err != nil {
-		return err
-	}
-	env := d.Envelope(record.Replaced)
-	env.Reason = reason
-	env.Payload = enc
-	env.Joint = env.Joint && reason != record.Migrated // A migration is stored in a step of its own.
-	if saved && k.Strategy == savepoint.Versioned {
-		env.RevisionName, err = revisionName(k, d.Head.RevisionName, d.Now, d.Value(), enc)
-		if err != nil {
-			return err
-		}
-		d.Head.Revision++
-		env.Revision = d.Head.Revision
-		d.Head.RevisionName = env.RevisionName
-		d.snaps.revised = true
-	}
-	if !saved || !d.Head.Deleted {
-		return d.AddState(&env, st, enc, saved)
-	}
-	first, err := k.PhaseOf(d.valueForCallback()) // A recreated machine starts from New.
-	if err == nil {
-		err = d.AddState(&env, st, enc, false)
-	}
-	if err != nil {
-		return err
-	}
-	return d.checkLegal(env.Name, first, env.To)
-}
-
-// checkLegal returns a *RefusedError if Kind.Legal does not allow the transition between the phases
-// from and to.
-func (d *Draft) checkLegal(event, from, to string) error {
-	if d.Machine.Kind.AllowsTransition(from, to) {
-		return nil
-	}
-	illegal := fmt.Errorf("%w: %q changes the phase from %q to %q, which Legal does not list",
-		savepoint.ErrIllegal, event, from, to)
-	return d.refusal(event, errors.New(savepoint.NotPossible), illegal)
-}
-
-// AddState adds a record that replaces the state. st is the decoded state and enc is its encoding,
-// both for the kind's current version. legal is as in [Draft.AddRecord].
-func (d *Draft) AddState(env *record.Envelope, st any, enc []byte, legal bool) error {
-	d.state.loan = nil
-	d.state.appended = false
-	mutations := &d.Machine.Kind.mutations
-	d.state.compared = mutations.due(sampling.FullStates, &mutations.updates)
-	d.SetLive(st)
-	d.noteFullState(len(enc))
-	d.Head.FollowLife(env)
-	if err := d.AddRecord(env, legal); err != nil {
-		return err
-	}
-	d.SetEncoded(enc)
-	return nil
-}
-
-// SetLive replaces the live state, until the draft is rolled back.
-func (d *Draft) SetLive(st any) {
-	d.state.touched = true
-	d.Machine.Live = st
-}
-
-// SetEncoded records the encoded state after the draft's latest record. Replays in memory then
-// start from it.
-func (d *Draft) SetEncoded(enc []byte) { d.state.setEncoded(len(d.made.records), enc) }
-
-// setEncoded records the encoded state after the first n records of the draft.
-func (s *draftState) setEncoded(n int, enc []byte) {
-	s.encodedUpTo = n
-	s.encoded = enc
-	s.later = 0
-}
-
-// CheckStateSize returns ErrTooLarge if the encoded state enc is larger than Options.MaxState.
-func (d *Draft) CheckStateSize(enc []byte) error {
-	if len(enc) > d.DB.Options.MaxState {
-		return fmt.Errorf("%w: the state has %d bytes, more than Options.MaxState %d",
-			savepoint.ErrTooLarge, len(enc), d.DB.Options.MaxState)
-	}
-	return nil
-}
-
-// delete deletes the machine. It returns an error if the machine does not exist, taking the draft's
-// records into account.
-func (d *Draft) delete() error {
-	d.Machine.Kind.TellKeepRemoving(d.Machine.ID)
-	switch {
-	case d.Head.Deleted:
-		return fmt.Errorf("%w: %s %q", savepoint.ErrDeleted, d.Machine.Kind.Name, d.Machine.ID)
-	case d.Seq == 0:
-		return NotFoundError(d.Machine)
-	}
-	if err := d.StoreOutgoingState(); err != nil {
-		return err
-	}
-	return d.remove()
-}
-
-// remove adds the record that marks the machine as deleted, after migrating the machine if
-// necessary.
-func (d *Draft) remove() error {
-	if err := d.Migrate(); err != nil {
-		return err
-	}
-	return d.Tombstone(d.Machine.Kind.PackedVersion, nil)
-}
-
-// Tombstone adds the record that marks the machine as deleted, and labels it with the given version
-// of the kind.
-func (d *Draft) Tombstone(version uint64, newer *record.Newer) error {
-	env := d.Envelope(record.Deleted)
-	env.Version = version
-	env.Newer = newer
-	d.Head.FollowLife(&env)
-	return d.AddRecord(&env, false)
-}
-
-// Mark adds the record of a Store.Mark call, which marks record seq as an error.
-func (d *Draft) Mark(seq uint64, problem string) error {
-	if err := d.Migrate(); err != nil {
-		return err
-	}
-	env := d.Envelope(record.Marked)
-	env.Mark = seq
-	env.Error = problem
-	d.SetErrorMark(seq)
-	return d.AddRecord(&env, false)
-}
-
-// SetErrorMark makes record seq the one that the point BeforeError refers to.
-func (d *Draft) SetErrorMark(seq uint64) { d.Head.Mark = seq }
-
-// BeginRestore is called before a restored record is added. It returns the seq of the first such
-// record in the draft.
-func (d *Draft) BeginRestore() (first uint64) {
-	if d.restored == 0 {
-		d.restored = d.Seq + 1
-	}
-	return d.restored
-}
-
-// Envelope returns the envelope of a new record, without a payload.
-func (d *Draft) Envelope(name string) record.Envelope {
-	o := d.Options
-	followsOtherWrite := d.Seq == d.Machine.Seq && d.Seq > 0
-	return record.Envelope{
-		Time:        d.Now,
-		Version:     d.Machine.Kind.PackedVersion,
-		Name:        name,
-		From:        d.Head.Phase,
-		To:          d.Head.Phase,
-		Actor:       o.Actor,
-		Origin:      uint8(o.Origin),
-		Because:     o.Because,
-		Cause:       o.Cause,
-		Correlation: o.Correlation,
-		Tags:        o.Tags,
-		Key:         o.Key,
-		Joint:       d.joint,
-		Assigned:    o.Assigned,
-		Separate:    followsOtherWrite && d.Now == d.Head.Updated,
-	}
-}
-
-// AddRecord validates the live state, to which the record env has already been applied. It then
-// encodes the record and adds it to the write. If legal is set, it also checks the phase transition
-// against Kind.Legal.
-func (d *Draft) AddRecord(env *record.Envelope, legal bool) error {
-	k := d.Machine.Kind
-	if d.badNow != nil {
-		return d.badNow
-	}
-	if err := d.SumRecord(env); err != nil {
-		return err
-	}
-	var phase string
-	var err error
-	state := d.lend()
-	state.to(borrower{function: "Phase"}, func() { phase, err = k.PhaseOf(d.Value()) })
-	if err != nil {
-		return err
-	}
-	if legal {
-		if err := d.checkLegal(env.Name, d.Head.Phase, phase); err != nil {
-			return err
-		}
-	}
-	state.to(borrower{function: "Validate"}, func() { err = k.Validate(d.Value()) })
-	if err != nil && env.Name != record.Deleted && env.Name != record.Marked {
-		invalid := fmt.Errorf("the state after %q is not valid: %w", env.Name, err)
-		if env.Reason != "" && env.Reason != record.Saved {
-			// The library created this state, so it is not a refusal.
-			return invalid
-		}
-		return d.refusal(env.Name, err, invalid)
-	}
-	env.To = cmp.Or(d.olderPhase, phase)
-	return d.EncodeRecord(env)
-}
-
-// EncodeRecord adds a record to the write as it is, without calling the kind's functions.
-func (d *Draft) EncodeRecord(env *record.Envelope) error {
-	k := d.Machine.Kind
-	if env.Key != "" {
-		d.key.stamp(env)
-	}
-	if env.Because != "" && !savepoint.KeepsEvents(k.Strategy) {
-		d.snaps.because = env.Because
-	}
-	if followsRollback := d.Newer != nil && d.Newer.TakenBack != 0; followsRollback {
-		inheritsNewer := env.Newer == nil && env.IsMaintenance() && !Reinstates(env)
-		if inheritsNewer {
-			env.Newer = d.Newer // Canceling the rollback needs it until the machine is played.
-		}
-	}
-	if k.Erasable {
-		env.Salt = NewSalt()
-	}
-	b := d.appendScratch(env.Append)
-	metaSize := len(b) - len(env.Payload) - len(env.Delta) - len(env.Report) - env.Newer.Size()
-	if metaSize > maxMeta && metaSize-env.AssignedSize() > maxMeta { // Assigned paths do not count.
-		return fmt.Errorf("%w: actor, reason, key, cause, correlation, tags and error text total %d bytes, more than the limit of %d",
-			savepoint.ErrTooLarge, metaSize, maxMeta)
-	}
-	d.Seq++
-	d.Newer = env.Newer
-	if d.recorded != nil || d.Head.Recorded {
-		d.followRecorded(env)
-	}
-	d.snaps.current = false // These two belonged to the previous record.
-	d.snaps.encoded = nil
-	d.Head.Digest = d.Head.Digest.Next(b)
-	d.Head.FollowTime(env)
-	d.Head.Phase = env.To
-	d.Head.Version = env.Version
-	d.Head.HandedBack = env.HandsBack()
-	if d.Head.Created == 0 {
-		d.Head.Created = env.Time
-	}
-	d.Head.Bytes += uint64(len(b))
-	d.made.records = append(d.made.records, b)
-	if d.state.encodedUpTo < len(d.made.records) {
-		d.state.later += len(b)
-	}
-	d.made.events = append(d.made.events, engine.Event{Bytes: b, Terms: env.Terms()})
-	d.made.size += int64(len(b)) + 32
-	return nil
-}
-
 // appendScratch lets fn append to the step's scratch buffer, and returns the bytes that fn added.
 // Slices returned earlier remain valid when the buffer grows.
 func (d *Draft) appendScratch(fn func(dst []byte) []byte) []byte {
@@ -499,25 +174,10 @@ func (d *Draft) appendScratch(fn func(dst []byte) []byte) []byte {
 	return s.bytes[from:len(s.bytes):len(s.bytes)]
 }
 
-// timeOfRecords returns the timestamp for a write's records, in microseconds since 1970. It
-// normally calls Options.Now. If Options.Now is time.Now, it saves that call by using read, a
-// recent clock reading. It does not use read if the machine already has a record with a later time,
-// because the machine's timestamps would go backward.
-func (db *DB) timeOfRecords(m *Machine, read time.Time) (int64, error) {
-	if db.Options.WallClock && !read.IsZero() {
-		if now, err := storedNow(read); err == nil && now >= m.Head.Updated {
-			return now, nil
-		}
+// stateSize returns the size of the state when it was last encoded.
+func (d *Draft) stateSize() int {
+	if d.state.encodedUpTo > 0 {
+		return len(d.state.encoded)
 	}
-	return storedNow(db.Options.Now())
-}
-
-// storedNow converts a result of Options.Now to its stored form. It returns an error if the time is
-// out of range.
-func storedNow(t time.Time) (int64, error) {
-	us := t.UnixMicro()
-	if time.UnixMicro(us).Unix() != t.Unix() {
-		return 0, fmt.Errorf("the time %v from Options.Now cannot be stored: use one within 290,000 years of 1970", t)
-	}
-	return us, nil
+	return len(d.Machine.encoded.state)
 }

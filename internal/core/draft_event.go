@@ -5,42 +5,117 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/run/sampling"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// Append checks, encodes and applies one event, and adds its record to the write.
+// A move is an event on its way through check, apply and record.
+type move struct {
+	event any // as the application has passed it
+	typ   *EventType
+	env   record.Envelope // its record
+
+	examined bool        // it gets the audits that most events do not need
+	scope    codec.Scope // what to audit in the state after it; see audit_encoding.go
+	before   []byte      // the result of stateBefore
+}
+
+// Append adds one event to the write, in the same steps as [DB.WriteEvent].
 func (d *Draft) Append(ev any) error {
-	k := d.Machine.Kind
-	t, err := k.TypeOf(ev)
-	if err != nil {
+	mv := move{event: ev}
+	if err := d.check(&mv); err != nil {
 		return err
 	}
+	if err := d.apply(&mv); err != nil {
+		return err
+	}
+	return d.record(&mv)
+}
+
+// check decides whether a move is allowed and can be stored, and encodes its event.
+func (d *Draft) check(mv *move) (err error) {
+	m := d.Machine
+	if mv.typ, err = m.Kind.TypeOf(mv.event); err != nil {
+		return err
+	}
+	t := mv.typ
 	d.reclaimFromCallback()
 	if err := d.prepareForEvent(); err != nil {
 		return err
 	}
-	env := d.Envelope(t.Name)
-	d.setMeta(&env)
-	if err := d.checkEvent(t, ev); err != nil {
-		return d.refusal(t.Name, err, err)
-	}
-	if env.Payload, err = d.EncodeEvent(t, ev); err != nil {
+	mv.env = d.Envelope(t.Name)
+	d.setMeta(&mv.env)
+	if err := d.callCheck(t, mv.event); err != nil {
 		return err
 	}
-	var before []byte
-	if t.audited || t.again.pending() {
-		before, err = d.addExamined(t, ev, &env)
-	} else {
-		err = d.addEvent(t, ev, &env, 0)
+	if mv.env.Payload, err = d.EncodeEvent(t, mv.event); err != nil {
+		return err
+	}
+	if mv.examined = t.audited || t.again.pending(); mv.examined {
+		if mv.scope, err = d.DB.auditEvent(m, t, mv.event); err != nil {
+			return err
+		}
+		mv.before = m.stateBefore(t, d.state.unsaved)
+	}
+	mv.env.Unwalked = d.skipsWalk()
+	return nil
+}
+
+// callCheck calls the event's Check, if it has one.
+func (d *Draft) callCheck(t *EventType, ev any) (err error) {
+	k := d.Machine.Kind
+	d.state.compared = k.mutations.due(sampling.Events.For(d.stateSize()), &t.writes)
+	if t.checks {
+		d.state.checked = t
+		d.lend().to(borrower{function: "Check", which: t}, func() { err = k.check(ev, d.Value(), &d.meta) })
 	}
 	if err != nil {
+		return d.Machine.refusal(t.Name, err, err)
+	}
+	return nil
+}
+
+// apply calls the event's Apply on the live state, and normalizes the result. If Apply draws random
+// numbers, the record gets their seed.
+func (d *Draft) apply(mv *move) error {
+	var a application
+	ev, err := d.asStored(mv, &a)
+	if err == nil {
+		d.beforeApply(mv, &a)
+		if err = d.Machine.Kind.Apply(ev, d.Value(), &d.meta); err == nil {
+			err = d.afterApply(mv, &a)
+		}
+		d.draws.State.Store(savepoint.DrawsEnded)
+	}
+	if err != nil {
+		return d.Machine.refusal(mv.typ.Name, err, err)
+	}
+	mv.env.Seed = d.draws.Seed
+	return nil
+}
+
+// record adds the record of an applied move to the write. With Kind.Recorded, that includes the new
+// state.
+func (d *Draft) record(mv *move) error {
+	recorded := d.Machine.Kind.Recorded
+	if recorded {
+		if err := d.recordState(&mv.env); err != nil {
+			return err
+		}
+	}
+	if err := d.AddRecord(&mv.env, true); err != nil {
 		return err
 	}
-	if t.again.unsteady.Load() { // The digest in this very record may have revealed it.
-		d.storeOutcome(before)
+	d.state.appended = d.state.appended || (!recorded && !mv.env.Unwalked)
+	if mv.examined {
+		d.DB.runAgain(d.Machine, mv.typ, d.Seq, d.made.records[len(d.made.records)-1], mv.before)
+	}
+	if mv.typ.again.unsteady.Load() { // The digest in this very record may have revealed it.
+		d.storeOutcome(mv.before)
 	}
 	return d.checkGrowth()
 }
@@ -89,87 +164,103 @@ func (d *Draft) setMeta(env *record.Envelope) {
 	savepoint.SetDraws(&d.meta, nil)     // Check gets different random numbers.
 }
 
-// addEvent applies a new event, and adds its record env to the write. scope is as in apply.
-func (d *Draft) addEvent(t *EventType, ev any, env *record.Envelope, scope codec.Scope) error {
-	env.Unwalked = d.skipsWalk()
-	if err := d.applyEvent(t, ev, env, scope); err != nil {
-		return err
+// An application is what the steps around one call of Apply share.
+type application struct {
+	decoder *eventDecoder // owns the memory of the event; or nil
+	probe   probe
+	start   time.Time // zero unless the state is large
+}
+
+// asStored returns the event that Apply gets. That is a copy decoded from the record, as in a replay,
+// unless the event itself or a plain copy is known to be equivalent.
+func (d *Draft) asStored(mv *move, a *application) (any, error) {
+	switch t := mv.typ; {
+	case t.direct:
+		return mv.event, nil
+	case t.copier != nil:
+		return d.copyFlat(t, mv.event), nil
 	}
-	if d.Machine.Kind.Recorded {
-		if err := d.recordState(env); err != nil {
+	if a.decoder, _ = d.Machine.Kind.decoders.Get().(*eventDecoder); a.decoder == nil {
+		a.decoder = new(eventDecoder)
+	}
+	ev, err := a.decoder.decode(mv.typ, mv.env.Payload)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", savepoint.ErrBadEvent, err)
+	}
+	return ev, nil
+}
+
+// beforeApply provides the random numbers, makes up for skipped normalization, and starts the probe
+// for shared memory.
+func (d *Draft) beforeApply(mv *move, a *application) {
+	m := d.Machine
+	k := m.Kind
+	reusable := d.draws != nil && d.draws.Seed == nil // No Apply has drawn from it.
+	if !reusable || mv.env.Seed != nil {
+		d.draws = &savepoint.Draws{Seed: mv.env.Seed}
+	}
+	d.draws.Fixed = k.seed.get()
+	d.draws.State.Store(savepoint.DrawsOpen)
+	savepoint.SetDraws(&d.meta, d.draws)
+
+	d.state.touched = true
+	if m.unwalked && !mv.env.Unwalked {
+		k.makeUpWalks(m.ID, d.Value())
+	}
+	m.unwalked = mv.env.Unwalked
+	m.walked = true
+	if m.marks == nil && k.settler != nil && mv.typ.sharing.surface != nil {
+		m.marks = new(WalkMarks)
+	}
+	a.probe.begin(k, mv.typ, d.Value(), m.marks, m.unwalked)
+	if d.stateSize() > sampling.SmallState {
+		a.start = time.Now()
+	}
+}
+
+// afterApply audits and normalizes the new state, unless the move skips that, and estimates what a
+// replay of the move costs.
+func (d *Draft) afterApply(mv *move, a *application) (err error) {
+	m := d.Machine
+	k := m.Kind
+	large := !a.start.IsZero()
+	var apply, walk time.Duration
+	if large {
+		apply = time.Since(a.start)
+	}
+	var elements int64
+	if needsWalk := k.settler != nil || mv.scope != 0; needsWalk && !m.unwalked {
+		if elements, err = d.DB.normalizeAudited(m, mv.typ, mv.scope, &a.probe.nested); err != nil {
 			return err
 		}
-		return d.AddRecord(env, true)
+		if large {
+			walk = time.Since(a.start) - apply
+			d.DB.noteWalk(m, mv.typ, apply, walk, d.stateSize())
+		}
 	}
-	if err := d.AddRecord(env, true); err != nil {
-		return err
+	m.noteElements(elements + a.probe.end(k, m.ID, mv.typ, d.Value(), m.marks, m.unwalked))
+	if large {
+		d.addReplayCost(apply, walk+time.Duration(len(mv.env.Payload))*replayPerByte)
 	}
-	d.state.appended = d.state.appended || !env.Unwalked
+	if a.decoder != nil {
+		k.decoders.Put(a.decoder)
+	}
+	if d.copies != nil && d.state.callback != nil { // The draft of an Update is not reused.
+		flatCopiesPool.Put(d.copies)
+		d.copies = nil
+	}
 	return nil
 }
 
-// applyEvent calls apply with the random numbers and the normalization that the event's record env
-// specifies. If Apply draws random numbers and env has no seed, it gets one.
-func (d *Draft) applyEvent(t *EventType, ev any, env *record.Envelope, scope codec.Scope) error {
-	reusable := d.draws != nil && d.draws.Seed == nil // No Apply has drawn from it.
-	if !reusable || env.Seed != nil {
-		d.draws = &savepoint.Draws{Seed: env.Seed}
+// skipsWalk reports whether normalizing the state (the walk) can be skipped after the draft's next
+// event.
+func (d *Draft) skipsWalk() bool {
+	n := &d.Machine.Kind.normal
+	if !n.trusted() || n.testing.Load() || d.Machine.Kind.Recorded {
+		return false
 	}
-	savepoint.SetDraws(&d.meta, d.draws)
-	d.state.skipsWalk = env.Unwalked
-	d.draws.State.Store(savepoint.DrawsOpen)
-	err := d.apply(t, ev, env.Payload, scope)
-	d.state.skipsWalk = false
-	d.draws.State.Store(savepoint.DrawsEnded)
-	if err != nil {
-		return d.refusal(t.Name, err, err)
-	}
-	env.Seed = d.draws.Seed
-	return nil
-}
-
-// addExamined calls addEvent within the checks that most events do not need: the audit for data
-// that encoding would lose, and the second run of Apply. It returns the result of stateBefore.
-func (d *Draft) addExamined(t *EventType, ev any, env *record.Envelope) (before []byte, err error) {
-	scope, err := d.auditEvent(t, ev)
-	if err != nil {
-		return nil, err
-	}
-	before = d.stateBefore(t)
-	if err := d.addEvent(t, ev, env, scope); err != nil {
-		return nil, err
-	}
-	d.runAgain(t, before)
-	return before, nil
-}
-
-// apply applies an event to the live state. ev is the value that the application passed, and
-// payload is its encoding. Apply gets a copy decoded from payload, as in a replay, unless ev itself
-// or a plain copy is known to be equivalent. scope selects what to audit in the resulting state;
-// see audit_encoding.go.
-func (d *Draft) apply(t *EventType, ev any, payload []byte, scope codec.Scope) error {
-	k := d.Machine.Kind
-	if t.direct {
-		return d.applyLive(t, ev, len(payload), scope)
-	}
-	if t.copier != nil {
-		err := d.applyLive(t, d.copyFlat(t, ev), len(payload), scope)
-		d.returnCopies()
-		return err
-	}
-	decoder, _ := k.decoders.Get().(*eventDecoder)
-	if decoder == nil {
-		decoder = new(eventDecoder)
-	}
-	decoded, err := decoder.decode(t, payload)
-	if err != nil {
-		return fmt.Errorf("%w: %w", savepoint.ErrBadEvent, err)
-	}
-	if err := d.applyLive(t, decoded, len(payload), scope); err != nil {
-		return err
-	}
-	k.decoders.Put(decoder)
-	return nil
+	// The first event after a rebuild is always walked; see rule 3 above.
+	return d.Machine.walked && !d.state.compared && d.stateSize() > sampling.SmallState
 }
 
 // flatCopies is the memory in which Draft.copyFlat copies events.
@@ -182,14 +273,6 @@ type flatCopies struct {
 }
 
 var flatCopiesPool = sync.Pool{New: func() any { return new(flatCopies) }}
-
-// returnCopies gives d.copies back if the draft belongs to an Update, and so will not be reused.
-func (d *Draft) returnCopies() {
-	if d.state.callback != nil {
-		flatCopiesPool.Put(d.copies)
-		d.copies = nil
-	}
-}
 
 // copyFlat returns a pointer to a copy of an event that has a copier. The next call may overwrite
 // it.
@@ -204,42 +287,4 @@ func (d *Draft) copyFlat(t *EventType, ev any) any {
 	}
 	t.copier.Copy(e.target, ev, &d.copies.recent)
 	return e.target
-}
-
-// growthFactor is the most that a state is expected to grow, in bytes, per byte of a record.
-const growthFactor = 8
-
-// checkGrowth rejects the event just added if the state has become larger than Options.MaxState,
-// or has more elements than can be decoded. The check needs the encoded state, which is expensive.
-// So unless the state was already encoded for a digest, it is checked in only two cases:
-//   - sizeCheckDue or elementCheckDue returns true.
-//   - Judging by growthFactor, the records since the last encoding may have both pushed the state
-//     past the limit and enlarged it by more than 1/64.
-func (d *Draft) checkGrowth() error {
-	m := d.Machine
-	s := &d.state
-	s.grows = true
-	size := len(s.encoded)
-	later := s.later
-	if s.encodedUpTo == 0 {
-		size = len(m.encoded.state)
-		later += len(m.encoded.tail.bytes)
-	}
-	if s.encodedUpTo != len(d.made.records) {
-		room := d.DB.Options.MaxState - size
-		mayHaveOutgrown := growthFactor*later > max(room, size/64)
-		if !mayHaveOutgrown && !d.sizeCheckDue() && !d.elementCheckDue(size+later) {
-			return nil
-		}
-		enc, err := EncodeProven(d.DB, m, d, nil)
-		if err != nil {
-			return err
-		}
-		if !m.resumable() {
-			return d.CheckStateSize(enc)
-		}
-		d.SetEncoded(enc)
-	}
-	d.planSizeCheck(s.encoded)
-	return d.CheckStateSize(s.encoded)
 }

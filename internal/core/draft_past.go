@@ -111,24 +111,8 @@ func (d *Draft) AddGap(from, to uint64) {
 	d.Head.Gaps = append(d.Head.Gaps, record.Gap{From: from, To: to})
 }
 
-// NarrowGaps is called after a replay has read and applied the records in (from, to]. If the last
-// of them lies in a gap, it removes them from that gap.
-func (d *Draft) NarrowGaps(from, to uint64) {
-	var gaps []record.Gap
-	for _, g := range d.Head.Gaps {
-		if to < g.From || to > g.To {
-			gaps = append(gaps, g)
-			continue
-		}
-		if from >= g.From {
-			gaps = append(gaps, record.Gap{From: g.From, To: from})
-		}
-		if to < g.To {
-			gaps = append(gaps, record.Gap{From: to + 1, To: g.To})
-		}
-	}
-	d.Head.Gaps = gaps
-}
+// NarrowGaps is called after a replay has read the records in (from, to]; see [record.Gaps.Narrow].
+func (d *Draft) NarrowGaps(from, to uint64) { d.Head.Gaps = d.Head.Gaps.Narrow(from, to) }
 
 // AppendPast is like [Draft.Append], for an event that has already happened, and whose record env
 // is complete except for its result. Kind.Legal does not apply to it. If the kind has accepted the
@@ -137,13 +121,15 @@ func (d *Draft) NarrowGaps(from, to uint64) {
 func (d *Draft) AppendPast(t *EventType, ev any, env *record.Envelope, accepted bool) error {
 	d.setMeta(env)
 	if !accepted {
-		if err := d.checkEvent(t, ev); err != nil {
-			return d.refusal(t.Name, err, err)
+		if err := d.callCheck(t, ev); err != nil {
+			return err
 		}
 	}
-	if err := d.applyEvent(t, ev, env, 0); err != nil {
+	mv := move{event: ev, typ: t, env: *env}
+	if err := d.apply(&mv); err != nil {
 		return err
 	}
+	env.Seed = mv.env.Seed
 	d.state.appended = !accepted
 	d.followUnwalked(env)
 	if d.Machine.Kind.Recorded && !accepted {
@@ -160,7 +146,7 @@ func (d *Draft) AppendPast(t *EventType, ev any, env *record.Envelope, accepted 
 // AppendRecorded adds the complete record env with the state that its event has recorded elsewhere,
 // whatever Kind.Recorded is. The caller sets the live state and its encoding.
 func (d *Draft) AppendRecorded(env *record.Envelope, state []byte) error {
-	if err := d.CheckStateSize(state); err != nil {
+	if err := d.DB.CheckStateSize(state); err != nil {
 		return explainTooLarge(err)
 	}
 	if k := d.Machine.Kind; !k.Recorded && d.recorded == nil {

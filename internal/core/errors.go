@@ -64,3 +64,18 @@ func IsDamagedHead(err error) bool {
 	var c *savepoint.CorruptError
 	return errors.As(err, &c) && c.Part == "head"
 }
+
+// refusal converts the error of a game rule into a *RefusedError for the machine; see
+// [savepoint.Refusal]. event is the name of the rejected record. For a Save, the error has no event
+// name.
+func (m *Machine) refusal(event string, why, err error) error {
+	if event == record.Replaced {
+		event = ""
+	}
+	return savepoint.Refusal(m.Kind.Name, m.ID, event, why, err)
+}
+
+// errorf wraps err with the operation and the machine.
+func (m *Machine) errorf(what string, err error) error {
+	return fmt.Errorf("%s %s %q: %w", what, m.Kind.Name, m.ID, err)
+}

@@ -210,31 +210,6 @@ func KeySum(name string, payload []byte) (uint64, error) {
 	return max(DeletionSum+1, binary.BigEndian.Uint64(h.Sum(nil))), nil
 }
 
-// newKey returns the draft's idempotency key as the machine will remember it. The key's Life is the
-// number of times that the machine has been deleted; see KnownKey.appliesTo. For a Delete, that is
-// the number before the write. For any other write it is the number after the write, which differs
-// if an Update also deletes the machine.
-func (d *Draft) newKey(ack *Ack) KnownKey {
-	if d.key.final != nil {
-		return KnownKey{Key: *d.key.final, ack: ack}
-	}
-	life := d.Head.Life
-	if d.key.sum == DeletionSum {
-		life = d.Machine.Head.Life
-	}
-	return KnownKey{ack: ack, Key: record.Key{
-		Name:    d.Options.Key,
-		Sum:     d.key.sum,
-		Actor:   d.key.actorSum,
-		Player:  d.key.player,
-		Seq:     d.Seq,
-		Version: d.Head.Version,
-		Phase:   d.Head.Phase,
-		Time:    d.Head.Active(),
-		Life:    life,
-	}}
-}
-
 // A machine remembers its last maxKeys idempotency keys. Before those, it remembers the latest key
 // of up to maxIdlePlayers actors who have not written since.
 const (
@@ -337,22 +312,6 @@ func claimKeys(keys []KnownKey, actor string) {
 			k.Player = player
 		}
 	}
-}
-
-// keysAfter returns the keys that the machine remembers after the draft's write.
-func (d *Draft) keysAfter() []record.Key {
-	keys := d.Machine.Keys
-	if d.Options.Key != "" && d.Seq > d.Machine.Seq {
-		keys = appendKey(slices.Clone(keys), d.newKey(nil))
-	} else if d.key.ends {
-		keys = slices.Clone(keys)
-		extendKey(keys, d.Seq)
-	}
-	out := make([]record.Key, len(keys))
-	for i := range keys {
-		out[i] = keys[i].Key
-	}
-	return out
 }
 
 // keyOfRecord returns the idempotency key in e, the envelope of record seq. life becomes the key's

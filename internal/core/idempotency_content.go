@@ -22,47 +22,6 @@ import (
 // write that cannot be shown to be a repeat fails with ErrKeyReused, because it would otherwise be
 // acknowledged and not stored.
 
-// beginRecord is like begin for a write of one record. payload is an encoded event of type t, or an
-// encoded state if t is nil.
-func (d *Draft) beginRecord(ctx context.Context, t *EventType, payload []byte) (done bool, err error) {
-	if d.Options.Key == "" {
-		return d.begin(0)
-	}
-	c := keyedContent{Upcaster{Kind: d.Machine.Kind, ID: d.Machine.ID}, t, payload}
-	sum, err := KeySum(c.name(), payload)
-	if err != nil {
-		return false, err
-	}
-	k := d.Machine.rememberedKey(d.Options.Key, sum)
-	if k == nil || k.Sum == sum {
-		return d.begin(sum)
-	}
-	hadContent := k.Sum > DeletionSum // The earlier write was neither a callback nor a Delete.
-	if !hadContent || k.ofOtherActor(d.Options.Actor) {
-		return d.begin(sum)
-	}
-	if c.repeatsHash(k) {
-		return d.begin(k.Sum)
-	}
-	caveat := c.caveat(k)
-	if caveat == "" {
-		return d.begin(sum)
-	}
-	name, stored, err := d.storedContent(ctx, k, t == nil)
-	switch {
-	case err != nil:
-		return false, err
-	case c.rolledBack(k) && name == c.name() && c.narrowsTo(sum, k, stored):
-		return d.begin(k.Sum)
-	case c.rolledBack(k) || name == "":
-		return true, fmt.Errorf("%w%s", d.Machine.keyReusedError(k), caveat)
-	}
-	if up, ok := c.upcast(k, name, stored); ok && c.equals(up) {
-		return d.begin(k.Sum)
-	}
-	return d.begin(sum)
-}
-
 // keyedContent is the content of a write with an idempotency key.
 type keyedContent struct {
 	Upcaster
@@ -245,8 +204,7 @@ func (c *keyedContent) reencode(b []byte) []byte {
 // storedContent returns the name and payload of the record that was written with key. The name is
 // empty if the record is no longer stored. If the caller is looking for a state, the machine's
 // latest state can stand in for the record.
-func (d *Draft) storedContent(ctx context.Context, key *KnownKey, state bool) (name string, payload []byte, err error) {
-	m := d.Machine
+func (db *DB) storedContent(ctx context.Context, m *Machine, key *KnownKey, state bool) (name string, payload []byte, err error) {
 	k := m.Kind
 	seq := key.Seq
 	if !savepoint.KeepsEvents(k.Strategy) {
@@ -260,7 +218,7 @@ func (d *Draft) storedContent(ctx context.Context, key *KnownKey, state bool) (n
 		return "", nil, err
 	}
 	lastTwo := machinelog.Records(max(seq, 2)-2, seq)
-	_, err = d.DB.LogOf(k, m.ID).Walk(ctx, lastTwo, func(e *machinelog.Entry) error {
+	_, err = db.LogOf(k, m.ID).Walk(ctx, lastTwo, func(e *machinelog.Entry) error {
 		if e.Record == nil {
 			name = ""
 		} else if e.Record.Key == key.Name { // The last record has no key if it is a rollback's.

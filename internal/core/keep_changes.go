@@ -39,23 +39,27 @@ func (db *DB) AssignedBetween(ctx context.Context, k *Kind, id string, from, to 
 	if !isLaterInSameLife(to, from) || !savepoint.KeepsEvents(k.Strategy) {
 		return nil, false
 	}
+	ok, err := db.LogOf(k, id).allBetween(ctx, from, to, func(e *record.Envelope) bool {
+		paths = append(paths, e.Assigned...)
+		changedOtherwise := len(e.Assigned) == 0 && mayChangeGame(e)
+		placeUnknown := slices.Contains(e.Assigned, "") // A redaction has left an empty path.
+		return !changedOtherwise && !placeUnknown
+	})
+	return paths, err == nil && ok
+}
+
+// allBetween reports whether the log leads from one stamp to the other, and accept returns true for
+// each record on the way. The digests also reveal a redaction of earlier records.
+func (l StoredLog) allBetween(ctx context.Context, from, to bridge.Stamp, accept func(*record.Envelope) bool) (bool, error) {
 	digest := record.Digest(from.Digest)
-	between := machinelog.Records(from.Seq, to.Seq)
-	_, err := db.LogOf(k, id).Walk(ctx, between, func(e *machinelog.Entry) error {
-		if e.Err != nil {
+	_, err := l.Walk(ctx, machinelog.Records(from.Seq, to.Seq), func(e *machinelog.Entry) error {
+		if e.Err != nil || !accept(e.Record) {
 			return engine.Stop
 		}
-		assigned := e.Record.Assigned
-		changedOtherwise := len(assigned) == 0 && mayChangeGame(e.Record)
-		placeUnknown := slices.Contains(assigned, "") // A redaction has left an empty path.
-		if changedOtherwise || placeUnknown {
-			return engine.Stop
-		}
-		paths = append(paths, assigned...)
 		digest = digest.Next(e.Bytes)
 		return nil
 	})
-	return paths, err == nil && digest == to.Digest
+	return digest == to.Digest, WrapEngineError(l.Kind, l.ID, err)
 }
 
 // mayChangeGame reports whether a record is a move, or returns to an earlier state.
@@ -102,13 +106,12 @@ func (w keepWrite) OriginsOf(id string) (record.Origins, error) {
 }
 
 func (w keepWrite) OnlyMaintainedSince(then bridge.Stamp) (bool, error) {
-	return w.Draft.OnlyMaintainedSince(w.Ctx, then)
+	return w.Draft.DB.OnlyMaintainedSince(w.Ctx, w.Draft.Machine, then)
 }
 
 // OnlyMaintainedSince reports whether the machine has had no move since it had the stamp then, and
 // has not been returned to an earlier state. It returns ErrCompacted if those records are gone.
-func (d *Draft) OnlyMaintainedSince(ctx context.Context, then bridge.Stamp) (bool, error) {
-	m := d.Machine
+func (db *DB) OnlyMaintainedSince(ctx context.Context, m *Machine, then bridge.Stamp) (bool, error) {
 	now := StampOf(m.Seq, &m.Head)
 	if !isLaterInSameLife(now, then) {
 		return now == then, nil
@@ -130,16 +133,7 @@ func (d *Draft) OnlyMaintainedSince(ctx context.Context, then bridge.Stamp) (boo
 	if m.failed.Load() {
 		return false, errEarlierFailed
 	}
-	digest := record.Digest(then.Digest) // It also reveals a redaction of earlier records.
-	since := machinelog.Records(then.Seq, now.Seq)
-	_, err := d.DB.LogOf(m.Kind, m.ID).Walk(ctx, since, func(e *machinelog.Entry) error {
-		if e.Err != nil || mayChangeGame(e.Record) {
-			return engine.Stop
-		}
-		digest = digest.Next(e.Bytes)
-		return nil
-	})
-	return digest == now.Digest, WrapEngineError(m.Kind, m.ID, err)
+	return db.LogOf(m.Kind, m.ID).allBetween(ctx, then, now, func(e *record.Envelope) bool { return !mayChangeGame(e) })
 }
 
 // TellKeepChanged tells package keep that something other than its own writes may have changed a

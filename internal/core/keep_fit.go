@@ -61,51 +61,16 @@ func savedBy(doc []byte) (version string, saved bool) {
 }
 
 // checkUntypedWrite rejects a record for a game whose phase cannot be computed without its types.
-func (d *Draft) checkUntypedWrite() error {
-	k := d.Machine.Kind
-	if !k.Untyped() || d.Head.Deleted {
+func (m *Machine) checkUntypedWrite() error {
+	k := m.Kind
+	if !k.Untyped() {
 		return nil
 	}
-	enc, err := k.Encode(d.Value())
+	enc, err := k.Encode(m.value())
 	if err != nil {
 		return err
 	}
 	return k.checkCurrent(enc)
-}
-
-// ChangeIfFits calls change, and fails if that adds something to a game of package keep that could
-// not be loaded. What was wrong before may stay, so that faults can be repaired one at a time.
-func (d *Draft) ChangeIfFits(change func() error) error {
-	k := d.Machine.Kind
-	if k.Patched == nil {
-		return change()
-	}
-	before, err := k.Encode(d.Value())
-	if err == nil {
-		err = change()
-	}
-	if err != nil || d.Head.Deleted {
-		return err
-	}
-	after, err := k.Encode(d.Value())
-	if err != nil {
-		return err
-	}
-	misfits := k.Misfits(after)
-	if len(misfits) == 0 {
-		return nil
-	}
-	known := map[graph.Misfit]bool{}
-	for _, m := range k.Misfits(before) {
-		known[m] = true
-	}
-	for _, m := range misfits {
-		if !known[m] {
-			return fmt.Errorf("the result does not fit the game's type: %s: correct the record%s",
-				m.Problem, k.MisfitAdvice(m))
-		}
-	}
-	return nil
 }
 
 // MisfitAdvice returns the end of the advice on a misfit that the application's types may allow,

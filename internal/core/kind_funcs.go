@@ -18,7 +18,7 @@ type KindFuncs struct {
 	Validate     func(value any) error                                // returns nil if there is no Validate
 	SnapshotWhen func(value any) bool                                 // nil if there is no SnapshotWhen; may panic: see wantsSnapshot
 	Check        func(ev, value any, m *savepoint.Meta) error         // calls the event's Check; see Kind.check
-	Apply        func(ev, value any, m *savepoint.Meta) error         // calls the event's Apply; see Kind.apply
+	Apply        func(ev, value any, m *savepoint.Meta) error         // calls the event's Apply
 	Merge        func(base, mine, theirs any) (merged any, err error) // nil if there is no Merge
 	Timer        func(st any) (at time.Time, ev any, err error)       // nil if there is no Timer
 	TimerActor   func(value any) (string, error)                      // nil if there is no TimerActor
@@ -51,15 +51,6 @@ func (k *Kind) check(ev, value any, m *savepoint.Meta) error {
 		defer draws.State.Store(savepoint.DrawsEnded)
 	}
 	return k.Check(ev, value, m)
-}
-
-// apply calls Apply, both when an event is appended and when it is replayed. The caller normalizes
-// the result.
-func (k *Kind) apply(ev, value any, m *savepoint.Meta) error {
-	if draws := savepoint.DrawsOf(m); draws != nil {
-		draws.Fixed = k.seed.get()
-	}
-	return k.Apply(ev, value, m)
 }
 
 // EncodeInitial returns the encoded state that the public Kind.New returns.

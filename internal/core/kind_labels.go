@@ -28,30 +28,6 @@ func CheckLabels(labels []string) ([]string, error) {
 	return labels, nil
 }
 
-// setLabels stores the labels of the state in the draft's head. In the following cases it stores
-// none, and List computes them when it needs them:
-//   - The kind has no Labels function.
-//   - A different version of the kind wrote the state. With Kind.FinalAsStored, a finished
-//     machine keeps that version's labels.
-//   - Labels fails on a state that this write did not change. The write is not at fault, so it is
-//     not rejected.
-func (d *Draft) setLabels() error {
-	k := d.Machine.Kind
-	if d.Seq == d.Machine.Seq && k.Catalog.TrustsOlder(&d.Head) {
-		d.Head.Labels = d.Machine.Head.Labels
-		return nil
-	}
-	if d.Machine.Live == nil || d.Head.Version != k.PackedVersion {
-		return nil
-	}
-	var err error
-	d.Head.Labels, err = d.DB.LabelsOfState(k, d.Machine.ID, &d.Machine.Live)
-	if !d.state.touched || d.Head.Deleted {
-		return nil
-	}
-	return err
-}
-
 // LabelsOfState calls Kind.Labels for *st. If Labels is caught modifying the state, *st is replaced
 // by an unmodified copy.
 func (db *DB) LabelsOfState(k *Kind, id string, st *any) (labels []string, err error) {

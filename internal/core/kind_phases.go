@@ -1,6 +1,7 @@
 package core
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -101,4 +102,15 @@ func (db *DB) RecomputePhase(k *Kind, h *savepoint.Head, st *any) {
 	if phase, err := db.PhaseOfLoaded(k, h.ID, st); err == nil {
 		h.Phase = phase
 	}
+}
+
+// checkLegal returns a *RefusedError if Kind.Legal does not allow the transition between the phases
+// from and to.
+func (m *Machine) checkLegal(event, from, to string) error {
+	if m.Kind.AllowsTransition(from, to) {
+		return nil
+	}
+	illegal := fmt.Errorf("%w: %q changes the phase from %q to %q, which Legal does not list",
+		savepoint.ErrIllegal, event, from, to)
+	return m.refusal(event, errors.New(savepoint.NotPossible), illegal)
 }

@@ -126,13 +126,9 @@ func (db *DB) PushDraft(ctx context.Context, d *Draft, ack *Ack) (*Ack, error) {
 	if err := d.complete(ctx, &w); err != nil {
 		return nil, err
 	}
-	migrated := d.first
-	d.publish(ack)
-	db.addWriteReport(ack, d.Machine, withFirst(migrated, d.made.events))
-	d.Machine.setQueued(&w, ack)
+	d.publishQueued(ack, &w, true)
+	ack.describe(d.Machine.Kind, d.Machine.ID, &w, &d.Machine.Head)
 	ack.head = d.Machine.publicHead()
-	ack.kind = d.Machine.Kind
-	ack.digest = digestAfter(&w, &d.Machine.Head)
 	db.pushWrite(ack, d.Machine, w, d.made.size)
 	return ack, nil
 }
@@ -160,9 +156,7 @@ func (db *DB) PushHead(m *Machine, h *record.Head, w engine.Write, ack *Ack) *Ac
 		m.token.Set(w.Token, h.Digest)
 	}
 	m.latest.Store(ack)
-	ack.head = PublicHead(m.Kind, m.ID, w.Seq, h)
-	ack.kind = m.Kind
-	ack.digest = digestAfter(&w, h)
+	ack.describe(m.Kind, m.ID, &w, h)
 	db.pushWrite(ack, m, w, int64(len(w.Head))+BytesOf(&w))
 	return ack
 }

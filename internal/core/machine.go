@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -57,7 +56,7 @@ type Machine struct {
 	counts     machineCounts
 	foundEnded bool        // the holder of the lock has loaded a finished or deleted machine
 	unindexed  bool        // a queued write may store or remove snapshots that snaps does not know about
-	exclusive  bool        // nothing outside the machine refers to the memory of recorded; see recorded_reuse.go
+	exclusive  bool        // nothing outside the machine refers to the memory of recorded; see machine_reuse.go
 	Origin     uint32      // identifies the rebuild from which the state in memory descends
 	reported   machineSize // the size that was last reported to the cache
 	damaged    []uint64    // the seqs of corrupt snapshots, which the next write repairs
@@ -143,6 +142,9 @@ func (m *Machine) use(now int64) {
 	}
 }
 
+// value returns the *S of the live state.
+func (m *Machine) value() any { return m.Kind.Value(m.Live) }
+
 // Exists reports whether the machine exists in the sense of IfSeq and Load.
 func (m *Machine) Exists() bool { return m.Seq > 0 && !m.Head.Deleted }
 
@@ -167,7 +169,7 @@ func (m *Machine) publicHead() savepoint.Head {
 		h.Pos = m.pos.Load()
 	}
 	if h.Upcast && m.Live != nil {
-		m.Kind.setUpcastPhase(&h, m.Kind.Value(m.Live))
+		m.Kind.setUpcastPhase(&h, m.value())
 	}
 	return h
 }
@@ -205,14 +207,6 @@ func (m *Machine) awaited() *Ack {
 		return resolvedAck(savepoint.Head{})
 	}
 	return latest
-}
-
-// setQueued records that a step with the machine's latest state is about to be queued. w is the
-// machine's write in that step, and ack is the step's Ack.
-func (m *Machine) setQueued(w *engine.Write, ack *Ack) {
-	m.queued = m.Seq
-	m.token.Set(w.Token, m.Head.Digest)
-	m.latest.Store(ack)
 }
 
 // addUnsaved adds the ack of a write that no step stores yet.
@@ -375,7 +369,7 @@ func (m *Machine) trim(db *DB) {
 // depend on what encoding changes, or if the encoding cannot be decoded, as is allowed in the
 // middle of a write.
 func (m *Machine) resumable() bool {
-	return m.CheckSkipped() && m.Kind.CheckDecodable(m.Kind.Value(m.Live)) == nil
+	return m.CheckSkipped() && m.Kind.CheckDecodable(m.value()) == nil
 }
 
 // longestTail returns how many bytes of records are worth keeping in memory after an encoded state.
@@ -413,7 +407,7 @@ func (m *Machine) size() (s machineSize) {
 	}
 	if m.Live != nil {
 		if m.liveBytes == 0 || m.grown >= max(m.liveBytes/4, minGrown) {
-			m.liveBytes = liveHeadBytes + codec.MemoryOf(m.Kind.Value(m.Live))
+			m.liveBytes = liveHeadBytes + codec.MemoryOf(m.value())
 			m.grown = 0
 		}
 		s.live = m.liveBytes

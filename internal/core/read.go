@@ -48,7 +48,7 @@ func (m *Machine) CopyLatest() (st any, enc []byte, err error) {
 	if st != nil {
 		return st, nil, nil
 	}
-	enc, err = m.Kind.Encode(m.Kind.Value(m.Live))
+	enc, err = m.Kind.Encode(m.value())
 	return nil, enc, err
 }
 
@@ -60,7 +60,7 @@ func (m *Machine) cloneIfUnchanged() any {
 	if !k.plainlyCoded() || m.Live == nil || len(m.encoded.state) > sampling.SmallState {
 		return nil
 	}
-	if !codec.Encodes(k.Value(m.Live), m.encoded.state) {
+	if !codec.Encodes(m.value(), m.encoded.state) {
 		return nil
 	}
 	return k.Clone(m.Live)

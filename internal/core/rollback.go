@@ -2,9 +2,7 @@ package core
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -43,31 +41,6 @@ func (k *Kind) SwapRollback(r Rollback) Rollback {
 	return nil
 }
 
-// BeginOlder declares that the draft's next records are in the form of the version to which the
-// kind is rolled back. phase is the machine's phase in that version, or "" if it is unknown.
-func (d *Draft) BeginOlder(phase string) {
-	d.wentBack = true
-	d.olderPhase = phase
-}
-
-// IgnoreRollback exempts the draft from its kind's rollback, which it is canceling.
-func (d *Draft) IgnoreRollback() { d.back = nil }
-
-// EndWithOlder adds env, which holds the draft's state in an older version, as the last record of
-// the caller's write. The live state stays as it is, and EncodeState must have encoded it.
-func (d *Draft) EndWithOlder(env *record.Envelope) error {
-	d.key.final = new(d.newKey(nil).Key)
-	d.key.final.Seq++ // See extendKey.
-	if err := d.AddState(env, d.Machine.Live, d.snaps.encoded, false); err != nil {
-		return err
-	}
-	if d.Machine.Kind.Strategy != savepoint.EventSourced {
-		d.snaps.saved = false
-		d.StateSnapshot(env.Version, env.Payload, cmp.Or(d.snaps.because, record.Migrated), nil)
-	}
-	return nil
-}
-
 // EndsWrite reports whether GoBack has added e, so that it belongs to the same write as the record
 // before it.
 func EndsWrite(e *record.Envelope) bool {
@@ -94,58 +67,6 @@ func RestoredSeq(env *record.Envelope) (seq uint64, ok bool) {
 // can continue from that state after a rollback. The current release cannot compute that state,
 // because it no longer has the older Apply. It therefore stores an earlier state and the records
 // after it, which the older release can replay; see [record.StateTail].
-
-// KeepOlder adds a snapshot of the machine's state before its migration, in the older version's
-// form, unless the machine already has a snapshot at that seq. Pruning never removes the last
-// snapshot of a version, so this snapshot stays available for a rollback. If KeepOlder fails, it
-// logs a warning and the migration continues. A rollback then returns to an older state, and
-// Store.Migrate reports that.
-func (d *Draft) KeepOlder() {
-	if d.Seq == d.Machine.Seq {
-		d.KeepStored(record.SnapshotBeforeMigration)
-	}
-}
-
-// KeepStored is like KeepOlder, but the draft may already have records.
-func (d *Draft) KeepStored(reason string) {
-	m := d.Machine
-	k := m.Kind
-	if m.Seq == 0 || m.Head.Snapshot == m.Seq {
-		return
-	}
-	ctx := context.Background() // one read of the engine
-	err := m.AwaitQueued(ctx)
-	var t *record.StateTail
-	if err == nil {
-		t, err = d.DB.StoredState(ctx, k, m.ID, m.Seq)
-	}
-	var enc []byte
-	if err == nil {
-		enc = EncodedStateTail(t)
-		if most := d.DB.Options.MaxState; len(enc) > most {
-			err = fmt.Errorf("%w: the machine's latest snapshot and the events after it have %d bytes, more than Options.MaxState %d",
-				savepoint.ErrTooLarge, len(enc), most)
-		}
-	}
-	if err != nil {
-		if !errors.Is(err, savepoint.ErrNotFound) {
-			d.DB.Log.Warn("cannot keep a machine's state from before its migration, so a rollback without Down may lose its last moves",
-				"kind", k.Name, "id", m.ID, "version", savepoint.UnpackVersion(m.Head.Version), "error", err)
-		}
-		return
-	}
-	s := NewSnapshot(m, m.Seq, m.Head.Version, &m.Head, enc)
-	s.Time = d.Now
-	s.Reason = reason
-	s.Newer = m.Newer
-	s.SetRecorded(m.recorded)
-	for i := range m.Keys {
-		s.Keys = append(s.Keys, m.Keys[i].Key)
-	}
-	d.Head.Snapshot = m.Seq
-	d.Head.SnapshotTime = d.Now
-	d.AddSnapshot(s)
-}
 
 // StoredState returns the state right after record to in stored form: a stored state and the
 // records that follow it. It calls no application functions.

@@ -35,7 +35,7 @@ func (db *DB) saveStateOnce(
 ) *Ack {
 	o := savepoint.NewWriteOptions(opts)
 	return db.Write(ctx, at, opSave, o, func(d *Draft) error {
-		enc, err := d.encodeSaved(state)
+		enc, err := d.DB.encodeSaved(d.Machine, state)
 		if err != nil {
 			return fmt.Errorf("encode the state: %w", err)
 		}
@@ -47,7 +47,7 @@ func (db *DB) saveStateOnce(
 		if err != nil || done || enc == nil {
 			return err
 		}
-		d.noteSave(enc)
+		d.DB.noteSave(d.Machine, enc)
 		return d.Replace(record.Saved, enc)
 	})
 }
@@ -111,9 +111,9 @@ func (b *mergeBase) resolve(d *Draft, c *savepoint.ConflictError, enc []byte) ([
 		}
 		merged, err := k.Merge(b.value, mine, theirs)
 		if err != nil {
-			return nil, d.refusal("", err, err)
+			return nil, d.Machine.refusal("", err, err)
 		}
-		return d.encodeSaved(merged)
+		return d.DB.encodeSaved(d.Machine, merged)
 	}
 	base, err := k.Encode(b.value)
 	if err != nil {

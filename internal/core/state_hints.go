@@ -43,16 +43,16 @@ const (
 // noteWalk takes the time that Apply took and the time that normalizing the state took (walk). If
 // normalizing dominates the cost of a kind's events, it logs a suggestion to set Kind.Normalized,
 // once per kind.
-func (d *Draft) noteWalk(t *EventType, apply, walk time.Duration) {
-	k := d.Machine.Kind
+func (db *DB) noteWalk(m *Machine, t *EventType, apply, walk time.Duration, size int) {
+	k := m.Kind
 	if k.settler == nil || t.settled || k.normal.declared || k.Recorded {
 		return
 	}
 	slow := walk > max(apply, slowWalk)
 	warn := tallyHint(&k.hints.slowWalks, slow, hintAfter)
 	if warn {
-		d.DB.Log.Warn(fmt.Sprintf("events of %s spend most of their time normalizing the state after Apply (%v for %d bytes): see Kind.Normalized for how to skip that",
-			k.Name, walk.Round(time.Microsecond), d.stateSize()), "kind", k.Name, "id", d.Machine.ID)
+		db.Log.Warn(fmt.Sprintf("events of %s spend most of their time normalizing the state after Apply (%v for %d bytes): see Kind.Normalized for how to skip that",
+			k.Name, walk.Round(time.Microsecond), size), "kind", k.Name, "id", m.ID)
 	}
 }
 
@@ -65,8 +65,7 @@ const (
 )
 
 // noteSave warns, once per kind, about an application that keeps saving nearly the same state.
-func (d *Draft) noteSave(enc []byte) {
-	m := d.Machine
+func (db *DB) noteSave(m *Machine, enc []byte) {
 	k := m.Kind
 	count := &k.hints.wastefulSaves
 	if len(enc) < largeState || !m.Exists() {
@@ -79,7 +78,7 @@ func (d *Draft) noteSave(enc []byte) {
 	wasteful := mostlySameBytes(m.encoded.state, enc)
 	warn := tallyHint(count, wasteful, wastefulSaves)
 	if warn {
-		d.DB.Log.Warn(fmt.Sprintf("Save keeps storing all %d bytes of a %s although little has changed: to store only the changes, use package %s, or append events instead",
+		db.Log.Warn(fmt.Sprintf("Save keeps storing all %d bytes of a %s although little has changed: to store only the changes, use package %s, or append events instead",
 			len(enc), k.Name, codec.KeepPackage),
 			"kind", k.Name, "id", m.ID)
 	}

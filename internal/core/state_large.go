@@ -26,14 +26,6 @@ const (
 	minRecords    = 4                    // between two snapshots, however slow Apply is
 )
 
-// stateSize returns the size of the state when it was last encoded.
-func (d *Draft) stateSize() int {
-	if d.state.encodedUpTo > 0 {
-		return len(d.state.encoded)
-	}
-	return len(d.Machine.encoded.state)
-}
-
 // spacing holds the measurements that determine how often a machine with a large state is encoded,
 // for a snapshot, a size check or the cache.
 type spacing struct {
@@ -53,7 +45,7 @@ func (m *Machine) encodeLive() ([]byte, error) {
 	if m.spaced != nil {
 		defer storeElapsed(&m.spaced.encodeTook, time.Now())
 	}
-	enc, err := m.Kind.encodeReusing(m.Kind.Value(m.Live))
+	enc, err := m.Kind.encodeReusing(m.value())
 	if _, tooMany := errors.AsType[*codec.ElementsError](err); tooMany {
 		err = fmt.Errorf("%w: %w", savepoint.ErrTooLarge, err)
 	}
@@ -67,11 +59,11 @@ func onlyTooManyBytes(err error) bool {
 }
 
 // digest is like SumState, and records how long it takes for a large state.
-func (d *Draft) digest(enc []byte) (record.StateSum, error) {
-	if d.Machine.spaced != nil {
-		defer storeElapsed(&d.Machine.spaced.digestTook, time.Now())
+func (m *Machine) digest(enc []byte) (record.StateSum, error) {
+	if m.spaced != nil {
+		defer storeElapsed(&m.spaced.digestTook, time.Now())
 	}
-	return SumState(d.Machine.Kind, enc)
+	return SumState(m.Kind, enc)
 }
 
 func storeElapsed(took *time.Duration, start time.Time) { *took = time.Since(start) }
@@ -131,60 +123,6 @@ func (c *replayCost) snapshotReason(n uint64, budget time.Duration) string {
 	return ""
 }
 
-// addReplayCost adds the times of the draft's new record to the machine's estimates of replay cost.
-// It is for machines with a large state.
-func (d *Draft) addReplayCost(apply, library time.Duration) {
-	s := d.Machine.spacing()
-	sinceSnapshot := s.sinceSnapshot.since(d.Head.Snapshot)
-	sinceEncoded := s.sinceEncoded.since(d.Machine.encoded.seq)
-	for _, c := range [...]*replayCost{sinceSnapshot, sinceEncoded} {
-		c.apply += apply
-		c.library += library
-	}
-}
-
-// noteFullState updates the estimates of replay cost for a record that contains a full state of
-// size bytes, and makes the next size check due.
-//
-// Snapshots of a large state are normally delayed until the replay would exceed its budget. A
-// record with a large full state is charged that entire budget, which ends the delay. Writing such
-// a record already costs as much as a snapshot, so the delay would save little.
-func (d *Draft) noteFullState(size int) {
-	if size > sampling.SmallState {
-		d.addReplayCost(0, d.Machine.spacing().budget(size))
-	}
-	if s := d.Machine.spaced; s != nil {
-		s.measureAt = 0
-		s.bound = 0
-		s.room = 0
-		s.slack = 0
-	}
-}
-
-// eventsSnapshotReason returns the reason for a snapshot under SnapshotPolicy.Events, or "" if none
-// is due.
-func (d *Draft) eventsSnapshotReason() string {
-	m := d.Machine
-	size := d.stateSize()
-	n := d.Seq - d.Head.Snapshot
-	if events := m.Kind.policy.Events; events > 0 && n >= uint64(events) {
-		// With the default policy, the snapshot of a large state waits until the next state digest
-		// is due, so that one encoding serves both. The first write after a load does not wait: the
-		// load has cost as much as a snapshot, and the machine may soon be loaded again.
-		interval := sampling.DigestInterval(size)
-		firstSinceLoad := m.Seq == m.LoadedAt
-		waitsForDigest := m.Kind.adaptive && size > sampling.SmallState && !firstSinceLoad
-		digestDue := d.Seq/interval > d.Head.Snapshot/interval
-		if !waitsForDigest || digestDue {
-			return record.SnapshotEvents
-		}
-	}
-	if !m.Kind.adaptive || m.spaced == nil {
-		return ""
-	}
-	return m.spaced.sinceSnapshot.since(d.Head.Snapshot).snapshotReason(n, m.spaced.budget(size))
-}
-
 // slowTail reports whether the cached encoding of a large state should be renewed. The cache holds
 // that encoding and the records after it (the tail). When Apply rejects a write, it may already
 // have changed the live state, so the state is rebuilt by replaying the tail. A new encoding is
@@ -205,24 +143,9 @@ func (m *Machine) slowTail() bool {
 	return cost.snapshotReason(n, m.spaced.budget(len(e.state))) != ""
 }
 
-// sizeCheckDue reports whether the size of a large state must be checked against Options.MaxState
-// after the draft's latest record. A check can be due only every sampling.DigestEvery records,
-// which is when a small state is encoded for its digest and so checked anyway.
-func (d *Draft) sizeCheckDue() bool {
-	if d.Seq%sampling.DigestEvery != 0 {
-		return false
-	}
-	large := d.stateSize() > sampling.SmallState
-	if !large || !savepoint.KeepsEvents(d.Machine.Kind.Strategy) {
-		return false
-	}
-	return d.Seq >= d.Machine.spacing().measureAt
-}
-
 // noteElements takes an upper bound for the number of the state's elements after an event. The
 // bound may be far too high, so only its growth since the latest size check is used.
-func (d *Draft) noteElements(bound int64) {
-	m := d.Machine
+func (m *Machine) noteElements(bound int64) {
 	if bound > max(m.liveBytes, 4*minGrown) { // A small event may have made a small state large.
 		m.grown = max(m.grown, minGrown)
 	}
@@ -237,37 +160,46 @@ func (d *Draft) noteElements(bound int64) {
 // elementCheckDue reports whether the state may have more than codec.MaxElements elements. size is
 // the size of its last encoding and of the records since. That covers the events after which the
 // state is not walked, if they add no more elements than they have bytes.
-func (d *Draft) elementCheckDue(size int) bool {
-	if s := d.Machine.spaced; s != nil {
+func (m *Machine) elementCheckDue(size int) bool {
+	if s := m.spaced; s != nil {
 		if s.room < 0 {
 			return true
 		}
 		size -= s.slack
 	}
-	return size > codec.MaxElements && d.Machine.Kind.Patched == nil // Package keep counts them itself.
+	return size > codec.MaxElements && m.Kind.Patched == nil // Package keep counts them itself.
 }
 
-// planSizeCheck schedules the next size check of a large state whose encoding is now enc.
+// planSizeCheck schedules the next size check of a large state that is encoded as enc at seq.
 // From the state's recent rate of growth, it estimates when the state will have doubled, or will
-// have used up half of the room left below Options.MaxState or codec.MaxElements. The check is due
+// have used up half of the room left below limit or codec.MaxElements. The check is due
 // at the earliest of these. Once the state exceeds half of MaxState, no check is skipped.
-func (d *Draft) planSizeCheck(enc []byte) {
+func (m *Machine) planSizeCheck(enc []byte, seq uint64, limit int) {
 	size := len(enc)
 	elements := size // Each element takes at least one byte.
-	if size <= sampling.SmallState && d.Machine.spaced == nil {
+	if size <= sampling.SmallState && m.spaced == nil {
 		return
 	}
 	if size > codec.MaxElements/2 {
 		elements = codec.Elements(enc)
 	}
-	s := d.Machine.spacing()
-	before := &d.Machine.encoded
-	s.measureAt = d.Seq
+	s := m.spacing()
+	before := &m.encoded
+	s.measureAt = seq
 	s.room = int64(codec.MaxElements - elements)
 	s.slack = size - elements
-	if limit := d.DB.Options.MaxState; size > sampling.SmallState && size <= limit/2 {
+	if size > sampling.SmallState && size <= limit/2 {
 		room := min(size, (limit-size)/2, int(s.room)/2)
 		grown := max(1, size-len(before.state))
-		s.measureAt += (d.Seq - before.seq) * uint64(room) / uint64(grown)
+		s.measureAt += (seq - before.seq) * uint64(room) / uint64(grown)
 	}
+}
+
+// CheckStateSize returns ErrTooLarge if the encoded state enc is larger than Options.MaxState.
+func (db *DB) CheckStateSize(enc []byte) error {
+	if len(enc) > db.Options.MaxState {
+		return fmt.Errorf("%w: the state has %d bytes, more than Options.MaxState %d",
+			savepoint.ErrTooLarge, len(enc), db.Options.MaxState)
+	}
+	return nil
 }

@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"reflect"
 	"sync/atomic"
-	"time"
 
 	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/run/sampling"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
 
@@ -42,17 +40,6 @@ type normalization struct {
 
 // trusted reports whether Kind.Normalized is set and no check has found it to be false.
 func (n *normalization) trusted() bool { return n.declared && !n.disproved.Load() }
-
-// skipsWalk reports whether normalizing the state (the walk) can be skipped after the draft's next
-// event.
-func (d *Draft) skipsWalk() bool {
-	n := &d.Machine.Kind.normal
-	if !n.trusted() || n.testing.Load() || d.Machine.Kind.Recorded {
-		return false
-	}
-	// The first event after a rebuild is always walked; see rule 3 above.
-	return d.Machine.walked && !d.state.compared && d.stateSize() > sampling.SmallState
-}
 
 // normalize normalizes value, a *S, in place after an event of type t was applied to it. It fails
 // if encoding the state would lose data. marks and elements are as in codec.Settler.Count.
@@ -131,62 +118,13 @@ func (k *Kind) makeUpWalks(id string, value any) {
 // examines the state only if normalization was skipped for some events.
 func (m *Machine) CheckSkipped() bool {
 	if m.unwalked {
-		m.unwalked = !m.Kind.checkDeclaration(m.ID, nil, m.Kind.Value(m.Live))
+		m.unwalked = !m.Kind.checkDeclaration(m.ID, nil, m.value())
 		m.walked = m.walked && !m.unwalked
 	}
 	return !m.unwalked
 }
 
-// applyLive applies a decoded event to the live state. Unless the draft skips normalization, it
-// then audits the new state for data that encoding would lose, and normalizes it. scope selects
-// what the audit examines.
-func (d *Draft) applyLive(t *EventType, ev any, size int, scope codec.Scope) (err error) {
-	m := d.Machine
-	k := m.Kind
-	value := d.Value()
-	d.state.touched = true
-	if m.unwalked && !d.state.skipsWalk {
-		k.makeUpWalks(m.ID, value)
-	}
-	m.unwalked = d.state.skipsWalk
-	m.walked = true
-	if m.marks == nil && k.settler != nil && t.sharing.surface != nil {
-		m.marks = new(WalkMarks)
-	}
-	var p probe
-	p.begin(k, t, value, m.marks, m.unwalked)
-	var start time.Time
-	large := d.stateSize() > sampling.SmallState
-	if large {
-		start = time.Now()
-	}
-	if err := k.apply(ev, value, &d.meta); err != nil {
-		return err
-	}
-	var apply, walk time.Duration
-	if large {
-		apply = time.Since(start)
-	}
-	var elements int64
-	needsWalk := k.settler != nil || scope != 0
-	if needsWalk && !m.unwalked {
-		if elements, err = d.normalizeAudited(t, scope, &p.nested); err != nil {
-			return err
-		}
-		if large {
-			walk = time.Since(start) - apply
-			d.noteWalk(t, apply, walk)
-		}
-	}
-	elements += p.end(k, m.ID, t, value, m.marks, m.unwalked)
-	d.noteElements(elements)
-	if large {
-		d.addReplayCost(apply, walk+time.Duration(size)*replayPerByte)
-	}
-	return nil
-}
-
-// applyEvent is the counterpart of Draft.applyLive for a replay. ev has the type r.EventType.
+// applyEvent is the counterpart of Draft.apply for a replay. ev has the type r.EventType.
 // unwalked reports whether normalization was skipped when the event was first appended.
 func (r *Replay) applyEvent(ev any, unwalked bool) error {
 	k := r.kind
@@ -205,7 +143,10 @@ func (k *Kind) ApplyToCopy(
 ) error {
 	var p probe
 	p.begin(k, t, value, last, unwalked)
-	if err := k.apply(ev, value, meta); err != nil {
+	if draws := savepoint.DrawsOf(meta); draws != nil {
+		draws.Fixed = k.seed.get()
+	}
+	if err := k.Apply(ev, value, meta); err != nil {
 		return err
 	}
 	if !unwalked {

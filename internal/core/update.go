@@ -203,7 +203,7 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 		}
 		w, err := d.completeInTx(ctx)
 		if err != nil {
-			return nil, d.errorf("write to", err)
+			return nil, d.Machine.errorf("write to", err)
 		}
 		size += d.made.size
 		if err := tx.db.Fits(&w, size, s.writes...); err != nil {
@@ -217,22 +217,14 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 	}
 	s.writes = append(s.writes, absent...)
 	for i, d := range drafts {
-		onlyRead := d.Empty()
-		migrated := d.first
-		d.publish(s.ack)
-		if !onlyRead {
-			tx.db.addWriteReport(s.ack, d.Machine, withFirst(migrated, d.made.events))
-		}
-		d.Machine.setQueued(&s.writes[i], s.ack)
+		d.publishQueued(s.ack, &s.writes[i], !d.Empty())
 		d.addMigrationTo(s)
 		s.acks = append(s.acks, d.Machine.takeUnsaved()...)
 		s.parts = append(s.parts, part{&d.Machine.commitState, d.Machine.Seq})
 	}
 	ack := s.ack // push hands s to the committer.
 	first := drafts[0].Machine
-	ack.head = PublicHead(first.Kind, first.ID, first.Seq, &first.Head)
-	ack.kind = first.Kind
-	ack.digest = digestAfter(&s.writes[0], &first.Head)
+	ack.describe(first.Kind, first.ID, &s.writes[0], &first.Head)
 	tx.db.push(s, size)
 	return ack, nil
 }

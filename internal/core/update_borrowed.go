@@ -19,12 +19,6 @@ type Borrowed struct {
 	failed error  // the first error of a Store's Update
 }
 
-// borrow gives the callback of a Store's Update access to the draft.
-func (d *Draft) borrow(ctx context.Context, id string, callback any) Borrowed {
-	d.state.callback = callback
-	return Borrowed{id: id, Ctx: ctx, Draft: d}
-}
-
 // Run runs the callback of a Store's Update, and then ends its access to the draft. isNil reports
 // whether the application's function, which callback wraps, is nil.
 func (b *Borrowed) Run(isNil bool, callback func() error) (err error) {
@@ -108,9 +102,9 @@ func (b *Borrowed) Save(state any) error {
 	if err := b.Usable(); err != nil {
 		return err
 	}
-	enc, err := b.Draft.encodeSaved(state)
+	enc, err := b.Draft.DB.encodeSaved(b.Draft.Machine, state)
 	if err == nil {
-		b.Draft.noteSave(enc)
+		b.Draft.DB.noteSave(b.Draft.Machine, enc)
 		err = b.Draft.Replace(record.Saved, enc)
 	}
 	if err != nil {
@@ -155,7 +149,7 @@ func (b *Borrowed) callbackReturned() bool {
 // Fail makes the entire Update fail, whatever its callback returns.
 func (b *Borrowed) Fail(err error) error {
 	if b.tx != nil {
-		b.tx.failed = b.Draft.errorf("write to", err)
+		b.tx.failed = b.Draft.Machine.errorf("write to", err)
 		return b.tx.failed
 	}
 	b.failed = err

@@ -8,37 +8,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
 
-// AppendAndWait implements Store.Append: it appends an event, and waits until it is durable. It
-// retries as [WaitForWrite] does.
-func (db *DB) AppendAndWait(
-	ctx context.Context, at Address, ev any, opts []savepoint.WriteOption,
-) (savepoint.Head, error) {
-	return WaitForWrite(ctx, func() *Ack { return db.Append(ctx, at, ev, OpAppend, opts) })
-}
-
-// Append applies an event to a machine, and returns the write's Ack without waiting for it. op is
-// OpAppend if the caller is going to wait, and otherwise OpGo.
-func (db *DB) Append(ctx context.Context, at Address, ev any, op Op, opts []savepoint.WriteOption) *Ack {
-	o := savepoint.NewWriteOptions(opts)
-	return db.Write(ctx, at, op, o, func(d *Draft) error {
-		var t *EventType
-		var payload []byte
-		if o.Key != "" {
-			var err error
-			if t, err = at.Kind.TypeOf(ev); err != nil {
-				return err
-			}
-			if payload, err = d.EncodeEvent(t, ev); err != nil {
-				return err
-			}
-		}
-		if done, err := d.beginRecord(ctx, t, payload); done || err != nil {
-			return err
-		}
-		return d.Append(ev)
-	})
-}
-
 // UpdateAndWait implements Store.Update: it calls fn with one machine locked, and waits until the
 // write is durable. fn is a func(*Machine[S]) error, with the root package's Machine. It is called
 // again if another process wrote first.
@@ -76,16 +45,16 @@ func (db *DB) Delete(
 // another process wrote first, it retries after a short random delay.
 func WaitForWrite(ctx context.Context, write func() *Ack) (savepoint.Head, error) {
 	for n := 1; ; n++ {
-		a := write()
-		h, err := a.Wait(ctx)
-		lostRace := err != nil && a.Resolved() && a.LostToOtherProcess()
-		if !lostRace || n >= MaxConflicts {
-			return h, err
-		}
-		if !WaitAfterConflict(ctx, n) {
-			return h, err
+		ack := write()
+		if head, err := ack.Wait(ctx); err == nil || !retryConflict(ctx, n, ack) {
+			return head, err
 		}
 	}
+}
+
+// retryConflict waits and returns true if attempt n of a write, which has failed, is to be repeated.
+func retryConflict(ctx context.Context, n int, ack *Ack) bool {
+	return ack.Resolved() && ack.LostToOtherProcess() && n < MaxConflicts && WaitAfterConflict(ctx, n)
 }
 
 // MaxConflicts is the maximum number of attempts at a write that keeps conflicting with other

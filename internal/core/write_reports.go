@@ -36,15 +36,6 @@ func eventsOf(events []engine.Event) []report.Event {
 	return out
 }
 
-// withFirst returns the events of a write, preceded by the events of the migration that is stored
-// before it.
-func withFirst(migration *engine.Write, events []engine.Event) []engine.Event {
-	if migration == nil || len(migration.Events) == 0 {
-		return events
-	}
-	return slices.Concat(migration.Events, events)
-}
-
 // reportResolved queues the calls of the Committed or Refused hooks for a write that has finished
 // with err.
 func (db *DB) reportResolved(a *Ack, err error, now time.Time) {

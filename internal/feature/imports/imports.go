@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/codec/graph"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -32,6 +33,41 @@ func Put(ctx context.Context, db *core.DB, kind, id string, r *bridge.Record) (*
 	return ack, err
 }
 
+// changeIfFits calls change, and fails if that adds something to a game of package keep that could
+// not be loaded. What was wrong before may stay, so that faults can be repaired one at a time.
+func changeIfFits(d *core.Draft, change func() error) error {
+	k := d.Machine.Kind
+	if k.Patched == nil {
+		return change()
+	}
+	before, err := k.Encode(d.Value())
+	if err == nil {
+		err = change()
+	}
+	if err != nil || d.Head.Deleted {
+		return err
+	}
+	after, err := k.Encode(d.Value())
+	if err != nil {
+		return err
+	}
+	misfits := k.Misfits(after)
+	if len(misfits) == 0 {
+		return nil
+	}
+	known := map[graph.Misfit]bool{}
+	for _, m := range k.Misfits(before) {
+		known[m] = true
+	}
+	for _, m := range misfits {
+		if !known[m] {
+			return fmt.Errorf("the result does not fit the game's type: %s: correct the record%s",
+				m.Problem, k.MisfitAdvice(m))
+		}
+	}
+	return nil
+}
+
 // firstImport records the first import into a database since Open; see [core.Attached].
 type firstImport struct{ sync.Once }
 
@@ -42,7 +78,7 @@ func putOnce(ctx context.Context, db *core.DB, k *core.Kind, id string, r *bridg
 		if r.History { // Only the latest state of an export must fit, and the caller knows which that is.
 			return fill()
 		}
-		return d.ChangeIfFits(fill)
+		return changeIfFits(d, fill)
 	})
 	if err != nil && (r.Snapshot != nil || r.First != nil) {
 		// A rollback of the draft does not restore the machine's initial state.

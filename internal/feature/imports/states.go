@@ -71,7 +71,7 @@ func (d importer) stateOf(seq, version uint64, stored []byte) (st any, enc []byt
 		enc, err = k.Encode(k.Value(st))
 	}
 	if err == nil {
-		err = d.CheckStateSize(enc)
+		err = d.DB.CheckStateSize(enc)
 	}
 	if err = d.tolerate(version, err); err == nil && d.r.Unknown != nil {
 		if enc, err = k.EncodeInitial(); err == nil {

@@ -179,7 +179,7 @@ func takeSetAside(ctx context.Context, d *core.Draft, r *kindnote.Rollback) (n *
 		deleted := m.Head.Deleted && m.Head.Life == s.Life+1 && slices.Contains(s.Tags, record.TagRollback) // by TakeBack
 		unplayed := next == s.Seq+1 || deleted
 		if !unplayed {
-			unplayed, err = d.OnlyMaintainedSince(ctx, core.StampOf(s.Seq, &then))
+			unplayed, err = d.DB.OnlyMaintainedSince(ctx, d.Machine, core.StampOf(s.Seq, &then))
 			if errors.Is(err, savepoint.ErrCompacted) {
 				unplayed, err = m.Head.Active() == then.Active(), nil
 			}

@@ -51,7 +51,7 @@ func Resume(ctx context.Context, d *core.Draft, id string, s *core.LoadedState) 
 		if r.Paused > 0 {
 			r.Paused += lostExtension(d, s, r, since, due)
 			if err = k.Resume(k.Value(resumed.State), r.Paused); err == nil {
-				r.Encoded, err = d.EncodeAudited(k.Value(resumed.State))
+				r.Encoded, err = d.DB.EncodeAudited(d.Machine, k.Value(resumed.State))
 			}
 		}
 		// Resume decides which deadlines move, but it cannot know about an earlier postponement.
@@ -191,7 +191,7 @@ func RestartPostponement(d *core.Draft, s *core.LoadedState) int64 {
 
 // AddResumed adds a record that replaces the machine's state with the state in r.
 func AddResumed(d *core.Draft, env *record.Envelope, r Resumption) error {
-	if err := d.CheckStateSize(r.Encoded); err != nil {
+	if err := d.DB.CheckStateSize(r.Encoded); err != nil {
 		return err
 	}
 	st, err := d.Machine.Kind.Decode(r.Encoded)

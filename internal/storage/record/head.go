@@ -292,3 +292,20 @@ const (
 // latestHeadShape is the highest version of the head encoding that PeekPhase can read. All versions
 // up to this one start with the deleted flag, the schema version and the phase.
 const latestHeadShape = encryptedShape
+
+// Narrow returns the gaps without the records in (from, to], if the last of those lies in a gap.
+func (g Gaps) Narrow(from, to uint64) (rest Gaps) {
+	for _, gap := range g {
+		if to < gap.From || to > gap.To {
+			rest = append(rest, gap)
+			continue
+		}
+		if from >= gap.From {
+			rest = append(rest, Gap{From: gap.From, To: from})
+		}
+		if to < gap.To {
+			rest = append(rest, Gap{From: to + 1, To: gap.To})
+		}
+	}
+	return rest
+}

@@ -1,10 +1,15 @@
 package core
 
 import (
+	"context"
+	"slices"
+
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/config"
+	"github.com/liap-tui/savepoint/internal/run/sampling"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/storage/snapshots"
 )
 
 // snapshotDue reports whether the policy calls for a snapshot with the draft's write, and why.
@@ -102,34 +107,6 @@ func (d *Draft) storeResult() error {
 	return d.Snapshot(record.SnapshotPhase, nil)
 }
 
-// StoreOutgoingState adds a snapshot of the state that a deletion or a repair is about to replace,
-// unless it has one. It gets none later, so it would depend on a later Apply.
-func (d *Draft) StoreOutgoingState() error {
-	m := d.Machine
-	k := m.Kind
-	if d.Head.Recorded || d.Head.Snapshot == d.Seq || !k.StoresResults() {
-		return nil
-	}
-	ownState := d.Head.Version == k.PackedVersion && !k.DropsFieldsOf(&d.Head)
-	if !ownState || m.Live == nil || !m.resumable() {
-		return nil
-	}
-	if err := d.EncodeState(); err != nil {
-		return nil // The write does not depend on the snapshot.
-	}
-	if !d.hasRoomForResult() {
-		return nil
-	}
-	if !k.Final[d.Head.Phase] && d.DB.diskLacks(int64(len(d.snaps.encoded))) {
-		d.DB.Log.Warn("the disk is nearly full, so a state that is deleted or repaired gets no snapshot: it may become unreadable if a rule changes",
-			"kind", k.Name, "id", m.ID)
-		return nil
-	}
-	d.ensureBase()
-	d.snaps.outgoing = true
-	return d.Snapshot(record.SnapshotPhase, nil)
-}
-
 // A stepUsage is what the drafts of one step hold before they are completed.
 type stepUsage struct {
 	machines, items int
@@ -163,17 +140,6 @@ func (d *Draft) hasRoomForResult() bool {
 	return bytesFit && itemsFit
 }
 
-// flushDue reports whether a write by Store.Go under SnapshotOnly must store the state now, instead
-// of leaving the change in memory.
-func (d *Draft) flushDue() bool {
-	p := &d.Machine.Kind.policy
-	unsavedRecords := d.Seq - d.Machine.queued
-	if p.Events > 0 && unsavedRecords >= uint64(p.Events) {
-		return true
-	}
-	return d.Machine.queued > 0 && intervalOver(p, d)
-}
-
 // intervalOver reports whether Every has elapsed since the latest snapshot. It also reports true if
 // the clock has been set back by as much; otherwise no snapshot would be stored until the clock had
 // caught up.
@@ -193,4 +159,102 @@ func (d *Draft) lastSnapshot() int64 {
 		return d.Head.SnapshotTime
 	}
 	return d.Head.Created
+}
+
+// acceptsDueSnapshot reports whether a snapshot that the policy calls for should be added: the
+// draft has none at its seq yet, the state has changed, and it may be stored.
+func (d *Draft) acceptsDueSnapshot() bool {
+	m := d.Machine
+	stateChanged := d.Seq > m.Seq || m.unsaved != nil
+	if d.snaps.current || !stateChanged || !d.CanSnapshot() {
+		return false
+	}
+	if d.snaps.optional {
+		return m.CheckSkipped()
+	}
+	return true
+}
+
+// eventsSnapshotReason returns the reason for a snapshot under SnapshotPolicy.Events, or "" if none
+// is due.
+func (d *Draft) eventsSnapshotReason() string {
+	m := d.Machine
+	size := d.stateSize()
+	n := d.Seq - d.Head.Snapshot
+	if events := m.Kind.policy.Events; events > 0 && n >= uint64(events) {
+		// With the default policy, the snapshot of a large state waits until the next state digest
+		// is due, so that one encoding serves both. The first write after a load does not wait: the
+		// load has cost as much as a snapshot, and the machine may soon be loaded again.
+		interval := sampling.DigestInterval(size)
+		firstSinceLoad := m.Seq == m.LoadedAt
+		waitsForDigest := m.Kind.adaptive && size > sampling.SmallState && !firstSinceLoad
+		digestDue := d.Seq/interval > d.Head.Snapshot/interval
+		if !waitsForDigest || digestDue {
+			return record.SnapshotEvents
+		}
+	}
+	if !m.Kind.adaptive || m.spaced == nil {
+		return ""
+	}
+	return m.spaced.sinceSnapshot.since(d.Head.Snapshot).snapshotReason(n, m.spaced.budget(size))
+}
+
+// prune removes the snapshots that the policy does not keep.
+func (d *Draft) prune(ctx context.Context) error {
+	m := d.Machine
+	k := m.Kind
+	if err := d.loadSnapshotIndex(ctx); err != nil {
+		return err
+	}
+	base := d.Head.Base
+	if !savepoint.KeepsEvents(k.Strategy) {
+		base = engine.All // no records need the base, so it is a snapshot like the others
+	}
+	policy := snapshots.Policy{Newest: k.policy.Keep, Spread: k.spread, MaxAge: k.policy.MaxAge}
+	drop := m.snaps.Prune(policy, base, d.Now)
+	// What does not fit is dropped with later snapshots.
+	if most := d.DB.Engine.Limits().MaxItems; most > 0 {
+		room := most - 1 - len(d.made.events) - len(d.snaps.made) - len(d.snaps.drop) - len(m.damaged)
+		if len(drop) > room {
+			drop = drop[:max(0, room)]
+		}
+	}
+	if len(drop) > 0 {
+		// An engine would keep a snapshot that the same write both stores and removes.
+		d.snaps.made = slices.DeleteFunc(d.snaps.made, func(s engine.Snapshot) bool {
+			return slices.Contains(drop, s.Seq)
+		})
+		d.DropSnapshots(drop...)
+		m.snaps = m.snaps.Without(drop...)
+	}
+	return nil
+}
+
+// repairSnapshots recreates the snapshots that a rebuild found to be corrupt, by replaying from
+// other data such as an older snapshot. Their tags are lost. It skips snapshots that an older
+// version of the kind wrote, and states that cannot be rebuilt.
+func (d *Draft) repairSnapshots(ctx context.Context) {
+	m := d.Machine
+	k := m.Kind
+	damaged := m.damaged
+	m.damaged = nil
+	for _, seq := range damaged {
+		r, err := d.DB.ReadState(ctx, k.At(m.ID).After(seq))
+		if err != nil || k.Upcasts(r.Head.Version) || k.CheckDecodable(k.Value(r.State)) != nil {
+			continue
+		}
+		enc, err := k.Encode(k.Value(r.State))
+		if err != nil {
+			continue
+		}
+		first, _, _ := d.DB.LogOf(k, m.ID).Record(ctx, r.FirstApplied)
+		if r.FirstApplied > 0 && k.OtherRules(&first) {
+			d.DB.WarnUnconfirmed(k, m.ID, r.LoadedState)
+		}
+		s := r.Snapshot(m, enc)
+		s.Time = d.Now
+		s.Reason = record.SnapshotRepaired
+		s.Pinned = seq == d.Head.Base
+		d.AddSnapshot(s)
+	}
 }

@@ -2,15 +2,8 @@ package core
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"slices"
-	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/codec"
-	"github.com/liap-tui/savepoint/internal/run/sampling"
-	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/delta"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -22,69 +15,6 @@ import (
 //   - Kind.Recorded decides only what is written. Reads follow the records.
 //   - Only Replay.Reapply and Replay.Rerun run the Apply of a recorded event.
 //   - Neither a machine's tail nor a record.StateTail contains a recorded event.
-
-// deltaPerKiB is how long it takes to apply a delta, for each KiB of the state.
-const deltaPerKiB = 200 * time.Nanosecond
-
-// recordState puts the live state into env, the draft's next record, whose event has been applied.
-func (d *Draft) recordState(env *record.Envelope) error {
-	m := d.Machine
-	k := m.Kind
-	if k.SelfCoded() { // Unlike auditResult, this covers the states in the middle of a write.
-		if err := d.DB.auditState(k, m.ID, d.Value(), codec.Methods); err != nil {
-			return fmt.Errorf("%w: Apply leaves a state that cannot be loaded: %w", savepoint.ErrBadEvent, err)
-		}
-	}
-	enc, err := EncodeProven(d.DB, m, d, env)
-	if err == nil {
-		err = d.CheckStateSize(enc)
-	}
-	if err != nil {
-		return explainTooLarge(err)
-	}
-	d.made.delta = delta.Append(d.made.delta[:0], d.recorded, enc)
-	env.Delta = d.made.delta
-	env.RecordedShape = k.Shape
-	d.recorded = enc
-	d.exclusive = k.reusesStates()
-	d.state.setEncoded(len(d.made.records)+1, enc)
-	if len(enc) > sampling.SmallState {
-		d.addReplayCost(0, time.Duration(len(enc)>>10)*deltaPerKiB)
-	}
-	return nil
-}
-
-// followRecorded notes whether the state after env, the draft's new record, is a recorded one.
-func (d *Draft) followRecorded(env *record.Envelope) {
-	d.Head.FollowRecorded(env)
-	if !d.Head.Recorded {
-		d.recorded = nil
-	}
-}
-
-// explainTooLarge names the option in the error of a recorded write, if that is ErrTooLarge.
-func explainTooLarge(err error) error {
-	if !errors.Is(err, savepoint.ErrTooLarge) {
-		return err
-	}
-	return fmt.Errorf("%w; with Kind.Recorded, the state after each event is stored, and must fit too", err)
-}
-
-// hasRecordedEvent reports whether w stores a recorded event.
-func hasRecordedEvent(w engine.Write) bool {
-	return slices.ContainsFunc(w.Events, func(e engine.Event) bool {
-		var env record.Envelope
-		return env.Parse(e.Bytes, nil) == nil && env.Recorded()
-	})
-}
-
-// recordedSize returns the memory that m.recorded takes beside the encoded state.
-func (m *Machine) recordedSize() int64 {
-	if sameMemory(m.recorded, m.encoded.state) {
-		return 0
-	}
-	return codec.Allocated(int64(cap(m.recorded)))
-}
 
 // RecordedAt returns the recorded state at an entry of the log, given the one before it; see
 // [record.Envelope.RecordedAfter]. It fails if the entry is corrupt.

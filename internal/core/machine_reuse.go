@@ -47,3 +47,11 @@ func (m *Machine) replaceRecorded(state []byte, exclusive bool) {
 
 // sameMemory reports whether two slices begin with the same byte in memory.
 func sameMemory(a, b []byte) bool { return len(a) > 0 && len(b) > 0 && &a[0] == &b[0] }
+
+// recordedSize returns the memory that m.recorded takes beside the encoded state.
+func (m *Machine) recordedSize() int64 {
+	if sameMemory(m.recorded, m.encoded.state) {
+		return 0
+	}
+	return codec.Allocated(int64(cap(m.recorded)))
+}

@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -56,7 +57,7 @@ func (d *Draft) ReplaceSnapshot(ctx context.Context, reason string, tags []strin
 			d.snaps.saved = old.Saved
 			d.snaps.removed = old.Removed
 			if IsOutcome(old.Tags) {
-				outcome, err := d.storedOutcome(ctx, reason)
+				outcome, err := d.DB.storedOutcome(ctx, d.Machine, d.Seq, reason)
 				if err != nil {
 					return err
 				}
@@ -117,7 +118,7 @@ func (d *Draft) EncodeState() (err error) {
 		}
 	}
 	if d.state.grows && !d.Head.Deleted { // An existing state can always be stored.
-		if err := d.CheckStateSize(enc); err != nil {
+		if err := d.DB.CheckStateSize(enc); err != nil {
 			return err
 		}
 	}
@@ -262,37 +263,6 @@ func (d *Draft) AddInitial(version uint64, phase string, created int64, state []
 // SkipPolicySnapshot completes the draft as if its latest record had a snapshot.
 func (d *Draft) SkipPolicySnapshot() { d.snaps.current = true }
 
-// prune removes the snapshots that the policy does not keep.
-func (d *Draft) prune(ctx context.Context) error {
-	m := d.Machine
-	k := m.Kind
-	if err := d.loadSnapshotIndex(ctx); err != nil {
-		return err
-	}
-	base := d.Head.Base
-	if !savepoint.KeepsEvents(k.Strategy) {
-		base = engine.All // no records need the base, so it is a snapshot like the others
-	}
-	policy := snapshots.Policy{Newest: k.policy.Keep, Spread: k.spread, MaxAge: k.policy.MaxAge}
-	drop := m.snaps.Prune(policy, base, d.Now)
-	// What does not fit is dropped with later snapshots.
-	if most := d.DB.Engine.Limits().MaxItems; most > 0 {
-		room := most - 1 - len(d.made.events) - len(d.snaps.made) - len(d.snaps.drop) - len(m.damaged)
-		if len(drop) > room {
-			drop = drop[:max(0, room)]
-		}
-	}
-	if len(drop) > 0 {
-		// An engine would keep a snapshot that the same write both stores and removes.
-		d.snaps.made = slices.DeleteFunc(d.snaps.made, func(s engine.Snapshot) bool {
-			return slices.Contains(drop, s.Seq)
-		})
-		d.DropSnapshots(drop...)
-		m.snaps = m.snaps.Without(drop...)
-	}
-	return nil
-}
-
 // loadSnapshotIndex loads the machine's snapshot index if necessary, and adds the snapshots that
 // the draft has created.
 func (d *Draft) loadSnapshotIndex(ctx context.Context) error {
@@ -343,35 +313,6 @@ func (d *Draft) loadSnapshotIndex(ctx context.Context) error {
 	return nil
 }
 
-// repairSnapshots recreates the snapshots that a rebuild found to be corrupt, by replaying from
-// other data such as an older snapshot. Their tags are lost. It skips snapshots that an older
-// version of the kind wrote, and states that cannot be rebuilt.
-func (d *Draft) repairSnapshots(ctx context.Context) {
-	m := d.Machine
-	k := m.Kind
-	damaged := m.damaged
-	m.damaged = nil
-	for _, seq := range damaged {
-		r, err := d.DB.ReadState(ctx, k.At(m.ID).After(seq))
-		if err != nil || k.Upcasts(r.Head.Version) || k.CheckDecodable(k.Value(r.State)) != nil {
-			continue
-		}
-		enc, err := k.Encode(k.Value(r.State))
-		if err != nil {
-			continue
-		}
-		first, _, _ := d.DB.LogOf(k, m.ID).Record(ctx, r.FirstApplied)
-		if r.FirstApplied > 0 && k.OtherRules(&first) {
-			d.DB.WarnUnconfirmed(k, m.ID, r.LoadedState)
-		}
-		s := r.Snapshot(m, enc)
-		s.Time = d.Now
-		s.Reason = record.SnapshotRepaired
-		s.Pinned = seq == d.Head.Base
-		d.AddSnapshot(s)
-	}
-}
-
 // ClosingSnapshot adds the snapshot that is due at Close. It replaces one that an earlier round has
 // stored, so that the rounds do not displace older snapshots under SnapshotPolicy.Keep.
 func (d *Draft) ClosingSnapshot(ctx context.Context) error {
@@ -395,4 +336,232 @@ func (d *Draft) ClosingSnapshot(ctx context.Context) error {
 		m.snaps = m.snaps.Without(earlier)
 	}
 	return nil
+}
+
+// SumHead puts the digest of enc, the state at the draft's seq, into the head.
+func (d *Draft) SumHead(enc []byte) error {
+	if !HeadNeedsSum(d.Machine.Kind, d.Seq, &d.Head) {
+		return nil
+	}
+	sum, err := d.Machine.digest(enc)
+	if err == nil {
+		d.Head.State, d.Head.StateSeq = sum, d.Seq
+	}
+	return err
+}
+
+// keysAfter returns the keys that the machine remembers after the draft's write.
+func (d *Draft) keysAfter() []record.Key {
+	keys := d.Machine.Keys
+	if d.Options.Key != "" && d.Seq > d.Machine.Seq {
+		keys = appendKey(slices.Clone(keys), d.newKey(nil))
+	} else if d.key.ends {
+		keys = slices.Clone(keys)
+		extendKey(keys, d.Seq)
+	}
+	out := make([]record.Key, len(keys))
+	for i := range keys {
+		out[i] = keys[i].Key
+	}
+	return out
+}
+
+// snapshotByHand fills the draft for SnapshotByHand. If it succeeds, it sets *info.
+func (d *Draft) snapshotByHand(
+	ctx context.Context, o *savepoint.WriteOptions, info *savepoint.SnapshotInfo,
+) error {
+	k := d.Machine.Kind
+	if !d.Machine.Exists() {
+		return NotFoundError(d.Machine)
+	}
+	if err := d.prepareSnapshot(ctx); err != nil {
+		return err
+	}
+	if err := k.CheckDecodable(d.Value()); err != nil {
+		return fmt.Errorf("no snapshot was stored, because this state could not be loaded back from it: %w",
+			err)
+	}
+	reason := o.Because
+	if reason == "" {
+		reason = record.SnapshotByHand
+	}
+	if err := d.ReplaceSnapshot(ctx, reason, o.Tags); err != nil {
+		return err
+	}
+	var r record.Snapshot
+	if err := r.Parse(d.snaps.made[len(d.snaps.made)-1].Bytes, d.Machine.Key); err != nil {
+		return err
+	}
+	*info = SnapshotInfo(k, d.Machine.ID, &r, d.Head.Base)
+	return nil
+}
+
+// prepareSnapshot migrates the machine for Store.Snapshot. A snapshot is not a move, so it selects
+// the stored state in place of the live one in two cases: that state has fields that this release
+// lacks, or it is the last snapshot under other rules, which is never pruned.
+func (d *Draft) prepareSnapshot(ctx context.Context) error {
+	m := d.Machine
+	k := m.Kind
+	dropsFields := k.DropsFieldsOf(&d.Head)
+	lastUnderOtherRules := d.Head.Snapshot == d.Seq && !k.SameRules(d.Head.Version)
+	prefersStored := dropsFields || lastUnderOtherRules
+	storedOrQueued := m.unsaved == nil && m.dependsOn == ""
+	if !prefersStored || k.Upcasts(d.Head.Version) || !storedOrQueued {
+		return d.Migrate()
+	}
+	if err := m.AwaitQueued(ctx); err != nil {
+		return err
+	}
+	t, err := d.DB.StoredState(ctx, k, m.ID, m.Seq)
+	if err != nil {
+		return err
+	}
+	if dropsFields || t.Version == d.Head.Version {
+		d.snaps.asStored = EncodedStateTail(t)
+	}
+	return nil
+}
+
+// deleteSnapshot fills the draft for DeleteSnapshot.
+func (d *Draft) deleteSnapshot(ctx context.Context, seq uint64) (found bool, err error) {
+	m := d.Machine
+	if m.Seq == 0 {
+		return false, NotFoundError(m)
+	}
+	if err := d.loadSnapshotIndex(ctx); err != nil {
+		return false, err
+	}
+	if _, ok := m.snaps.Find(seq); !ok {
+		return false, nil
+	}
+	if seq == d.Head.Base {
+		return false, fmt.Errorf("snapshot %d is the base of the log: the records after it need it", seq)
+	}
+	d.DropSnapshots(seq)
+	m.snaps = m.snaps.Without(seq)
+	if d.Head.Snapshot == seq {
+		d.Head.Snapshot = d.Head.Base
+		for _, e := range m.snaps.All {
+			d.Head.Snapshot = max(d.Head.Snapshot, e.Seq)
+		}
+	}
+	return true, nil
+}
+
+// addDueAtClose adds the closing snapshot or digest to the draft, if the machine still lacks it.
+func (d *Draft) addDueAtClose(ctx context.Context) error {
+	switch {
+	case !d.Machine.Exists():
+		return nil
+	case d.Machine.snapshotAtClose():
+		return d.ClosingSnapshot(ctx)
+	case d.Machine.SumAtClose():
+		return d.EncodeState()
+	}
+	return nil
+}
+
+// StoreOutgoingState adds a snapshot of the state that a deletion or a repair is about to replace,
+// unless it has one. It gets none later, so it would depend on a later Apply.
+func (d *Draft) StoreOutgoingState() error {
+	m := d.Machine
+	k := m.Kind
+	if d.Head.Recorded || d.Head.Snapshot == d.Seq || !k.StoresResults() {
+		return nil
+	}
+	ownState := d.Head.Version == k.PackedVersion && !k.DropsFieldsOf(&d.Head)
+	if !ownState || m.Live == nil || !m.resumable() {
+		return nil
+	}
+	if err := d.EncodeState(); err != nil {
+		return nil // The write does not depend on the snapshot.
+	}
+	if !d.hasRoomForResult() {
+		return nil
+	}
+	if !k.Final[d.Head.Phase] && d.DB.diskLacks(int64(len(d.snaps.encoded))) {
+		d.DB.Log.Warn("the disk is nearly full, so a state that is deleted or repaired gets no snapshot: it may become unreadable if a rule changes",
+			"kind", k.Name, "id", m.ID)
+		return nil
+	}
+	d.ensureBase()
+	d.snaps.outgoing = true
+	return d.Snapshot(record.SnapshotPhase, nil)
+}
+
+// storeOutcome adds a snapshot of the state after the draft's latest record, a nondeterministic
+// event, so that the event never has to be replayed. It never rejects the write: if the state
+// cannot be stored, the event is stored without it. before is the result of stateBefore.
+func (d *Draft) storeOutcome(before []byte) {
+	k := d.Machine.Kind
+	if k.CheckDecodable(d.Value()) != nil {
+		return
+	}
+	d.Machine.CheckSkipped() // Later replays start from the encoding.
+	enc, err := k.Encode(d.Value())
+	if err != nil || len(enc) > d.DB.Options.MaxState {
+		return
+	}
+	d.SetEncoded(enc)
+	if !savepoint.KeepsEvents(k.Strategy) { // SnapshotOnly stores it anyway.
+		return
+	}
+	if !d.makeRoomForOutcome(len(enc)) {
+		return
+	}
+	d.ensureBase()
+	d.snaps.outcome = &record.Outcome{Events: k.NondeterministicEvents()}
+	defer func() { d.snaps.outcome = nil }()
+	if before != nil {
+		d.snaps.outcome.Before, _ = SumState(k, before) // The digest is optional.
+	}
+	if err := d.Snapshot(record.TagNondeterministic, tagsFor(record.TagNondeterministic)); err != nil {
+		d.DB.Log.Warn("cannot take a snapshot after a nondeterministic event: only the event is stored, so a replay may produce a different state",
+			"kind", k.Name, "id", d.Machine.ID, "error", err)
+	}
+}
+
+// outcome returns the Outcome of a snapshot with the given tags that the draft is adding.
+func (d *Draft) outcome(tags []string) record.Outcome {
+	switch {
+	case d.snaps.outcome != nil:
+		return *d.snaps.outcome
+	case d.Machine.dependsOn == record.TagNondeterministic && IsOutcome(tags): // See Machine.rescue.
+		return record.Outcome{Events: d.Machine.Kind.NondeterministicEvents()}
+	}
+	return record.Outcome{}
+}
+
+// makeRoomForOutcome reports whether the write has room for the snapshot after a nondeterministic
+// event, whose state has size bytes. If the write is getting too large, it first removes the
+// previous snapshot from the write. Each snapshot then replaces the one before it, so that at least
+// the final state is stored.
+func (d *Draft) makeRoomForOutcome(size int) bool {
+	limits := d.DB.Engine.Limits()
+	most := int64(maxOutcomeBytes)
+	if limits.MaxStep > 0 {
+		most = min(most, int64(limits.MaxStep)/2)
+	}
+	fits := func(bytes int64) bool {
+		items := len(d.made.events) + len(d.snaps.made)
+		itemsFit := limits.MaxItems == 0 || items+2 < limits.MaxItems
+		bytesFit := d.made.size+int64(size) <= bytes
+		return itemsFit && bytesFit
+	}
+	n := len(d.snaps.made)
+	hasPrevious := n > 0 && d.snaps.made[n-1].Seq > d.Machine.Seq // after one of the draft's own records
+	tooMany := limits.MaxItems > 0 && n > limits.MaxItems/8
+	if hasPrevious && (tooMany || !fits(most)) {
+		last := d.snaps.made[n-1]
+		d.snaps.made = d.snaps.made[:n-1]
+		d.made.size -= int64(len(last.Bytes))
+		d.Head.Snapshot = d.Machine.Head.Snapshot
+		if d.Machine.snaps != nil {
+			d.Machine.snaps = d.Machine.snaps.Without(last.Seq)
+		}
+	}
+	if limits.MaxStep > 0 {
+		return fits(int64(limits.MaxStep) / 4 * 3)
+	}
+	return fits(1 << 62)
 }
