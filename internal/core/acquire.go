@@ -341,7 +341,7 @@ func (db *DB) load(ctx context.Context, m *Machine) error {
 	m.SetLoaded(db, r.LoadedState)
 	if m.Kind.mutations.found.Load() { // Validate or Phase may have modified the state.
 		m.Live = nil
-		if err := m.decodeLive(); err != nil {
+		if _, err := m.replayLive(); err != nil {
 			return err
 		}
 	}

@@ -316,7 +316,7 @@ func (c *committer) fail(s *step, err error, doubt bool) {
 		if raced {
 			p.machine.raced.Store(true)
 		}
-		if s.ack.op == OpGo || s.ack.op == opGoUpdate {
+		if s.ack.op == OpGo || s.ack.op == OpGoUpdate {
 			p.machine.dropped.Store(s.ack)
 		} else if n := len(s.acks); n > 0 {
 			p.machine.dropped.Store(s.acks[n-1])

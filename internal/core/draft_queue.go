@@ -22,7 +22,7 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 	}
 	db := d.DB
 	m := d.Machine
-	async := op == OpGo || op == opGoUpdate
+	async := op == OpGo || op == OpGoUpdate
 	repeatsLoadedKey := d.key.earlier != nil && d.key.earlier.of == nil
 	if repeatsLoadedKey && db.unconfirmed(m) {
 		return db.confirm(ctx, m, d.key.earlier), nil

@@ -113,12 +113,6 @@ func (d *Draft) delete() error {
 	if err := d.StoreOutgoingState(); err != nil {
 		return err
 	}
-	return d.remove()
-}
-
-// remove adds the record that marks the machine as deleted, after migrating the machine if
-// necessary.
-func (d *Draft) remove() error {
 	if err := d.Migrate(); err != nil {
 		return err
 	}

@@ -301,13 +301,7 @@ func (m *Machine) SetRecovering(s *LoadedState) {
 // ForgetSnapshots discards the machine's snapshot index, so that its next use reads it again.
 func (m *Machine) ForgetSnapshots() { m.snaps = nil }
 
-// decodeLive rebuilds Live from encoded.
-func (m *Machine) decodeLive() error {
-	_, err := m.replayLive()
-	return err
-}
-
-// replayLive is like decodeLive, and also returns Replay.FirstApplied.
+// replayLive computes Live from encoded if it is nil, and returns Replay.FirstApplied.
 func (m *Machine) replayLive() (applied uint64, err error) {
 	if m.Live != nil {
 		return 0, nil

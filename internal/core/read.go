@@ -37,33 +37,26 @@ func (db *DB) LoadCopy(ctx context.Context, at Address) (st any, err error) {
 // CopyLatest returns the latest state of a locked machine, either as a new *State[S] or encoded.
 // The caller must not modify enc.
 func (m *Machine) CopyLatest() (st any, enc []byte, err error) {
-	if m.encoded.current(m.Seq) {
-		if st = m.cloneIfUnchanged(); st != nil {
+	stored := m.encoded.current(m.Seq)
+	if !stored || m.liveIsAsStored() {
+		if st = m.Kind.Clone(m.Live); st != nil {
 			return st, nil, nil
 		}
+	}
+	if stored {
 		m.exclusive = false
 		return nil, m.encoded.state, nil
-	}
-	st = m.Kind.Clone(m.Live)
-	if st != nil {
-		return st, nil, nil
 	}
 	enc, err = m.Kind.Encode(m.value())
 	return nil, enc, err
 }
 
-// cloneIfUnchanged returns a copy of the live state if that still has the encoding m.encoded.state,
-// and otherwise nil: it may have a mutation that no sample has found. Comparing and copying is
-// several times faster than decoding. It holds the machine's lock, so a large state is left out.
-func (m *Machine) cloneIfUnchanged() any {
-	k := m.Kind
-	if !k.plainlyCoded() || m.Live == nil || len(m.encoded.state) > sampling.SmallState {
-		return nil
-	}
-	if !codec.Encodes(m.value(), m.encoded.state) {
-		return nil
-	}
-	return k.Clone(m.Live)
+// liveIsAsStored reports whether the live state is known to have no mutation that the samples have
+// missed. Comparing and copying it is several times faster than decoding, but holds the machine's
+// lock, so a large state is not compared.
+func (m *Machine) liveIsAsStored() bool {
+	small := len(m.encoded.state) <= sampling.SmallState
+	return small && m.Live != nil && m.Kind.plainlyCoded() && codec.Encodes(m.value(), m.encoded.state)
 }
 
 // ReadDurable reads a machine in two steps. First it calls take with the machine locked. Then it

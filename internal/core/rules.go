@@ -12,9 +12,6 @@ import (
 // does the command rollback. The states that were stored under the other rules stay, and whatever
 // would replay those moves compares its result with them.
 
-// ErrOtherRules is the error for a past state that this release cannot compute.
-var ErrOtherRules = errs.ErrOtherRules
-
 // SameRules reports whether the kind has to replay the records of a version as they were played. A
 // new minor version may change the rules, unless a migration leads to it. A patch may not.
 func (k *Kind) SameRules(version uint64) bool {

@@ -153,7 +153,7 @@ func (db *DB) lateSumOf(m *Machine) (l lateSum, err error) {
 		var err error
 		enc := m.encoded.state
 		if !m.encoded.current(m.Seq) {
-			if err = m.decodeLive(); err == nil {
+			if _, err = m.replayLive(); err == nil {
 				enc, err = EncodeProven(db, m, nil, nil)
 			}
 		}

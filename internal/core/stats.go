@@ -52,7 +52,7 @@ func (db *DB) Stats() report.Stats {
 			s.Operations[name] = l
 		}
 	}
-	for _, o := range []Op{OpAppend, OpUpdate, OpGo, opGoUpdate, opSave, opAcross} {
+	for _, o := range []Op{OpAppend, OpUpdate, OpGo, OpGoUpdate, opSave, opAcross} {
 		s.Saves += m.latency[o].Count()
 	}
 	s.Loads = m.latency[opLoad].Count() + m.views.Load()

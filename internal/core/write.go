@@ -163,7 +163,7 @@ func (w *write) lock(ctx context.Context) error {
 
 func (w *write) newDraft() *Draft {
 	w.draft = NewDraft(w.db, w.machine, w.opt, w.now)
-	w.draft.state.unsaved = w.op == OpGo || w.op == opGoUpdate
+	w.draft.state.unsaved = w.op == OpGo || w.op == OpGoUpdate
 	return w.draft
 }
 
@@ -188,7 +188,7 @@ func (w *write) end(ctx context.Context, err error) (*Ack, error) {
 		}
 	}
 	var premises []premise
-	if mayWait := w.op != OpGo && w.op != opGoUpdate && w.op != OpFlush; decided && mayWait {
+	if mayWait := w.op != OpGo && w.op != OpGoUpdate && w.op != OpFlush; decided && mayWait {
 		premises = db.premisesOf(m)
 	}
 	db.reportRefused(m, w.op, w.start, err)

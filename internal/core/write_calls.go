@@ -14,17 +14,11 @@ import (
 func (db *DB) UpdateAndWait(
 	ctx context.Context, at Address, fn any, opts []savepoint.WriteOption,
 ) (savepoint.Head, error) {
-	return WaitForWrite(ctx, func() *Ack { return db.updateOne(ctx, at, fn, OpUpdate, opts) })
+	return WaitForWrite(ctx, func() *Ack { return db.WriteUpdate(ctx, at, fn, OpUpdate, opts) })
 }
 
-// GoUpdate implements Store.GoUpdate. It is like UpdateAndWait, but neither waits for the write nor
-// retries it.
-func (db *DB) GoUpdate(ctx context.Context, at Address, fn any, opts []savepoint.WriteOption) *Ack {
-	return db.updateOne(ctx, at, fn, opGoUpdate, opts)
-}
-
-// updateOne queues an Update of one machine.
-func (db *DB) updateOne(ctx context.Context, at Address, fn any, op Op, opts []savepoint.WriteOption) *Ack {
+// WriteUpdate queues an Update of one machine. op is OpUpdate or OpGoUpdate, as in [DB.WriteEvent].
+func (db *DB) WriteUpdate(ctx context.Context, at Address, fn any, op Op, opts []savepoint.WriteOption) *Ack {
 	return db.Write(ctx, at, op, savepoint.NewWriteOptions(opts), func(d *Draft) error {
 		return at.Kind.Update(fn, d.borrow(ctx, at.ID, fn))
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/core/compare"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
@@ -98,7 +99,7 @@ func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.
 	rejected := core.IsProgramError(err) && c.recordedBefore(rebuilt)
 	if rejected || (err == nil && c.unrepeated > 0 && !c.base.FollowsRemoved()) {
 		return fmt.Errorf("%w: the state after record %d predates the Rebuild in record %d, which this release does not reproduce: call Store.Rebuild again, or choose a later point",
-			core.ErrOtherRules, s.Seq, rebuilt)
+			errs.ErrOtherRules, s.Seq, rebuilt)
 	}
 	if err != nil {
 		return log.ExplainHeld(ctx, s.LogVersion(), core.WrapEngineError(k, id, err))
@@ -120,7 +121,7 @@ func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.
 // better than none: an operator may have no other state to go back to.
 func CorrectIfPossible(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.LoadedState) error {
 	err := correct(ctx, db, k, id, s)
-	impossible := core.IsUnreadable(err) || errors.Is(err, savepoint.ErrCompacted) || errors.Is(err, core.ErrOtherRules)
+	impossible := core.IsUnreadable(err) || errors.Is(err, savepoint.ErrCompacted) || errors.Is(err, errs.ErrOtherRules)
 	if !impossible {
 		return err
 	}

@@ -28,7 +28,7 @@ func ExplainRejected(ctx context.Context, db *core.DB, k *core.Kind, id string, 
 	if env, _, _ := db.LogOf(k, id).Record(ctx, failed.Seq); env.Name == "" || !k.OtherRules(&env) {
 		return err
 	}
-	return fmt.Errorf("%w: %w; %s", core.ErrOtherRules, err, errs.KeepOldRule)
+	return fmt.Errorf("%w: %w; %s", errs.ErrOtherRules, err, errs.KeepOldRule)
 }
 
 // CheckPast returns ErrOtherRules if s is a past state that is not what was played. It returns
@@ -80,7 +80,7 @@ func LogUnconfirmed(ctx context.Context, db *core.DB, k *core.Kind, id string, s
 		return
 	}
 	span, err := CheckState(ctx, db.LogOf(k, id), s.Seq, s.LogVersion())
-	if errors.Is(err, core.ErrOtherRules) || (span.confirmed == 0 && k.OtherRules(first)) {
+	if errors.Is(err, errs.ErrOtherRules) || (span.confirmed == 0 && k.OtherRules(first)) {
 		db.WarnUnconfirmed(k, id, s)
 	}
 }
@@ -119,7 +119,7 @@ func CheckState(ctx context.Context, log core.StoredLog, seq uint64, seen core.L
 // there are any.
 func confirmedPart(span PlayedSpan, err error) (PlayedSpan, error) {
 	differsLater := span.DiffersAt == 0 || span.DiffersAt > span.confirmed
-	if errors.Is(err, core.ErrOtherRules) && span.confirmed > 0 && differsLater {
+	if errors.Is(err, errs.ErrOtherRules) && span.confirmed > 0 && differsLater {
 		return PlayedSpan{Until: span.confirmed, confirmed: span.confirmed}, nil
 	}
 	return span, err
@@ -129,7 +129,7 @@ func confirmedPart(span PlayedSpan, err error) (PlayedSpan, error) {
 func checkUpTo(ctx context.Context, log core.StoredLog, seq, limit uint64, seen core.LogVersion) (PlayedSpan, error) {
 	c := playedCheck{log: log, seq: seq, limit: limit, replacedAt: engine.All, PlayedSpan: PlayedSpan{Until: seq}}
 	err := c.run(ctx, seen)
-	if !errors.Is(err, core.ErrOtherRules) {
+	if !errors.Is(err, errs.ErrOtherRules) {
 		err = core.WrapEngineError(log.Kind, log.ID, err)
 	}
 	if err = c.log.Explain(ctx, seen, err); core.IsDamaged(err) { // Without the records there is no evidence.
@@ -373,7 +373,7 @@ func (c *playedCheck) refuse(ctx context.Context) error {
 		return nil
 	}
 	err = fmt.Errorf("%w: this release does not replay records %d to %d as they were played; %s",
-		core.ErrOtherRules, c.from.Seq+1, c.Until, errs.KeepOldRule)
+		errs.ErrOtherRules, c.from.Seq+1, c.Until, errs.KeepOldRule)
 	if later.HandsBack() {
 		return byNewerRules{err}
 	}

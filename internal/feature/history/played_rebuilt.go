@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/feature/archiving"
 )
 
@@ -43,12 +44,12 @@ func (p *correctedPast) seek(ctx context.Context, r *core.Replay, seq, rebuiltAt
 	c := p.correction
 	if p.incomplete {
 		return p.log.Explain(ctx, p.seen, fmt.Errorf("%w: the state after record %d predates the Rebuild in record %d, and the records needed to recompute it have been removed%s",
-			core.ErrOtherRules, seq, rebuiltAt, archiving.UnarchiveAdvice(ctx, p.log, c.Head.Base)))
+			errs.ErrOtherRules, seq, rebuiltAt, archiving.UnarchiveAdvice(ctx, p.log, c.Head.Base)))
 	}
 	// A recorded past stays as it was played, so no corrected state continues it.
 	if c.recordedBefore(seq) || c.Replay.Seq != seq {
 		return p.log.Explain(ctx, p.seen, fmt.Errorf("%w: the state after record %d was not recorded, and follows one that Store.Rebuild has left as it was played: choose another point",
-			core.ErrOtherRules, seq))
+			errs.ErrOtherRules, seq))
 	}
 	enc, err := k.Encode(k.Value(c.Replay.State))
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/outdated"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -31,7 +32,7 @@ func revertError(d *core.Draft, p Point, err error) error {
 	rolledBack := errors.Is(err, savepoint.ErrNewer) && !outdated.Is(err)
 	switch k := d.Machine.Kind; {
 	case nothingTo[p] == nil || !savepoint.KeepsEvents(k.Strategy):
-	case rolledBack || errors.Is(err, core.ErrOtherRules):
+	case rolledBack || errors.Is(err, errs.ErrOtherRules):
 		return savepoint.Refusal(k.Name, d.Machine.ID, "", errRulesInTheWay, err)
 	case errors.Is(err, savepoint.ErrNoPoint):
 		return savepoint.Refusal(k.Name, d.Machine.ID, "", nothingTo[p], err)

@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/feature/erasure"
 	"github.com/liap-tui/savepoint/internal/feature/history"
@@ -297,7 +298,7 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 	if err == nil {
 		err = history.CheckAndCorrect(ctx, c.db, k, c.id, r)
 	}
-	if core.IsProgramError(err) || errors.Is(err, core.ErrOtherRules) {
+	if core.IsProgramError(err) || errors.Is(err, errs.ErrOtherRules) {
 		c.contradicted = !core.IsUnknownVersion(err)
 		c.useSnapshot(snaps)
 		return nil

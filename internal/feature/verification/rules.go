@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
@@ -96,7 +97,7 @@ func (v *Verifier) compareCopies(ctx context.Context, base uint64) error {
 	}
 	for seq := base + 1; seq <= v.Report.Head; {
 		span, err := history.CheckPlayed(ctx, v.DB, v.Kind, v.Machine.ID, seq, v.Start)
-		if errors.Is(err, core.ErrOtherRules) && span.DiffersAt > 0 {
+		if errors.Is(err, errs.ErrOtherRules) && span.DiffersAt > 0 {
 			v.report(ctx, report.Divergence{
 				Seq:  span.DiffersAt,
 				At:   span.DiffersAt,
@@ -104,7 +105,7 @@ func (v *Verifier) compareCopies(ctx context.Context, base uint64) error {
 			})
 			return nil
 		}
-		if err != nil && !errors.Is(err, core.ErrOtherRules) {
+		if err != nil && !errors.Is(err, errs.ErrOtherRules) {
 			return err
 		}
 		seq = max(seq, span.Until) + 1

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 )
@@ -41,7 +42,7 @@ func (v *Verifier) checkDoubts(ctx context.Context) error {
 			continue
 		}
 		span, err := history.CheckState(ctx, v.DB.LogOf(v.Kind, v.Machine.ID), seq, v.Start)
-		if errors.Is(err, core.ErrOtherRules) {
+		if errors.Is(err, errs.ErrOtherRules) {
 			v.Report.Unreplayable = true
 			return nil
 		}
