@@ -30,7 +30,7 @@ import (
 //   - The state before and after each function, in the first writes of each event type, the first
 //     Updates and Views, and a sample of later ones. These are the loans below.
 //   - The state about to be stored against a replay of the records, in a sample.
-//   - A rebuilt state before and after Validate, always, and before and after Phase, in a sample.
+//   - A computed state before and after Validate, always, and before and after Phase, in a sample.
 //
 // Package sampling has the rates, which are lower for larger states. Once a kind has had a
 // mutation, all of its calls are compared.
@@ -41,7 +41,7 @@ const confirmations = 8 // replays that must agree before they override the live
 // calls from which the samples are drawn.
 type kindMutations struct {
 	found atomic.Bool   // a function has mutated a state, so none is trusted from now on
-	epoch atomic.Uint32 // live states from an earlier epoch are rebuilt from the records
+	epoch atomic.Uint32 // live states from an earlier epoch are computed from the records
 
 	updates, views, states, rejected sampling.Counter
 	phases, timers, labels           derivedCalls
@@ -56,7 +56,7 @@ func (m *kindMutations) due(rate sampling.Rate, calls *sampling.Counter) bool {
 
 // reportMutation logs and counts a mutation that has been undone. The argument by is the
 // application function that changed a machine's state, and field names what it changed. After the
-// kind's first mutation, its other cached machines may be affected too, so they are rebuilt from
+// kind's first mutation, its other cached machines may be affected too, so they are computed from
 // their records at their next use.
 func (db *DB) reportMutation(k *Kind, id string, by borrower, field string) {
 	if !k.mutations.found.Swap(true) {

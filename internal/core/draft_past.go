@@ -79,7 +79,7 @@ func (d *Draft) DoubtSumsAfter(seq uint64) {
 	d.Head.DoubtfulSums = d.Head.DoubtfulSums || d.Head.StateSeq > seq
 }
 
-// SetLatestState replaces the machine's state with r, which was rebuilt at the draft's seq. The
+// SetLatestState replaces the machine's state with r, which was computed at the draft's seq. The
 // draft must have no records yet.
 func (d *Draft) SetLatestState(r *LoadedState) {
 	m := d.Machine

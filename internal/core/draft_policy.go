@@ -230,9 +230,9 @@ func (d *Draft) prune(ctx context.Context) error {
 	return nil
 }
 
-// repairSnapshots recreates the snapshots that a rebuild found to be corrupt, by replaying from
+// repairSnapshots recreates the snapshots that a read found to be corrupt, by replaying from
 // other data such as an older snapshot. Their tags are lost. It skips snapshots that an older
-// version of the kind wrote, and states that cannot be rebuilt.
+// version of the kind wrote, and states that cannot be computed.
 func (d *Draft) repairSnapshots(ctx context.Context) {
 	m := d.Machine
 	k := m.Kind

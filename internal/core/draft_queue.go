@@ -266,7 +266,7 @@ func (db *DB) pushWrite(ack *Ack, m *Machine, w engine.Write, size int64) {
 }
 
 // rollback returns the machine to its state before the draft. If the draft has changed the live
-// state, rollback drops it, and it is rebuilt from its encoded form at the machine's next use.
+// state, rollback drops it, and it is computed from its encoded form at the machine's next use.
 func (d *Draft) rollback() {
 	if d.state.touched {
 		d.Machine.Live = nil

@@ -71,7 +71,7 @@ func (d *Draft) ReplaceSnapshot(ctx context.Context, reason string, tags []strin
 
 // Snapshot adds a snapshot of the state at the draft's seq to the write. If the kind stores
 // records, it skips a state whose encoding would fail to decode. An earlier release may have
-// accepted such a state, and it can still be rebuilt from the records.
+// accepted such a state, and it can still be computed from the records.
 func (d *Draft) Snapshot(reason string, tags []string) error {
 	if d.badNow != nil {
 		return d.badNow

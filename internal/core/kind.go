@@ -74,7 +74,7 @@ type Kind struct {
 	onConflict savepoint.ConflictPolicy
 	Retention  config.RetentionPolicy
 	Erasable   bool
-	Recorded   bool                 // new events are stored with their states; see recorded.go
+	Recorded   bool                 // new events are stored with their states; see replay_recorded.go
 	derive     []func(*Draft) error // what each write computes from its new state; see PlanWrites
 
 	// The checks of the application's code.

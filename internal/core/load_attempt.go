@@ -399,7 +399,7 @@ func (a *attempt) updateHead(seq uint64, e *record.Envelope, b []byte) {
 	}
 }
 
-// maxTail is how many bytes of replayed records a rebuild keeps in its tail before it calls
+// maxTail is how many bytes of replayed records a read keeps in its tail before it calls
 // shortenTail. For a large state, the limit is longestTail if that is higher.
 var maxTail = threshold.New("savepoint.maxTail", 1<<20, 64)
 
@@ -572,7 +572,7 @@ func (a *attempt) replayRest(ctx context.Context, log StoredLog, o attemptOption
 	return got.err
 }
 
-// result returns the rebuilt state, after checking that the attempt reached the point, that the
+// result returns the computed state, after checking that the attempt reached the point, that the
 // digest of the records matches the head, and that the state is valid.
 func (a *attempt) result() (*LoadedState, error) {
 	out := a.out

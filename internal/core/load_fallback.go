@@ -58,7 +58,7 @@ func (f *failures) add(a *attempt, err error) {
 func (a *attempt) fromFile(ctx context.Context, f *failures, err error) (*LoadedState, error) {
 	var first, fault error // the first error overall, and the first from the application
 	state, err := a.skipUnreadable(ctx, a.To, err)
-	for err != nil && IsRebuildable(err) {
+	for err != nil && MayFallBack(err) {
 		f.add(a, err)
 		if fault == nil && !IsDamaged(err) {
 			fault = err
@@ -72,7 +72,7 @@ func (a *attempt) fromFile(ctx context.Context, f *failures, err error) (*Loaded
 		}
 		state, err = a.fromReadable(ctx, a.out.From-1)
 	}
-	if err == nil || !IsRebuildable(err) {
+	if err == nil || !MayFallBack(err) {
 		return state, err
 	}
 	found, err := a.latestReplaced(ctx)
@@ -200,7 +200,7 @@ func (a *attempt) findRevision(ctx context.Context, found *replacedRecord) error
 	return err
 }
 
-// fromReplaced rebuilds the state, starting at the record with a full state that latestReplaced has
+// fromReplaced computes the state, starting at the record with a full state that latestReplaced has
 // found.
 func (a *attempt) fromReplaced(ctx context.Context, found replacedRecord) (*LoadedState, error) {
 	a.out.From = found.Seq
@@ -252,7 +252,7 @@ func (a *attempt) followTimes(ctx context.Context, to uint64) error {
 	return err
 }
 
-// fromNew rebuilds the state from the result of New and all records. It is the last resort if the
+// fromNew computes the state from the result of New and all records. It is the last resort if the
 // base of the log is corrupt. The application may have changed New since the first write, so the
 // result is used only if it agrees with everything stored: the phases in each record, the state
 // digests, and the digest of all records.

@@ -49,7 +49,7 @@ func (p preparedState) canStartLoad(k *Kind, now *LoadedState) bool {
 	return h.Snapshot == p.Seq && sameDigest
 }
 
-// PrepareStates rebuilds as many of the given machines of an extract as fit in *room bytes, and
+// PrepareStates computes as many of the given machines of an extract as fit in *room bytes, and
 // reduces *room. It reports whether another database may adopt the states. That is not so if the
 // audits have found something, which that database has to find itself by loading the machines.
 func (db *DB) PrepareStates(ctx context.Context, k *Kind, ids []string, room *int64) (adoptable bool) {
@@ -73,7 +73,7 @@ func (db *DB) PrepareStates(ctx context.Context, k *Kind, ids []string, room *in
 	return !k.mutations.found.Load() && len(k.Fields.Left()) == 0
 }
 
-// prepareState rebuilds a machine as a load from the original file would. It skips the snapshot
+// prepareState computes a machine as a load from the original file would. It skips the snapshot
 // that only the extract has, which lacks the idempotency keys.
 func (db *DB) prepareState(ctx context.Context, k *Kind, id string) (p preparedState, err error) {
 	stored, h, err := db.LogOf(k, id).ReadHead(ctx)
@@ -137,7 +137,7 @@ func (db *DB) Preload(ctx context.Context, k *Kind, id string) {
 	}
 }
 
-// fromPrepared returns a machine's latest state, rebuilt from its prepared state and the records
+// fromPrepared returns a machine's latest state, computed from its prepared state and the records
 // after it. It returns nil if there is no prepared state, or the stored head does not confirm it.
 // Each prepared state is used at most once.
 func (db *DB) fromPrepared(ctx context.Context, k *Kind, id string) *LoadedState {

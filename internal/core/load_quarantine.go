@@ -8,7 +8,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/outdated"
 )
 
-// CannotLoad records that a machine's latest state cannot be rebuilt. It returns the error for
+// CannotLoad records that a machine's latest state cannot be computed. It returns the error for
 // callers: a *QuarantineError if stored bytes are corrupt, otherwise err.
 func (db *DB) CannotLoad(k *Kind, id string, err error) error {
 	id = strings.Clone(id)

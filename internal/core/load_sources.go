@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// A Source holds copies of machines outside the file. A rebuild uses it when the state cannot be
+// A Source holds copies of machines outside the file. A read uses it when the state cannot be
 // reconstructed from the file. A source need not be trusted: its data is accepted only if it
 // matches the digest in the machine's head.
 type Source interface {
@@ -25,7 +25,7 @@ type Source interface {
 	Find(ctx context.Context, kind, id string, to uint64) (*machinelog.Copy, error)
 }
 
-// fromSources rebuilds a state with the help of a mirror or the backup, after the rebuild from the
+// fromSources computes a state with the help of a mirror or the backup, after the read from the
 // file has failed with err. It uses the first source that has the missing data, and returns err if
 // none does, or an outage if one interrupts it. Sources are consulted only for corruption; if the
 // application cannot apply a record, the application must be fixed.
@@ -58,7 +58,7 @@ func (a *attempt) fromSources(ctx context.Context, res *StateResult, err error) 
 	return nil, err
 }
 
-// fromSource rebuilds a state from a mirror or the backup. It starts at the source's snapshot,
+// fromSource computes a state from a mirror or the backup. It starts at the source's snapshot,
 // applies the source's later records, and then the remaining records from the file. The digest of
 // all records must match the machine's head. That proves that the snapshot belongs to this machine,
 // and not to an earlier one with the same ID.

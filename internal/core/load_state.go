@@ -83,7 +83,7 @@ func (r *LoadedState) Storable(k *Kind, id string) bool {
 	return !r.unwalked || k.checkDeclaration(id, nil, k.Value(r.State))
 }
 
-// Snapshot returns a snapshot of the rebuilt state, which is encoded as enc.
+// Snapshot returns a snapshot of the computed state, which is encoded as enc.
 func (r *LoadedState) Snapshot(m *Machine, enc []byte) *record.Snapshot {
 	s := NewSnapshot(m, r.Seq, m.Kind.PackedVersion, &r.Head, enc)
 	s.Newer = r.newer

@@ -24,7 +24,7 @@ func (s copySource) Find(context.Context, string, string, uint64) (*machinelog.C
 	return s.Copy, nil
 }
 
-// The encoded state and the tail give the rebuilt state, however the records are divided between
+// The encoded state and the tail give the computed state, however the records are divided between
 // the source and the file, and wherever the tail is shortened.
 func TestFromSource_Tail(t *testing.T) {
 	const moves = 8

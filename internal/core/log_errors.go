@@ -32,10 +32,10 @@ func IsDamaged(err error) bool {
 	return errors.As(err, &c)
 }
 
-// IsRebuildable reports whether a rebuild that failed with err may succeed from a different
+// MayFallBack reports whether a rebuild that failed with err may succeed from a different
 // starting point. That is the case if stored bytes were corrupt or missing, or if the application
 // cannot use them.
-func IsRebuildable(err error) bool {
+func MayFallBack(err error) bool {
 	var p *savepoint.ProgramError
 	return IsDamaged(err) || errors.As(err, &p)
 }
@@ -51,5 +51,5 @@ func IsUnreadable(err error) bool {
 // nothing about the machine that was being read.
 func IsOutage(err error) bool {
 	noResponse := errors.Is(err, savepoint.ErrUnavailable) || IsKeyStoreFailure(err)
-	return noResponse && !IsRebuildable(err)
+	return noResponse && !MayFallBack(err)
 }

@@ -23,7 +23,7 @@ import (
 //  2. Seq, Head, Live, encoded and Keys all describe the latest record, including queued records.
 //     commitState describes what the engine has stored.
 //  3. The committer takes no lock: it writes commitState and resolves acks.
-//  4. Live may be nil, because it can be rebuilt from encoded. Once Known is set, encoded.state is
+//  4. Live may be nil, because it can be computed from encoded. Once Known is set, encoded.state is
 //     never nil.
 type Machine struct {
 	Kind    *Kind
@@ -57,7 +57,7 @@ type Machine struct {
 	foundEnded bool        // the holder of the lock has loaded a finished or deleted machine
 	unindexed  bool        // a queued write may store or remove snapshots that snaps does not know about
 	exclusive  bool        // nothing outside the machine refers to the memory of recorded; see machine_reuse.go
-	Origin     uint32      // identifies the rebuild from which the state in memory descends
+	Origin     uint32      // identifies the read from which the state in memory descends
 	reported   machineSize // the size that was last reported to the cache
 	damaged    []uint64    // the seqs of corrupt snapshots, which the next write repairs
 	spaced     *spacing    // nil unless the state has been large
@@ -89,9 +89,9 @@ type machineFlags struct {
 type decodedState struct {
 	epoch uint32 // the kindMutations epoch when Live was created
 
-	walked       bool // an event was applied to Live since it was rebuilt or failed a check
+	walked       bool // an event was applied to Live since it was computed or failed a check
 	unwalked     bool // normalization was skipped since Live was last known to be normalized
-	replayedTail bool // Live was rebuilt from encoded since the last write
+	replayedTail bool // Live was computed from encoded since the last write
 
 	Live any // the decoded state, a *State[S]; or nil
 	// liveBytes is the last measured size of Live, or 0 if it has not been measured. grown is the
@@ -252,7 +252,7 @@ func (m *Machine) Forget() {
 // origins provides the values of Machine.Origin.
 var origins atomic.Uint32
 
-// SetLoaded sets the machine to the latest state, as returned by a rebuild.
+// SetLoaded sets the machine to the latest state, as returned by a read.
 func (m *Machine) SetLoaded(db *DB, r *LoadedState) {
 	m.Known = true
 	m.confirmed = false

@@ -74,7 +74,7 @@ func (db *DB) StoredState(ctx context.Context, k *Kind, id string, to uint64) (*
 	snapTo := to
 	for {
 		t, from, err := db.StoredStateFrom(ctx, k, id, snapTo, to)
-		if err == nil || from == 0 || !IsRebuildable(err) {
+		if err == nil || from == 0 || !MayFallBack(err) {
 			return t, err
 		}
 		snapTo = from - 1 // The snapshot or a record after it is corrupt.

@@ -43,7 +43,7 @@ func (db *DB) MarkOutdated(ctx context.Context, k *Kind, id string, latest bool,
 		newer, err = db.hasNewerTypes(ctx, k)
 	}
 	switch {
-	case err != nil && !IsRebuildable(err):
+	case err != nil && !MayFallBack(err):
 		return err
 	case newer:
 		return db.outdated.Mark(k.Name, kept, why, still)

@@ -14,7 +14,7 @@ type Upcalls interface {
 	// StateAt returns the *State[S] that a machine had after record seq. A Save calls it without
 	// the lock, to find the common ancestor for a merge.
 	StateAt(ctx context.Context, db *DB, at Address, seq uint64) (any, error)
-	// CheckLoaded compares what lists know about a machine with r. Each rebuild of a latest state
+	// CheckLoaded compares what lists know about a machine with r. Each read of a latest state
 	// calls it.
 	CheckLoaded(db *DB, k *Kind, id string, r *LoadedState)
 }

@@ -122,7 +122,7 @@ func TestFinished_CorruptDelta(t *testing.T) {
 	require.Equal(t, s.seen[3], dbtest.Load(t, s.Store, "g").Value)
 	s.stop()
 	require.Contains(t, log.String(), "part of its stored history is corrupt", "the background verification")
-	require.Contains(t, log.String(), "has lost its result")
+	require.Contains(t, log.String(), "may have lost its result")
 }
 
 func TestFinished_CorruptDeltaWithACopy(t *testing.T) {

@@ -54,7 +54,7 @@ func TestResult_LostWithTheHead(t *testing.T) {
 	require.NoError(t, err)
 	if dbtest.Load(t, s.Store, "g").Phase != "over" {
 		s.stop()
-		require.Contains(t, log.String(), "has lost its result")
+		require.Contains(t, log.String(), "may have lost its result")
 	}
 }
 
@@ -73,6 +73,6 @@ func TestResult_LostBetweenFinalPhases(t *testing.T) {
 	require.NoError(t, err)
 	if dbtest.Load(t, s.Store, "g").Phase != "rated" {
 		s.stop()
-		require.Contains(t, log.String(), "has lost its result")
+		require.Contains(t, log.String(), "may have lost its result")
 	}
 }

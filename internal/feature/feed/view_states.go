@@ -18,7 +18,7 @@ import (
 // that a watcher of the machine's current life could have seen: those at the end of a write.
 func StatesForView(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point, yield func(savepoint.Head, []byte) bool) error {
 	start := time.Now()
-	head, first, err := rebuiltInLife(ctx, db, k, id, p)
+	head, first, err := stateInLife(ctx, db, k, id, p)
 	db.Metrics.CountRead(core.OpAt, start, err)
 	if err == nil {
 		w := writeEnds{kind: k, yield: yield, life: first.Head.Life, log: first.Head}
@@ -35,10 +35,10 @@ func StatesForView(ctx context.Context, db *core.DB, k *core.Kind, id string, p 
 	return nil
 }
 
-// rebuiltInLife is like [history.At], but never returns a state of a deleted game. A point
+// stateInLife is like [history.At], but never returns a state of a deleted game. A point
 // before the start of a fork, or before the ID was used again, stands for the start of the current
 // life.
-func rebuiltInLife(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (savepoint.Head, *core.LoadedState, error) {
+func stateInLife(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (savepoint.Head, *core.LoadedState, error) {
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
 		return savepoint.Head{}, nil, err
 	}

@@ -32,7 +32,7 @@ func ExplainRejected(ctx context.Context, db *core.DB, k *core.Kind, id string, 
 }
 
 // CheckPast returns ErrOtherRules if s is a past state that is not what was played. It returns
-// ErrRewritten if the log has changed since s was rebuilt. If a Rebuild follows s, the caller must
+// ErrRewritten if the log has changed since s was computed. If a Rebuild follows s, the caller must
 // correct s.
 func CheckPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.LoadedState) error {
 	_, err := checkPast(ctx, db, k, id, s)
@@ -40,7 +40,7 @@ func CheckPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *cor
 }
 
 func checkPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.LoadedState) (span PlayedSpan, err error) {
-	if s.Seq == s.Stored.Seq { // Play continues from it, and the rebuild has reported any difference.
+	if s.Seq == s.Stored.Seq { // Play continues from it, and the read has reported any difference.
 		return span, nil
 	}
 	if s.Head.Deleted { // No read returns that state.
@@ -237,7 +237,7 @@ func (c *playedCheck) contradicts(ctx context.Context, e *machinelog.Entry, fail
 	})
 }
 
-// start starts the replay where a rebuild of the record in question does, and notes which states
+// start starts the replay where a read of the record in question does, and notes which states
 // the later records were made from.
 func (c *playedCheck) start(ctx context.Context) error {
 	c.replay, c.sources = c.log.Kind.NewReplay(c.log.ID), map[uint64][]byte{}

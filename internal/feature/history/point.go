@@ -46,7 +46,7 @@ func AtSeq(seq uint64) Point { return Point{What: PointSeq, Seq: seq} }
 func AtTime(t time.Time) Point { return Point{What: PointTime, At: t} }
 
 // BeforeError returns the point before the record that an error mark names, or else before the
-// first record that prevents the latest state from being rebuilt.
+// first record that prevents the latest state from being computed.
 func BeforeError() Point { return Point{What: PointBeforeError} }
 
 // String describes the point for use in messages.

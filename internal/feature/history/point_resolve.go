@@ -210,7 +210,7 @@ func (r *pointReader) checkSnapshot(ctx context.Context) error {
 }
 
 // beforeFailure returns the seq before the first record that prevents the latest state from being
-// rebuilt.
+// computed.
 func (r *pointReader) beforeFailure(ctx context.Context) (uint64, error) {
 	if r.Kind.NewState == nil {
 		return 0, notRegistered(r.Kind)
@@ -261,10 +261,10 @@ func (r *pointReader) seqOfRevision(ctx context.Context) (uint64, error) {
 	return seq, nil
 }
 
-// notKept returns the error for a point that could not be rebuilt because the data it needs was
+// notKept returns the error for a point that could not be computed because the data it needs was
 // removed deliberately. It returns nil if err is nil or has another cause.
 func (r *pointReader) notKept(ctx context.Context, seq uint64, err error) error {
-	if err == nil || !core.IsRebuildable(err) {
+	if err == nil || !core.MayFallBack(err) {
 		return nil
 	}
 	// The base may have moved since the point was resolved.

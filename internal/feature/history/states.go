@@ -135,7 +135,7 @@ func StatesFrom(
 			}
 		}
 		err = statesAfter(ctx, db, k, &head, from, before, give)
-		from = nil // Another attempt must rebuild the state.
+		from = nil // Another attempt must compute the state.
 		return err
 	})
 }

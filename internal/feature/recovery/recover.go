@@ -81,8 +81,8 @@ type recoverer struct {
 	rep   *report.Recover
 	start time.Time
 
-	unloadable bool // the latest state cannot be rebuilt
-	lostResult bool // a partial recovery discards the final state of a finished machine
+	unloadable bool // the latest state cannot be computed
+	lostResult bool // a partial recovery discards the last records of a finished machine
 }
 
 // run performs the recovery. It holds the machine's lock throughout, and also a queue slot unless
@@ -101,7 +101,7 @@ func (r *recoverer) finish(m *core.Machine) {
 	r.db.Unquarantine(r.kind, r.id)
 	r.db.Log.Info("machine recovered", "kind", r.kind.Name, "id", r.id, "report", r.rep.String())
 	if r.lostResult {
-		r.db.Log.Warn("a finished machine has lost its result in a partial recovery, and may be in play again: play it to its end, or restore it from a backup",
+		r.db.Log.Warn("a finished machine may have lost its result in a partial recovery: check whether it is in play again, and play it to its end or restore it from a backup",
 			"kind", r.kind.Name, "id", r.id, "seq", r.rep.Seq)
 	}
 }
@@ -178,7 +178,7 @@ func (r *recoverer) noteViolations(s *core.LoadedState) error {
 
 // latestKeys returns the machine's idempotency keys and its number of deletions (Head.Life) as of
 // its latest record. The recovery keeps them because a write that it reverts still happened, and
-// must not be repeated by a retry. If the latest state cannot be rebuilt, latestKeys returns the
+// must not be repeated by a retry. If the latest state cannot be computed, latestKeys returns the
 // values at the restored point. It fails only because of an outage.
 func (r *recoverer) latestKeys(ctx context.Context, m *core.Machine, found *core.LoadedState) ([]core.KnownKey, uint64, error) {
 	if m.Known {
@@ -227,7 +227,7 @@ func newDraft(db *core.DB, m *core.Machine, actor, reason string) *core.Draft {
 }
 
 // upgrade prepares a machine of an older version for the recovery's record, which has the current
-// one. If its latest state can be rebuilt, it gets a migration record as with any write, because
+// one. If its latest state can be computed, it gets a migration record as with any write, because
 // Restore counts the first record as the upgrade.
 func (r *recoverer) upgrade(ctx context.Context, d *core.Draft) error {
 	m := d.Machine

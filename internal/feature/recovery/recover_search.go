@@ -88,7 +88,8 @@ func (r *recoverer) readAt(ctx context.Context, p history.Point) (state, best *c
 	res, err := r.db.ReadState(ctx, q)
 	state, tried := res.LoadedState, res.Tried
 	best = cmp.Or(state, res.Furthest)
-	if errors.Is(err, savepoint.ErrNoPoint) { // Its records were removed on purpose, so nothing has failed.
+	removedOnPurpose := errors.Is(err, savepoint.ErrNoPoint) || errors.Is(err, savepoint.ErrCompacted)
+	if removedOnPurpose { // Nothing has failed, and Partial must not fall back on an older snapshot.
 		best, tried = nil, nil
 	}
 	r.rep.Tried = append(r.rep.Tried, tried...)
@@ -140,7 +141,7 @@ func (r *recoverer) report(status report.Status, s *core.LoadedState) {
 }
 
 // readWithoutHead reads a machine whose head is corrupt. It returns the latest state that can
-// be rebuilt from the snapshots and records, with a new head derived from them, or nil if there is
+// be computed from the snapshots and records, with a new head derived from them, or nil if there is
 // none. Records missing at the end of the log cannot be detected, because only the head held their
 // count and digest. If the replay stops for a reason other than corruption, such as MaxReplay,
 // readWithoutHead returns an error, because the remaining records are intact.
@@ -186,7 +187,7 @@ func (r *recoverer) logFacts(ctx context.Context, log core.StoredLog, top uint64
 }
 
 // partial records in the report that the machine is rolled back to s, the end of its longest valid
-// prefix, if the options allow that. why is the reason that the latest state cannot be rebuilt.
+// prefix, if the options allow that. why is the reason that the latest state cannot be computed.
 func (r *recoverer) partial(ctx context.Context, s *core.LoadedState, why error) error {
 	top := s.Stored.Seq
 	later, err := r.laterRecords(ctx, s)

@@ -87,7 +87,7 @@ func extendedByOutages(db *core.DB, k *core.Kind, st *any, h savepoint.Head, at,
 	return mayUseDowntime && scheduler.Micros(due) <= resumed+db.Uptime.Credit(resumed, written)
 }
 
-func timerOfRebuilt(db *core.DB, k *core.Kind, id string, s *core.LoadedState) (time.Time, error) {
+func timerOfLoaded(db *core.DB, k *core.Kind, id string, s *core.LoadedState) (time.Time, error) {
 	h := core.PublicHead(k, id, s.Seq, &s.Head)
 	db.RecomputePhase(k, &h, &s.State)
 	due, _, err := TimerOf(db, k, &s.State, h, s.Head.Timing)
@@ -131,9 +131,9 @@ func PastDeadline(ctx context.Context, db *core.DB, at core.Address, seq uint64,
 		return none, fmt.Errorf("the state before this move cannot be rebuilt: %w", err)
 	}
 	var due, without time.Time
-	usesOutages := scheduler.AsOf(fired, func() { due, err = timerOfRebuilt(db, k, at.ID, s.LoadedState) })
+	usesOutages := scheduler.AsOf(fired, func() { due, err = timerOfLoaded(db, k, at.ID, s.LoadedState) })
 	if err == nil {
-		scheduler.AsOf(math.MinInt64, func() { without, err = timerOfRebuilt(db, k, at.ID, s.LoadedState) })
+		scheduler.AsOf(math.MinInt64, func() { without, err = timerOfLoaded(db, k, at.ID, s.LoadedState) })
 	}
 	outages, exactSince := db.Uptime.Outages(ctx).Exact()
 	d := scheduler.Deadline{Since: s.Head.Active(), Due: scheduler.Micros(due)}

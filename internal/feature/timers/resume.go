@@ -142,7 +142,7 @@ func DueOf(d *core.Draft, s *core.LoadedState) int64 {
 	if d.Machine.Kind.Timer == nil {
 		return never
 	}
-	due, err := timerOfRebuilt(d.DB, d.Machine.Kind, d.Machine.ID, s)
+	due, err := timerOfLoaded(d.DB, d.Machine.Kind, d.Machine.ID, s)
 	if err != nil || due.IsZero() { // RunTimers reports the error.
 		return never
 	}

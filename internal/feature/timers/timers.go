@@ -122,7 +122,7 @@ func (t timed) Look(ctx context.Context, id string) (none scheduler.Timer, err e
 	if err != nil {
 		return none, err
 	}
-	due, err := timerOfRebuilt(db, k, id, s.LoadedState)
+	due, err := timerOfLoaded(db, k, id, s.LoadedState)
 	if err != nil || due.IsZero() {
 		return none, err
 	}
