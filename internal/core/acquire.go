@@ -408,7 +408,7 @@ func (db *DB) DropUnused(ctx context.Context, m *Machine) error {
 	return nil
 }
 
-// ForgetLive drops a machine's live state, which forces a read on its next use. DeleteSnapshot
+// ForgetLive drops a machine's live state, which forces a load on its next use. DeleteSnapshot
 // calls it because the live state may derive from the deleted snapshot, so the next snapshot would
 // bring the deleted content back.
 func (db *DB) ForgetLive(ctx context.Context, k *Kind, id string) error {

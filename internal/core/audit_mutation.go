@@ -30,7 +30,7 @@ import (
 //   - The state before and after each function, in the first writes of each event type, the first
 //     Updates and Views, and a sample of later ones. These are the loans below.
 //   - The state about to be stored against a replay of the records, in a sample.
-//   - A computed state before and after Validate, always, and before and after Phase, in a sample.
+//   - A loaded state before and after Validate, always, and before and after Phase, in a sample.
 //
 // Package sampling has the rates, which are lower for larger states. Once a kind has had a
 // mutation, all of its calls are compared.

@@ -259,7 +259,7 @@ func (d *Draft) skipsWalk() bool {
 	if !n.trusted() || n.testing.Load() || d.Machine.Kind.Recorded {
 		return false
 	}
-	// The first event after a read is always walked; see rule 3 above.
+	// The first event after a load is always walked; see rule 3 above.
 	return d.Machine.walked && !d.state.compared && d.stateSize() > sampling.SmallState
 }
 

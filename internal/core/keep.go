@@ -122,21 +122,6 @@ func (r *Replay) upcastOlder() error {
 	return err
 }
 
-// catchUp calls upcastOlder on the attempt's replay, and makes the migrated state the attempt's
-// result. If the migration fails, the attempt is left without a state. For a kind with events, it
-// calls decodePending instead.
-func (a *attempt) catchUp() error {
-	if a.replay.older.doc == nil {
-		return a.decodePending()
-	}
-	if err := a.replay.upcastOlder(); err != nil {
-		a.out.State = nil
-		return a.corrupt("event", a.replay.older.seq, err)
-	}
-	a.out.State = a.replay.State
-	return nil
-}
-
 // FoldPatches applies the patches in t.Records to t.State, and removes them from t.Records. Unlike
 // other events, patches can be applied without the code of the version that wrote them.
 func FoldPatches(t *record.StateTail) error {

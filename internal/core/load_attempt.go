@@ -175,7 +175,7 @@ func (a *attempt) read(
 	a.replay.older.deferred = a.prefix == nil && !o.compare
 	a.out.Keys = append(a.keys, a.out.Keys...)
 	head, err := log.Walk(ctx, want.Consecutive().DespiteHead(), a.take)
-	failed := a.catchUp()
+	failed := a.finishDeferred()
 	if failed != nil && a.reading.stop == stopEnd {
 		a.reading.stop, a.reading.err = stopFailed, failed
 	}
@@ -377,6 +377,20 @@ func (a *attempt) decodePending() error {
 	return nil
 }
 
+// finishDeferred does the work that only the last of several records needs: it decodes a recorded
+// state, or migrates a game of package keep. If that fails, the attempt is left without a state.
+func (a *attempt) finishDeferred() error {
+	if a.replay.older.doc == nil {
+		return a.decodePending()
+	}
+	if err := a.replay.upcastOlder(); err != nil {
+		a.out.State = nil
+		return a.corrupt("event", a.replay.older.seq, err)
+	}
+	a.out.State = a.replay.State
+	return nil
+}
+
 // startAtFullState makes the full state in record seq, which the replay has just applied, the
 // attempt's starting point.
 func (a *attempt) startAtFullState(seq uint64, e *record.Envelope) error {
@@ -407,7 +421,7 @@ var maxTail = threshold.New("savepoint.maxTail", 1<<20, 64)
 // state, which replaces both those records and the earlier encoded state. It does nothing if the
 // next records could not be replayed from that encoding; see Machine.resumable.
 func (a *attempt) shortenTail() error {
-	if err := a.catchUp(); err != nil {
+	if err := a.finishDeferred(); err != nil {
 		return err
 	}
 	value := a.Kind.Value(a.out.State)

@@ -32,7 +32,7 @@ func IsDamaged(err error) bool {
 	return errors.As(err, &c)
 }
 
-// MayFallBack reports whether a rebuild that failed with err may succeed from a different
+// MayFallBack reports whether a read that failed with err may succeed from a different
 // starting point. That is the case if stored bytes were corrupt or missing, or if the application
 // cannot use them.
 func MayFallBack(err error) bool {

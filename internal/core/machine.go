@@ -57,7 +57,7 @@ type Machine struct {
 	foundEnded bool        // the holder of the lock has loaded a finished or deleted machine
 	unindexed  bool        // a queued write may store or remove snapshots that snaps does not know about
 	exclusive  bool        // nothing outside the machine refers to the memory of recorded; see machine_reuse.go
-	Origin     uint32      // identifies the read from which the state in memory descends
+	Origin     uint32      // identifies the load from which the state in memory descends
 	reported   machineSize // the size that was last reported to the cache
 	damaged    []uint64    // the seqs of corrupt snapshots, which the next write repairs
 	spaced     *spacing    // nil unless the state has been large
@@ -89,7 +89,7 @@ type machineFlags struct {
 type decodedState struct {
 	epoch uint32 // the kindMutations epoch when Live was created
 
-	walked       bool // an event was applied to Live since it was computed or failed a check
+	walked       bool // an event was applied to Live since it was loaded or failed a check
 	unwalked     bool // normalization was skipped since Live was last known to be normalized
 	replayedTail bool // Live was computed from encoded since the last write
 

@@ -18,7 +18,7 @@ import (
 //     not the declaration, so they skip exactly the same walks in every process.
 //  2. An unmarked event that follows marked ones normalizes the state before Apply too. It
 //     therefore does not matter whether a replay starts from a snapshot between them.
-//  3. The first event after a state was computed is never marked, since an earlier process may have
+//  3. The first event after a state was loaded is never marked, since an earlier process may have
 //     stored a snapshot there and then stopped trusting the declaration.
 //  4. The declaration is checked by each walk that is not skipped, and before the state is encoded
 //     to be stored. After a failed check no more records are marked, and the state is replaced by

@@ -52,7 +52,7 @@ func retryConflict(ctx context.Context, n int, ack *Ack) bool {
 }
 
 // MaxConflicts is the maximum number of attempts at a write that keeps conflicting with other
-// processes.
+// processes, or at a read of a log that keeps being rewritten.
 const MaxConflicts = 16
 
 // WaitAfterConflict sleeps for a random time that grows with the number of conflicts, so that
