@@ -66,4 +66,7 @@ func printMoved(c *call, rep *report.Compact) {
 	}
 	fmt.Fprintf(c.out, "%s moved, %s; the log of %s/%s begins after record %d\n", term.Count(rep.Records, "record"), term.Size(rep.Bytes),
 		term.Printable(rep.Kind), term.Printable(rep.ID), rep.Base)
+	if rep.StoppedShort != "" {
+		fmt.Fprintln(c.out, term.Printable(rep.StoppedShort))
+	}
 }

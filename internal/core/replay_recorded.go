@@ -1,6 +1,7 @@
 package core
 
 import (
+	"bytes"
 	"context"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -36,30 +37,33 @@ func (l StoredLog) RecordedAt(e *machinelog.Entry, before []byte) (state []byte,
 }
 
 // RecordedSnapshot returns a snapshot of the recorded state after record seq, in its stored form. It
-// needs none of the application's code, so it works for any version. It returns nil if that state
-// is not recorded, has another version than the record, or does not follow from the closest
-// snapshot because of corruption.
+// needs none of the application's code, so it works for any version. With Kind.Recorded, the full
+// state of an undo or a save counts too. It returns nil if there is no such state, if that has
+// another version than the record, or if corruption keeps it from following from the closest
+// snapshot.
 func (l StoredLog) RecordedSnapshot(ctx context.Context, seq uint64) (*record.Snapshot, error) {
 	var r LoadedState
 	var from *record.Snapshot
-	var version uint64 // of the latest recorded event, or 0
+	var version uint64 // of r.enc, the state in the latest record that has changed it
 	var deltas delta.Follower
 	_, err := l.Walk(ctx, machinelog.NewestSnapshot(seq).AndRecords(seq).Consecutive(), func(e *machinelog.Entry) (err error) {
-		switch {
+		switch env := e.Record; {
 		case e.Err != nil || (from == nil && !e.IsSnapshot):
 			return engine.Stop
 		case e.IsSnapshot:
 			from = e.KeepSnapshot()
 			r.startAt(from)
 			r.recorded, err = from.RecordedState()
-		case e.Record.Recorded():
-			version = e.Record.Version
-			r.recorded, err = deltas.Next(r.recorded, e.Record.Delta)
-		case !e.Record.KeepsState():
-			r.recorded = nil
+		case env.Recorded():
+			r.recorded, err = deltas.Next(r.recorded, env.Delta)
+			r.enc, r.shape, version = r.recorded, env.RecordedShape, env.Version
+		case !env.KeepsState():
+			r.recorded, r.enc = nil, nil
+			if e.Whole() && l.Kind.Recorded && !record.IsStateTail(env.Payload) {
+				r.enc, r.shape, version = bytes.Clone(env.Payload), env.State.Shape, env.Version
+			}
 		}
 		if err != nil {
-			r.recorded = nil
 			return engine.Stop
 		}
 		if !e.IsSnapshot {
@@ -71,16 +75,16 @@ func (l StoredLog) RecordedSnapshot(ctx context.Context, seq uint64) (*record.Sn
 		return nil
 	})
 	switch {
-	case err != nil || r.recorded == nil || r.Seq != seq:
+	case err != nil || r.Seq != seq:
 		return nil, WrapEngineError(l.Kind, l.ID, err)
-	case from.Seq == seq:
+	case r.recorded != nil && from.Seq == seq:
 		return from, nil
-	case version != r.Head.Version:
+	case r.enc == nil || version != r.Head.Version:
 		return nil, nil
 	}
-	s := r.Snapshot(NewMachine(l.Kind, l.ID), r.recorded)
+	s := r.Snapshot(NewMachine(l.Kind, l.ID), r.enc)
 	s.Version = version
-	s.Shape = r.Head.RecordedShape
+	s.Shape = r.shape
 	return s, nil
 }
 

@@ -4,18 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/feature/erasure"
 	"github.com/liap-tui/savepoint/internal/feature/history"
-	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -59,6 +56,9 @@ func compact(ctx context.Context, db *core.DB, k *core.Kind, id string, p histor
 		}
 		return err
 	})
+	if rep.StoppedShort != "" {
+		db.Log.Info("a compaction has stopped short of its point", "kind", k.Name, "id", id, "reason", rep.StoppedShort)
+	}
 	rep.Took = time.Since(start)
 	return rep, err
 }
@@ -114,7 +114,8 @@ type compaction struct {
 	base     record.Snapshot // the snapshot at to
 	bytes    uint64          // size of the records in (from, to]
 
-	contradicted bool // the replay to the wanted base failed or is not what was played, which may be a fault
+	obstacle     string // why the base cannot be where it was wanted, if so
+	contradicted bool   // the replay to the wanted base failed or is not what was played, which may be a fault
 
 	records   []archive.Record // to be removed
 	before    []byte           // the snapshot at from
@@ -140,35 +141,30 @@ func planCompaction(
 	if err != nil {
 		return nil, err
 	}
-	c := &compaction{db: db, kind: k, id: id, rep: rep, to: to, m: m}
-	v := &verification.Verifier{
-		DB:       db,
-		Kind:     k,
-		Machine:  m,
-		Compacts: true,
-		Report:   &report.Verify{Kind: k.Name, ID: id},
-	}
-	if err := v.EncodeLive(ctx); err != nil {
+	log := db.LogOf(k, id)
+	stored, h, err := log.ReadHead(ctx)
+	if err != nil {
 		return nil, err
 	}
-	log := db.LogOf(k, id)
-	snaps, err := v.Snapshots(ctx)
-	if err != nil {
-		return nil, log.Explain(ctx, v.Start, err)
-	}
-	if v.Start.Number != number {
+	if stored.Number != number {
 		return nil, core.ErrPurged
 	}
-	c.version = v.Start
-	c.from = v.Head.Base
+	c := &compaction{db: db, kind: k, id: id, rep: rep, m: m, version: core.LogVersionOf(&stored, &h), from: h.Base}
 	rep.Base = c.from
-	c.to = beforeGap(c.to, v.Head.Gaps)
-	if c.to <= c.from || c.to > v.Report.Head {
+	if to <= c.from || to > stored.Seq {
 		return nil, nil
 	}
-	err = log.Explain(ctx, c.version, c.plan(ctx, snaps, v))
-	if err != nil || c.to <= c.from {
-		return nil, err
+	if c.to = beforeGap(to, h.Gaps); c.to < to {
+		c.obstacle = "a recovery has discarded the state at that point"
+	}
+	if c.to > c.from {
+		if err := log.Explain(ctx, c.version, c.plan(ctx, &h)); err != nil {
+			return nil, err
+		}
+	}
+	if c.to <= c.from {
+		rep.StoppedShort = fmt.Sprintf("records %d to %d were kept, because %s", c.from+1, to, c.obstacle)
+		return nil, nil
 	}
 	if err = c.archive(ctx); err != nil {
 		// A concurrent Redact or Purge may have caused the failure, because those calls also delete
@@ -179,231 +175,15 @@ func planCompaction(
 	return c, log.Explain(ctx, c.version, err)
 }
 
-// plan reads the records, builds the new base and verifies that nothing would be lost.
-func (c *compaction) plan(ctx context.Context, snaps []record.Snapshot, v *verification.Verifier) error {
-	if err := c.chooseSegment(ctx, snaps, v.Head.Gaps); err != nil {
-		return err
-	}
-	if c.to <= c.from && !c.contradicted {
-		return nil
-	}
-	if err := v.CompareAll(ctx, snaps); err != nil {
-		return err
-	}
-	if err := checkAgreement(v.Report, "a replay of the log"); err != nil || c.to <= c.from {
-		return err
-	}
-	if err := c.noteRevision(ctx); err != nil {
-		return err
-	}
-	return c.proveBase(ctx, snaps, v)
-}
-
-// chooseSegment reads the first segment of the records up to c.to, and builds the base after it. If
-// only a stored snapshot can become that base (see makeBase) and the segment contains none, it
-// tries a segment of twice the size.
-func (c *compaction) chooseSegment(ctx context.Context, snaps []record.Snapshot, gaps record.Gaps) error {
-	wanted := c.to
-	reached := c.from
-	for limit := segmentBytes; ; {
-		c.to = wanted
-		c.records = nil
-		c.bytes = 0
-		if err := c.readRecords(ctx, gaps, limit); err != nil {
+// plan reads the records, builds the new base and verifies that nothing would be lost. h is the
+// machine's head.
+func (c *compaction) plan(ctx context.Context, h *record.Head) error {
+	if c.kind.Recorded || h.Recorded {
+		if done, err := c.planStored(ctx, h); done || err != nil {
 			return err
 		}
-		end := c.to
-		limit = 2 * max(limit, int(c.bytes))
-		if err := c.makeBase(ctx, snaps); err != nil {
-			return err
-		}
-		foundBase := c.to > c.from
-		cannotGrow := end == wanted || end == reached
-		if foundBase || cannotGrow {
-			return nil
-		}
-		reached = end // If the next segment ends here too, the engine allows no more records.
 	}
-}
-
-// readRecords copies about maxBytes of the records to be removed, and sets c.to to the last one.
-func (c *compaction) readRecords(ctx context.Context, gaps record.Gaps, maxBytes int) error {
-	more := false
-	most := math.MaxInt
-	if limit := c.db.Engine.Limits().MaxItems; limit > 0 {
-		most = limit - archiving.RestoreItems
-	}
-	log := c.db.LogOf(c.kind, c.id)
-	_, err := log.Walk(ctx, machinelog.Records(0, c.to).Gaps(gaps), func(e *machinelog.Entry) error {
-		needed := e.Seq > c.from && !e.GivenUp
-		full := c.bytes >= uint64(maxBytes) || len(c.records) >= most
-		switch {
-		case e.Err != nil && e.Bytes == nil && !needed: // It is removed with the others.
-			return nil
-		case e.Err != nil:
-			return log.Lost(e)
-		case full && needed && !gaps.Has(e.Seq-1):
-			more = true
-			return engine.Stop
-		}
-		c.records = append(c.records, archive.Record{Seq: e.Seq, Pos: e.Pos, Bytes: slices.Clone(e.Bytes)})
-		if e.Seq > c.from {
-			c.bytes += uint64(len(e.Bytes))
-		}
-		return nil
-	})
-	if err != nil {
-		return core.WrapEngineError(c.kind, c.id, err)
-	}
-	if more {
-		c.to = c.records[len(c.records)-1].Seq
-	}
-	return nil
-}
-
-// makeBase builds the new base from the state after record c.to. A recorded state becomes the base
-// as it is stored. Any other is computed and encoded. In some cases that would differ from the
-// original, so the latest snapshot at or before c.to becomes the base instead:
-//   - Another version of the kind wrote the record. Only a migration may store that state in this
-//     version's form.
-//   - What is stored contradicts its replay, because it was played under other rules.
-//   - The machine is deleted, and this release cannot rebuild its state.
-//   - The application's type may lack some of the machine's stored fields.
-//   - The state violates Kind.Normalized.
-func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) error {
-	k := c.kind
-	if s, err := c.db.LogOf(k, c.id).RecordedSnapshot(ctx, c.to); err != nil {
-		return err
-	} else if s != nil {
-		c.useState(s)
-		return nil
-	}
-	endsOther := func(e *record.Envelope) bool { return k.Fields.Lossy && e.Reason == record.Migrated }
-	if byOther, err := history.HasRecordAfter(ctx, c.db.LogOf(k, c.id), c.to, endsOther); err != nil {
-		return core.WrapEngineError(k, c.id, err)
-	} else if byOther {
-		c.useSnapshot(snaps)
-		return nil
-	}
-	if k.LacksFields() { // After a major rollback, the fields are in what was handed back.
-		if last, _, err := c.db.LogOf(k, c.id).Record(ctx, c.to); err != nil {
-			return core.WrapEngineError(k, c.id, err)
-		} else if last.HandsBack() {
-			c.useSnapshot(snaps)
-			return nil
-		}
-	}
-	read, err := c.db.ReadState(ctx, k.At(c.id).After(c.to))
-	r, tried := read.LoadedState, read.Tried
-	if err == nil {
-		err = history.CheckAndCorrect(ctx, c.db, k, c.id, r)
-	}
-	if core.IsProgramError(err) || errors.Is(err, errs.ErrOtherRules) {
-		c.contradicted = !core.IsUnknownVersion(err)
-		c.useSnapshot(snaps)
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if len(tried) > 0 {
-		return fmt.Errorf("nothing was removed: the state after record %d cannot be rebuilt from the closest snapshot at or before that record: %s",
-			c.to, tried[0])
-	}
-	otherVersion := k.Upcasts(r.Head.Version) || r.Head.Version > k.PackedVersion
-	lacksFields := k.DropsFieldsOf(&r.Latest) || (k.Fields.Lossy && r.Latest.StateSeq < c.to)
-	if otherVersion || lacksFields || !r.Storable(k, c.id) {
-		if r.Head.Deleted && r.Head.Recorded { // A deletion may have another version than the state, so it stays.
-			if c.shortenTo(c.to - 1); c.to <= c.from {
-				return nil
-			}
-			return c.makeBase(ctx, snaps)
-		}
-		c.useSnapshot(snaps)
-		return nil
-	}
-	if err := k.CheckDecodable(k.Value(r.State)); err != nil {
-		return fmt.Errorf("nothing was removed: a snapshot of the state after record %d could not be loaded again: %w", c.to, err)
-	}
-	enc, err := k.Encode(k.Value(r.State))
-	if err != nil {
-		return err
-	}
-	c.useState(r.Snapshot(c.m, enc))
-	return nil
-}
-
-// useState makes s, the state after record c.to, the new base.
-func (c *compaction) useState(s *record.Snapshot) {
-	c.base = *s
-	c.base.Time = core.Micros(c.db.Options.Now())
-	c.base.Reason = reasonCompacted
-	c.base.Pinned = true
-	c.base.Bytes = 0
-}
-
-// useSnapshot makes the latest snapshot at or before c.to the new base.
-func (c *compaction) useSnapshot(snaps []record.Snapshot) {
-	for i := range snaps {
-		if snaps[i].Seq <= c.to {
-			c.base = snaps[i]
-		}
-	}
-	c.base.Pinned = true
-	c.base.Bytes = 0
-	c.shortenTo(c.base.Seq)
-}
-
-// shortenTo keeps the records after seq in the log.
-func (c *compaction) shortenTo(seq uint64) {
-	c.to = seq
-	c.records = slices.DeleteFunc(c.records, func(a archive.Record) bool {
-		if a.Seq > c.to && a.Seq > c.from {
-			c.bytes -= uint64(len(a.Bytes))
-		}
-		return a.Seq > c.to
-	})
-}
-
-// noteRevision sets c.base.Saved if record c.to saved a revision. The base has to keep that fact,
-// because the record itself is about to be removed.
-func (c *compaction) noteRevision(ctx context.Context) error {
-	env, pos, err := c.db.LogOf(c.kind, c.id).In(&machinelog.Copy{Records: c.records}).Record(ctx, c.to)
-	if pos > 0 {
-		c.base.Saved = env.Revision != 0
-	}
-	return err
-}
-
-// proveBase replays from the encoded new base and compares the results with all later snapshots and
-// with the head.
-func (c *compaction) proveBase(ctx context.Context, snaps []record.Snapshot, v *verification.Verifier) error {
-	var base record.Snapshot
-	if err := base.Parse(c.base.Append(nil, c.m.Key), c.m.Key); err != nil {
-		return err
-	}
-	after := []record.Snapshot{base}
-	for i := range snaps {
-		switch s := &snaps[i]; {
-		case s.Seq == c.from:
-			c.before = s.Append(nil, c.m.Key)
-		case s.Seq > c.to:
-			after = append(after, *s)
-		}
-	}
-	proof := &verification.Verifier{
-		DB:       v.DB,
-		Kind:     c.kind,
-		Machine:  v.Machine,
-		Compacts: true,
-		Head:     v.Head,
-		Live:     v.Live,
-		Report:   &report.Verify{Head: v.Report.Head},
-	}
-	if err := proof.CompareAll(ctx, after); err != nil {
-		return fmt.Errorf("nothing was removed: replay from record %d: %w", c.to, err)
-	}
-	return checkAgreement(proof.Report, fmt.Sprintf("a replay from record %d", c.to))
+	return c.planReplayed(ctx)
 }
 
 // beforeGap returns the last seq before the gap that contains the given seq. If no gap contains
@@ -413,14 +193,6 @@ func beforeGap(to uint64, gaps record.Gaps) uint64 {
 		return g.From - 1
 	}
 	return to
-}
-
-// checkAgreement returns an error if a replay found a divergence.
-func checkAgreement(rep *report.Verify, what string) error {
-	if len(rep.Divergences) == 0 {
-		return nil
-	}
-	return fmt.Errorf("nothing was removed: %s differs from what is stored: %s", what, rep.Divergences[0])
 }
 
 // archive stores the records that the compaction removes in Options.Archive.

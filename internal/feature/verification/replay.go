@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -17,12 +18,22 @@ import (
 // CompareAll replays the log from the first snapshot to the head, and compares the result with each
 // later snapshot on the way.
 func (v *Verifier) CompareAll(ctx context.Context, snaps []record.Snapshot) error {
+	return v.CompareBeyond(ctx, snaps, engine.All)
+}
+
+// CompareBeyond is like CompareAll, but ends at the first snapshot after record seq. After a
+// divergence it continues, because a later Rebuild may have resolved that.
+func (v *Verifier) CompareBeyond(ctx context.Context, snaps []record.Snapshot, seq uint64) error {
 	if err := v.startAt(ctx, &snaps[0]); err != nil {
 		return err
 	}
 	for i := range snaps[1:] {
-		if err := v.compareSnapshot(ctx, &snaps[i+1]); err != nil {
+		s := &snaps[i+1]
+		if err := v.compareSnapshot(ctx, s); err != nil {
 			return err
+		}
+		if s.Seq > seq && len(v.Report.Divergences) == 0 {
+			return nil
 		}
 	}
 	return v.compareHead(ctx)

@@ -102,17 +102,23 @@ func (p *pass) lastActivity(k *kind, id string) (pos uint64, err error) {
 
 // lastAged returns the last record after base that MaxAge removes, 0 if there is none. If that is
 // the last record before a migration, it is kept for rollbackGrace, and then removed together with
-// the migration.
-func (p *pass) lastAged(k *kind, log machinelog.Log, base uint64) (to uint64, head engine.Head, err error) {
+// the migration. If batched is set, it returns 0 until the first record has reached batchAge.
+func (p *pass) lastAged(k *kind, log machinelog.Log, base uint64, batched bool) (to uint64, head engine.Head, err error) {
 	var old, graced, pos uint64
 	if limit := k.policy.MaxAge; limit > 0 {
 		old = p.ages.Older(limit)
 		graced = p.pastGrace(limit)
 	}
+	first := old // the limit for the first record
+	if batched {
+		first = min(old, p.ages.Older(k.policy.batchAge(p.env.Every)))
+	}
 	older := false // whether the record at pos is of an older version
 	head, err = log.Walk(p.ctx, machinelog.Records(base, engine.All).Raw(), func(it *machinelog.Entry) error {
 		switch {
 		case it.Err != nil:
+		case pos == 0 && it.Pos > first:
+			return engine.Stop
 		case older && isMigration(it.Bytes):
 			if pos > graced {
 				to--
@@ -140,7 +146,7 @@ func (p *pass) lastOver(k *kind, id string) (to uint64, expired bool, err error)
 	if err != nil {
 		return 0, false, err
 	}
-	byAge, head, err := p.lastAged(k, log, h.Base)
+	byAge, head, err := p.lastAged(k, log, h.Base, p.gentle)
 	if err != nil {
 		return 0, false, err
 	}

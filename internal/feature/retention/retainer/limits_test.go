@@ -108,3 +108,28 @@ func TestSpare_ExemptsAMachineForADay(t *testing.T) {
 		assert.Equal(t, 2, f.retainAfter(time.Second).Records)
 	})
 }
+
+func TestMaxAge_BackgroundPassesRemoveBatches(t *testing.T) {
+	for limit, delay := range map[time.Duration]int{5 * time.Hour: 1, 2 * day: 5, 12 * day: 24} { // in hours
+		withFake(t, Policy{MaxAge: limit}, func(t *testing.T, f *fake) {
+			f.restart(time.Hour)
+			hours := int(limit / time.Hour)
+			removals := 0
+			for written := 1; written <= hours+72; written++ {
+				f.write("a", 1, move)
+				base := f.base("a")
+				f.after(time.Hour)
+				if f.base("a") > base {
+					removals++
+				}
+				late := written - hours - f.base("a") // records over the limit, which are an hour apart
+				require.True(t, late < delay && (late >= 0 || written < hours), "MaxAge %v: %d are late after %d", limit, late, written)
+			}
+			assert.Equal(t, 72/delay, removals, "MaxAge %v", limit)
+
+			f.after(time.Hour)
+			f.retainAfter(0)
+			assert.Equal(t, 73, f.base("a"), "Retain removes all that are due")
+		})
+	}
+}

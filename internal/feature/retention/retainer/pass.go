@@ -73,6 +73,9 @@ func (p *pass) run() (err error) {
 		return err
 	}
 	err = p.examineKinds()
+	if short := p.rep.StoppedShort; len(short) > 0 {
+		p.catalog.Log.Info("retention keeps some records that are over a limit; DB.Retain lists the machines", "first", short[0])
+	}
 	ctx := p.ctx
 	switch {
 	case err == nil:
@@ -225,6 +228,9 @@ func (p *pass) compact(k *kind, d overdue) error {
 			c, err = k.machines.Plan(p.ctx, Request{d.id, d.number, d.to, d.expired}, rep)
 			return err
 		})
+		if rep.StoppedShort != "" && len(p.rep.StoppedShort) < maxFailures {
+			p.rep.StoppedShort = append(p.rep.StoppedShort, fmt.Sprintf("%s %.60q: %s", k.Name, d.id, rep.StoppedShort))
+		}
 		if c == nil || err != nil {
 			return p.reportFailure(k, d.id, err)
 		}

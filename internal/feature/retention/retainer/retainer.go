@@ -9,6 +9,7 @@ package retainer
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -50,6 +51,13 @@ func (p *Policy) batch() uint64 {
 		return 1
 	}
 	return uint64(min(1000, max(1, p.MaxRecords/10)))
+}
+
+// batchAge returns the age at which a machine's oldest record makes a background pass remove all
+// that are over MaxAge. It allows for the time until the next pass, which comes after every.
+func (p *Policy) batchAge(every time.Duration) time.Duration {
+	delay := max(0, min(p.MaxAge/10, 24*time.Hour)-every)
+	return p.MaxAge + min(delay, math.MaxInt64-p.MaxAge)
 }
 
 // overMaxRecords reports whether a log with that many records exceeds MaxRecords by a full batch.
@@ -182,6 +190,9 @@ func (r *Retainer) ageLimits() (limits []time.Duration) {
 			if limit > 0 {
 				limits = append(limits, limit, withGrace(limit))
 			}
+		}
+		if k.policy.MaxAge > 0 {
+			limits = append(limits, k.policy.batchAge(r.env.Every))
 		}
 		if k.policy.PurgeAfter > 0 {
 			limits = append(limits, k.policy.PurgeAfter, k.policy.grace())
