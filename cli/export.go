@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"runtime"
@@ -51,11 +52,18 @@ follows, the exit status is 1: run "recover -partial" first. It is also 1 if a
 rollback was begun and machines would lose values: run "migrate" first.
 
 The line of an event that was stored with Kind.Recorded has the state after it
-in the field recorded_state, and needs no _snapshot event.
+in the field recorded_state, and needs no _snapshot event. With -changes, it has
+only what the event has changed, in recorded_changes, and a checksum of the
+result. That is far smaller, and "import" restores the same states. Such a line
+depends on the machine's earlier lines, so you cannot edit, reorder or split
+them. Release 0.8.0 cannot import it.
 
 The first line also has the field export_first and the last one export_lines, so
 that "import" can detect a truncated export.`,
-		flags: func(f *flag.FlagSet) { f.StringVar(&e.kind, "kind", "", "export only machines of this `kind`") },
+		flags: func(f *flag.FlagSet) {
+			f.StringVar(&e.kind, "kind", "", "export only machines of this `kind`")
+			f.BoolVar(&e.changes, "changes", false, "print each recorded state as its changes")
+		},
 		run: func(ctx context.Context, c *call) error {
 			return c.read(ctx, func(d *database) error {
 				e.c, e.d = c, d
@@ -94,6 +102,7 @@ type exporter struct {
 	c         *call
 	d         *database
 	kind      string
+	changes   bool
 	records   term.Progress
 	lost      atomic.Int64
 	compacted atomic.Int64 // machines whose first records have been removed
@@ -283,6 +292,8 @@ type printer struct {
 	ctx    context.Context
 	pieces chan<- []byte
 	lines  []byte // output that has not been sent yet
+
+	states jsonl.ChangeEncoder // follows the states of the current machine
 }
 
 func (p *printer) send() error {
@@ -303,16 +314,25 @@ func (p *printer) line(r *savepoint.AnyRecord, more ...lineField) error {
 	p.lines = exact.Record(p.lines, r)
 	p.lines = p.lines[:len(p.lines)-1]
 	for _, f := range more {
-		p.lines = exact.Append(exact.Key(append(p.lines, ','), f.name), f.value)
+		p.lines = exact.Key(append(p.lines, ','), f.name)
+		if text, ok := f.value.(json.RawMessage); ok {
+			p.lines = append(p.lines, text...)
+		} else {
+			p.lines = exact.Append(p.lines, f.value)
+		}
 	}
 	p.lines = append(p.lines, "}\n"...)
+	isTail := func(f lineField) bool { return f.name == jsonl.TailField }
+	if p.changes && r.Name == record.Replaced && !slices.ContainsFunc(more, isTail) {
+		p.states.Reset(r.Event)
+	}
 	if len(p.lines) < pieceBytes {
 		return nil
 	}
 	return p.send()
 }
 
-// lineField is a field of a line. Its value is a document.
+// lineField is a field of a line. Its value is a document or a json.RawMessage.
 type lineField struct {
 	name  string
 	value any
@@ -322,6 +342,7 @@ type lineField struct {
 // the start of its log, the base snapshot, and the records. A record is followed by its snapshot if
 // an import needs that snapshot.
 func (p *printer) machine(h *savepoint.Head) error {
+	p.states.Reset(nil)
 	head, snaps, err := p.snapshots(h)
 	if err != nil {
 		return err

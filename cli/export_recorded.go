@@ -18,6 +18,9 @@ func (p *logPrinter) addRecorded(env *record.Envelope) (err error) {
 	seq := p.held.Seq
 	p.recorded, err = env.RecordedAfter(p.recorded)
 	if !env.Recorded() {
+		if !env.KeepsState() { // The next changes must not include this record's.
+			p.states.Reset(nil)
+		}
 		return nil
 	}
 	snapshotMayHelp := !p.detached || p.snapshotAt(seq) != nil
@@ -31,7 +34,7 @@ func (p *logPrinter) addRecorded(env *record.Envelope) (err error) {
 		p.omitRecorded()
 		return nil
 	}
-	p.fields = slices.Insert(p.fields, 0, lineField{jsonl.RecordedField, state}, lineField{"data", p.held.Event})
+	p.fields = slices.Insert(p.fields, 0, append(p.stateFields(state), lineField{"data", p.held.Event})...)
 	p.held.Event = nil
 	p.detached = false
 	p.skipped = 0
@@ -39,10 +42,21 @@ func (p *logPrinter) addRecorded(env *record.Envelope) (err error) {
 	return nil
 }
 
+// stateFields returns the fields for the recorded state after the held record.
+func (p *logPrinter) stateFields(state any) []lineField {
+	if p.changes {
+		if changes, sum, ok := p.states.Next(state); ok {
+			return []lineField{{jsonl.ChangesField, changes}, {jsonl.SumField, sum}}
+		}
+	}
+	return []lineField{{jsonl.RecordedField, state}}
+}
+
 // omitRecorded reports that the state of the held record is unreadable, and keeps an import from
 // computing another one.
 func (p *logPrinter) omitRecorded() {
 	p.recorded = nil
+	p.states.Reset(nil)
 	p.stateless = append(p.stateless, p.held.Seq)
 	if !p.detached { // Otherwise the cause has been counted.
 		p.lost.Add(1)

@@ -35,7 +35,7 @@ var examples = map[string]string{
 	"backups ls":       "savepoint backups ls games.db -from backup",
 	"backups validate": "savepoint backups validate games.db -from backup",
 	"backups prune":    "savepoint backups prune games.db -from backup -yes",
-	"export":           "savepoint export games.db >games.jsonl",
+	"export":           "savepoint export games.db -changes >games.jsonl",
 	"import":           "liaptui import other.db games.jsonl",
 	"adopt":            "savepoint adopt copy.db -yes",
 	"set":              "liaptui set games.db t0001-g0001 'Players[1].Name=Ann' -yes",

@@ -44,6 +44,8 @@ keep the machines of a transaction together. The exported states are kept, even
 if this binary's rules would lead to others. Unless a new minor version declares
 those rules, that is possible only if the file has no machines of the kind yet.
 An event with a recorded_state is stored with that state, and is not applied.
+So is one with recorded_changes, which needs the machine's earlier lines, in
+order and unchanged, even with -partial.
 
 All other lines are new events, and must pass Check. Their import stops at the
 first line that cannot be stored, and reports it. The lines before it are

@@ -54,6 +54,7 @@ func exportValue[V any](t *testing.T, value V) {
 		}
 		want := read(boxes)
 		text := s.exportText()
+		exportValueChanges(t, k, value)
 		for _, exportFilling = range []any{value, nil} {
 			path := dbtest.NewPath(t)
 			var out strings.Builder
@@ -69,6 +70,26 @@ func exportValue[V any](t *testing.T, value V) {
 			k.Version = savepoint.V(1, 1, 0)
 		}
 	})
+}
+
+// exportValueChanges checks that a value is the same after an export of the changes that set it.
+func exportValueChanges[V any](t *testing.T, k savepoint.Kind[exportBox[V]], value V) {
+	defer func() { exportFilling = value }()
+	s := newStudio(t)
+	boxes := redactOpen(t, s.path, k)
+	for _, exportFilling = range []any{nil, value, nil, value} {
+		// A large state is never printed in place of its changes.
+		dbtest.Must(t)(boxes.Append(t.Context(), "g", exportFilled[V]{strings.Repeat(host, 1000)}))
+	}
+	require.NoError(t, boxes.DB().Close())
+	want := exportedStates.FindAllString(s.exportText(), -1)
+	text := s.exportChanges()
+	require.Equal(t, 3, strings.Count(text, "recorded_changes"))
+
+	s.path = dbtest.NewPath(t)
+	var out strings.Builder
+	require.Zero(t, cli.Run(t.Context(), []string{"import", s.path}, strings.NewReader(text), &out, &out, cli.Kind(k)), "%s", &out)
+	require.Equal(t, want, exportedStates.FindAllString(s.exportText(), -1))
 }
 
 func exportDump(v any) string {

@@ -61,6 +61,7 @@ var lineFields = map[string]func(*Line, any) error{
 	"initial":       func(l *Line, v any) error { l.FirstDoc = v; return nil },
 	"snapshot":      snapshotField,
 	RecordedField:   func(l *Line, v any) error { l.StateDoc = v; return nil },
+	ChangesField:    changesField,
 	TailField:       flagField(func(l *Line) *bool { return &l.tail }),
 	AfterGapField:   flagField(func(l *Line) *bool { return &l.AfterGap }),
 	firstField:      flagField(func(l *Line) *bool { return &l.marks.first }),
@@ -104,6 +105,11 @@ var lineFields = map[string]func(*Line, any) error{
 	},
 	"key_actor": func(l *Line, v any) (err error) {
 		l.KeyActor, err = keySumIn(v)
+		return err
+	},
+	SumField: func(l *Line, v any) error {
+		sum, err := keySumIn(v)
+		l.stateSum = &sum
 		return err
 	},
 	"seed": func(l *Line, v any) (err error) {
@@ -171,7 +177,7 @@ func numberIn(v any) (uint64, error) {
 	return 0, fmt.Errorf("is %v: use a non-negative integer, without quotes", ShortValue(v))
 }
 
-// keySumIn parses the value of a key_sum field, which export writes as a string of decimal digits.
+// keySumIn parses the value of a field such as key_sum, which export writes as a string of decimal digits.
 func keySumIn(v any) (uint64, error) {
 	sum, err := strconv.ParseUint(fmt.Sprint(v), 10, 64)
 	if err != nil {

@@ -37,9 +37,9 @@ const (
 	stateInJSON = 2
 )
 
-// fullState matches a line that contains a full state. It cannot match inside a string, where the
-// quotes would be escaped.
-var fullState = regexp.MustCompile(`"event"\s*:\s*"(` + record.Replaced + `|` + SnapshotName + `)"|"` + RecordedField + `"\s*:`)
+// fullState matches a line that contains a full state, or changes that may be as large. It cannot
+// match inside a string, where the quotes would be escaped.
+var fullState = regexp.MustCompile(`"event"\s*:\s*"(` + record.Replaced + `|` + SnapshotName + `)"|"(` + RecordedField + `|` + ChangesField + `)"\s*:`)
 
 // Longest returns the size limit of a line that starts with begin.
 func (l Limits) Longest(begin []byte) int {

@@ -3,7 +3,8 @@
 //
 // [Lines] parses an input into values of type [Line], within [Limits]. A [Writer] marks the first
 // and last lines of an export, and a [Checker] uses these export marks to detect missing lines.
-// [ParseDocument] and [ParseForeign] parse a single JSON value.
+// [ParseDocument] and [ParseForeign] parse a single JSON value. A [ChangeEncoder] describes a
+// recorded state by its changes, from which Lines restores it.
 //
 // A type tag is a JSON object such as {"$time": "..."}, which stands for a value that JSON lacks.
 package jsonl
@@ -38,11 +39,14 @@ type Line struct {
 	Summed   bool // it has a KeySum
 	EventDoc any  // the document of the payload
 	FirstDoc any  // the document of First
-	HasState bool // it has RecordedField
+	HasState bool // it has RecordedField or ChangesField
 	StateDoc any  // the document of RecordedState, which is nil for a nil slice or map
 	tail     bool // EventDoc is the document of a record.StateTail
 	placed   bool // it has a position
 	marks    exportMarks
+
+	changes  []change // of ChangesField, until StateDoc has their result; nil without that field
+	stateSum *uint64  // of SumField
 
 	// RoughTime means that Time is the earliest that a partial time can mean. It is stored, but it
 	// cannot order or identify the line, so Timed is false.
@@ -54,10 +58,14 @@ type Line struct {
 // Lines parses lines in the format that export prints.
 func Lines(in io.Reader, limits Limits) iter.Seq2[*Line, error] {
 	return func(yield func(*Line, error) bool) {
+		var states changeDecoder
 		for text, err := range textfile.Lines(in, limits.Longest) {
 			l := &Line{Number: text.Number, Kind: "imported"}
 			if err == nil {
 				err = l.parse(text.Text, limits)
+			}
+			if err == nil {
+				err = states.follow(l)
 			}
 			if !yield(l, err) {
 				return
@@ -91,7 +99,13 @@ func (l *Line) parse(text []byte, limits Limits) error {
 	}
 	l.HasState = seen[RecordedField] != ""
 	l.readPaths()
-	return l.check()
+	if err := l.check(); err != nil {
+		return err
+	}
+	if seen[ChangesField] == "" && seen[SumField] == "" {
+		return nil
+	}
+	return l.checkChanges()
 }
 
 func unknownField(name string) error {

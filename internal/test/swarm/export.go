@@ -32,15 +32,20 @@ func (w *world) opExport(name) {
 	}
 	w.log("export and import; with the types of package keep: %t and %t", typedExport, typedImport)
 	exported := w.export(typedExport)
+	input := exported
+	if w.chance(2) { // The later steps compare the imported states with those of the default export.
+		w.log("export the changes")
+		input = w.command(nil, typedExport, "export", w.path(), "-changes")
+	}
 	w.Dir += "i"
 	w.prepareDir()
-	w.command(exported, typedImport, "import", w.path())
+	w.command(input, typedImport, "import", w.path())
 	if typedImport {
 		w.importTypo(typedExport)
 	}
 	if w.chance(2) {
 		w.log("import again")
-		w.command(exported, typedImport, "import", w.path())
+		w.command(pick(w.rng, [][]byte{exported, input}), typedImport, "import", w.path())
 	}
 	// An empty import creates no file. A snapshot of another minor version gains an explicit state.
 	if w.chance(2) && len(w.Model) > 0 && !(w.on("minor") && w.Previous > 0) {
