@@ -191,8 +191,10 @@ func TestErasure_EscapedName(t *testing.T) {
 	}
 	const name = "Zoë \"Z\" \\o/ <&>\u200f"
 	path := filepath.Join(t.TempDir(), "games.db")
-	s := openClubs(t, path, clubs, savepoint.Options{})
-	enroll(t, s, "first", "Dr. "+name)
+	recorded := clubs
+	recorded.Recorded = true
+	s := openClubs(t, path, recorded, savepoint.Options{})
+	enroll(t, s, "first", "ann", "Dr. "+name, "bob")
 	enroll(t, s, "second", "Zoë")
 
 	page := string(must(os.ReadFile("../docs/PRIVACY.md")))
@@ -206,8 +208,8 @@ func TestErasure_EscapedName(t *testing.T) {
 		filter.Stdin = strings.NewReader(out)
 		found, err := filter.CombinedOutput()
 		require.NoError(t, err, "%s: %s", search[0], found)
-		assert.Contains(t, string(found), `"id":"first"`, search[0])
-		assert.NotContains(t, string(found), `"id":"second"`, search[0])
+		assert.Contains(t, string(found), `"id":"first","seq":2,`, search[0])
+		assert.Equal(t, 1, strings.Count(string(found), "\n"), "%s: %s", search[0], found)
 	}
 }
 
