@@ -110,7 +110,7 @@ func TestCompact_CostWithFewSnapshots(t *testing.T) {
 		defer s.stop()
 		return records.Load()
 	}
-	require.LessOrEqual(t, read(1000), 2*read(100))
+	require.LessOrEqual(t, read(1000), read(100))
 }
 
 // Each record of a history with an undo, a save, a migration and a rollback becomes the base.

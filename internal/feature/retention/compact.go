@@ -158,7 +158,7 @@ func planCompaction(
 		c.obstacle = "a recovery has discarded the state at that point"
 	}
 	if c.to > c.from {
-		if err := log.Explain(ctx, c.version, c.plan(ctx, &h)); err != nil {
+		if err := log.Explain(ctx, c.version, c.plan(ctx, &h, stored.Seq)); err != nil {
 			return nil, err
 		}
 	}
@@ -176,10 +176,10 @@ func planCompaction(
 }
 
 // plan reads the records, builds the new base and verifies that nothing would be lost. h is the
-// machine's head.
-func (c *compaction) plan(ctx context.Context, h *record.Head) error {
+// machine's head, at the seq latest.
+func (c *compaction) plan(ctx context.Context, h *record.Head, latest uint64) error {
 	if c.kind.Recorded || h.Recorded {
-		if done, err := c.planStored(ctx, h); done || err != nil {
+		if done, err := c.planStored(ctx, h, latest); done || err != nil {
 			return err
 		}
 	}

@@ -174,7 +174,7 @@ const lacksItsFields = "this release may lack some of its fields"
 // useSnapshot makes the latest snapshot at or before c.to the new base. why is the reason that the
 // state after record c.to cannot become the base.
 func (c *compaction) useSnapshot(snaps []record.Snapshot, why string) {
-	c.obstacle = "the state at that point is not stored, and " + why
+	c.obstacle = "the state at that point has no snapshot, and " + why
 	for i := range snaps {
 		if snaps[i].Seq <= c.to {
 			c.base = snaps[i]

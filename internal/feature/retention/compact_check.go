@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,20 +12,21 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/report"
 )
 
 // A compaction checks the records that it removes, and that its new base leads to the next stored
 // state. Whatever follows that state does not depend on the base, and is not read.
 
-// planStored is plan for a segment that ends with a recorded state, and reports whether it does. No
-// code of the application has a part in that base, so only bytes are compared.
-func (c *compaction) planStored(ctx context.Context, h *record.Head) (done bool, err error) {
+// planStored is plan for a segment that ends with a recorded state, and reports whether it does.
+// Apply has no part in that base, so only bytes are compared.
+func (c *compaction) planStored(ctx context.Context, h *record.Head, latest uint64) (done bool, err error) {
 	wanted := c.to
 	if err := c.readRecords(ctx, h.Gaps, segmentBytes); err != nil {
 		return false, err
 	}
-	if found, err := c.useStored(ctx); !found {
+	if found, err := c.useStored(ctx); !found || (c.to < latest && !c.loadsFromBase()) {
 		c.to = wanted
 		return false, err
 	}
@@ -37,14 +39,27 @@ func (c *compaction) planStored(ctx context.Context, h *record.Head) (done bool,
 	return true, c.noteRevision(ctx)
 }
 
+// loadsFromBase reports whether later states stay readable if they start from the new base. A read
+// decodes the snapshot at which it starts, although it decodes none of the recorded states that it
+// passes. The states of an unknown version end at a full state, to which a read skips.
+func (c *compaction) loadsFromBase() bool {
+	r := c.kind.NewReplay(c.id)
+	err := r.Start(&c.base)
+	return err == nil || core.IsUnknownVersion(err)
+}
+
+// nearAnchor is how many records beyond the new base a compaction reads to confirm its digest. The
+// next snapshot can be much further away. The checksums of the engine and of the deltas then have to do.
+var nearAnchor = threshold.New[uint64]("retention.nearAnchor", 256, 2)
+
 // An anchor is a place in a log at which the digest of the records is stored.
 type anchor struct {
 	seq    uint64
 	digest record.Digest
 }
 
-// checkDigests compares the records with each digest from the old base to the first snapshot at or
-// after the new one, or else to the head. It also sets c.before.
+// checkDigests compares the records with each digest from the old base to the new one, and with
+// the next digest after that if it is near. It also sets c.before.
 func (c *compaction) checkDigests(ctx context.Context) error {
 	log := c.db.LogOf(c.kind, c.id)
 	var anchors []anchor
@@ -52,6 +67,8 @@ func (c *compaction) checkDigests(ctx context.Context) error {
 		switch {
 		case e.Seq < c.from:
 			return nil
+		case e.Seq > c.to+nearAnchor:
+			return engine.Stop
 		case e.Err != nil:
 			return log.Lost(e)
 		case e.Seq == c.from:
@@ -66,12 +83,11 @@ func (c *compaction) checkDigests(ctx context.Context) error {
 	if c.before == nil {
 		return core.Corrupt(c.kind, c.id, "snapshot", c.from, errors.New("the base of the log is missing"))
 	}
-	last := len(anchors) - 1
-	if anchors[last].seq < c.to {
+	if anchors[len(anchors)-1].seq < c.to && stored.Seq <= c.to+nearAnchor {
 		anchors = append(anchors, anchor{stored.Seq, h.Digest})
-		last++
 	}
-	anchors = slices.Insert(anchors, last, anchor{c.to, c.base.Digest})
+	anchors = append(anchors, anchor{c.to, c.base.Digest})
+	slices.SortStableFunc(anchors, func(a, b anchor) int { return cmp.Compare(a.seq, b.seq) })
 	for i, to := range anchors[1:] {
 		from := anchors[i]
 		discarded := func(g record.Gap) bool { return g.To > from.seq && g.From <= to.seq }
