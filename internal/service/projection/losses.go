@@ -83,7 +83,7 @@ func (r *Registry) Purged(ctx context.Context, records []engine.Record, after, u
 // ReportPassed is called before archived records of a machine are restored to the log. It logs and
 // counts a loss for each projection whose position lies among those records.
 //
-// When a range of records is removed, some engines leave a marker in the feed only at the position
+// When a range of records is removed, an engine may keep a marker in the feed only at the position
 // of the last one. A projection whose position is within the range has then skipped records, but
 // does not find out until it reaches the marker. Restoring the records removes the marker, so
 // without ReportPassed the loss would go unnoticed.
@@ -100,8 +100,14 @@ func (r *Registry) ReportPassed(ctx context.Context, feed engine.Feeder, kind, i
 		if pos < first || pos >= last {
 			continue
 		}
-		if marked, err := feed.Feed(ctx, first-1, 1, func(engine.Record) error { return nil }); err != nil || marked == first {
+		unread := slices.IndexFunc(records, func(r archive.Record) bool { return r.Pos > pos })
+		passed := records[unread-1].Pos
+		marked, err := feed.Feed(ctx, passed-1, 1, func(engine.Record) error { return nil })
+		if err != nil {
 			return err
+		}
+		if marked == passed { // The projection has read that record, or was told that it is missing.
+			continue
 		}
 		r.env.Notes.Log.Error("a projection has passed these archived records and will not receive them: rebuild it, unless it read them before they were archived",
 			"name", name, "kind", kind, "id", id, "from_seq", records[0].Seq)
