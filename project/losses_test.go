@@ -110,6 +110,68 @@ func TestRun_ContinuesAfterUnarchive(t *testing.T) {
 	assert.Equal(t, upTo(3), p.points())
 }
 
+// The same holds after a vacuum has swept the index, for a new projection and for one that lags.
+func TestRun_ContinuesAfterSweep(t *testing.T) {
+	for _, read := range []int{0, 3} {
+		db := openWith(t, filepath.Join(t.TempDir(), "scores.db"), savepoint.Options{Archive: archive.Dir(t.TempDir())})
+		s := must(savepoint.Register(db, scoreKind()))
+		if read > 0 {
+			p := launch(t, db, project.Options{}, nil)
+			reach(t, db, "p", add(t, s, "a", upTo(read)...))
+			p.stop()
+		}
+		unread := upTo(8)[read:]
+		var last uint64
+		for i, n := range unread {
+			last = add(t, s, []string{"a", "b"}[i%2], n)
+		}
+		must(s.Compact(t.Context(), "a", savepoint.Latest()))
+		must(db.Vacuum(t.Context()))
+		require.ErrorIs(t, launch(t, db, project.Options{}, nil).wait(), savepoint.ErrCompacted)
+		must(s.Unarchive(t.Context(), "a"))
+		p := launch(t, db, project.Options{}, nil)
+		reach(t, db, "p", last)
+		assert.Equal(t, unread, p.points())
+		assert.Zero(t, db.Stats().Feeds["p"].Losses)
+	}
+}
+
+// A projection that goes back into a swept range passes records, which Unarchive must report.
+func TestRun_BackIntoSweptRange(t *testing.T) {
+	db := openWith(t, filepath.Join(t.TempDir(), "scores.db"), savepoint.Options{Archive: archive.Dir(t.TempDir())})
+	s := must(savepoint.Register(db, scoreKind()))
+	first := add(t, s, "a", 0)
+	for i, id := range []string{"a", "b", "a"} {
+		add(t, s, id, i+1)
+	}
+	must(s.Compact(t.Context(), "a", savepoint.Latest()))
+	must(db.Vacuum(t.Context()))
+	require.NoError(t, db.SaveFeedPos(t.Context(), "p", first))
+	require.ErrorIs(t, launch(t, db, project.Options{}, nil).wait(), savepoint.ErrCompacted)
+	must(s.Unarchive(t.Context(), "a"))
+	assert.EqualValues(t, 1, db.Stats().Feeds["p"].Losses)
+}
+
+// A machine that keeps only its latest records does not make the file grow, although a projection
+// has read them all.
+func TestRun_RemovedRecordsLeaveTheFile(t *testing.T) {
+	const records = 5000
+	db, s := open(t, filepath.Join(t.TempDir(), "scores.db"))
+	launch(t, db, project.Options{}, nil)
+	var sizes []int64
+	for range 3 {
+		reach(t, db, "p", add(t, s, "a", upTo(records)...))
+		must(s.Compact(t.Context(), "a", savepoint.Latest()))
+		must(db.Vacuum(t.Context()))
+		for _, b := range must(db.Buckets(t.Context())).Buckets {
+			if b.Name == "positions" {
+				sizes = append(sizes, b.ValueBytes)
+			}
+		}
+	}
+	assert.Less(t, sizes[2], int64(500))
+}
+
 func TestRun_Purge(t *testing.T) {
 	setup := func(t *testing.T) (*faulty.Memory, *savepoint.Store[Score]) {
 		store := faulty.NewMemory()

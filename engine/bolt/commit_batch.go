@@ -23,6 +23,7 @@ type batch struct {
 	buckets bucketWriter
 	blocks  blockWriter
 	index   indexWriter
+	sweep   indexSweep
 	trimmed blockReader
 	record  *journalRecord // receives the steps that takeAll accepts; nil if there is no subscriber
 	until   uint64         // replay stops before a step with a higher position; 0 = no limit
@@ -40,6 +41,7 @@ func (b *batch) init(e *Engine) {
 	b.buckets.opt = &e.opt
 	b.blocks.buckets = &b.buckets
 	b.index.buckets = &b.buckets
+	b.sweep.e = e
 	b.trimmed.limit = e.opt.maxValue()
 	if e.opt.subscriber != nil {
 		b.record = new(journalRecord)
@@ -98,7 +100,10 @@ func (b *batch) takeAll(steps []engine.Step, out []engine.Result) (taken bool) {
 
 // store writes the changes of all accepted steps to the buckets.
 func (b *batch) store() error {
-	// Blocks to be trimmed are found before anything is changed: see planTrim.
+	if err := b.sweep.runIfDue(b); err != nil {
+		return err
+	}
+	// Blocks to be trimmed are found before any event is changed: see planTrim.
 	for _, m := range b.ledger.touched {
 		if err := b.planTrim(m); err != nil {
 			return err
@@ -140,7 +145,7 @@ func (b *batch) store() error {
 // later events, those are stored again. A corrupt block that might contain later events is kept,
 // because its contents cannot be determined.
 //
-// planTrim must run before the transaction changes anything, because bbolt's cursor cannot move
+// planTrim must run before the transaction removes events, because bbolt's cursor cannot move
 // backward over a leaf that the same transaction has emptied.
 func (b *batch) planTrim(m *machineState) error {
 	if m.trimTo == 0 || m.before.number == 0 || m.before.number != m.head.number {

@@ -18,8 +18,9 @@ import (
 // The positions bucket holds index pages. A page covers a range of consecutive positions, and its
 // key consists of the first and the last of them. Together the pages cover all positions in the
 // buckets. They are written in the transaction that stores the records. Their entries are only
-// hints, because records that were later trimmed or purged remain listed. A lost or corrupt page
-// only costs time: its entries can be rebuilt from the events (see positionRebuild).
+// hints, because records that were later trimmed or purged remain listed until a sweep reaches them
+// (see indexSweep). A lost or corrupt page only costs time: its entries can be rebuilt from the
+// events (see positionRebuild).
 //
 // The indexes bucket holds a summary of each sufficiently large page, which has the page's key and
 // is written with it. A query reads the summaries in order (a few hundred for a million records),
@@ -74,15 +75,15 @@ func (w *indexWriter) store(c *changes, from, last uint64) error {
 }
 
 // storeRestored adds index entries for restored events to the existing pages that cover their
-// positions. It reads all of those pages before it changes any. from is the last position before
-// the group. Later positions have no page yet, so their entries are added to c.indexEntries
-// instead.
+// positions. It finds all of those pages before it changes any, because bbolt's cursor cannot move
+// backward over a leaf that the same transaction has emptied. from is the last position before the
+// group. Later positions have no page yet, so their entries are added to c.indexEntries instead.
 func (w *indexWriter) storeRestored(c *changes, from uint64) error {
-	type changedPage struct {
-		key     indexPageKey
+	type addition struct {
+		page    indexPageKey
 		entries []format.IndexEntry
 	}
-	var changed []changedPage
+	var additions []addition
 	slices.SortStableFunc(c.restored, func(a, b format.IndexEntry) int { return cmp.Compare(a.Pos, b.Pos) }) // the last write wins
 	for i := 0; i < len(c.restored); {
 		if c.restored[i].Pos > from {
@@ -91,31 +92,41 @@ func (w *indexWriter) storeRestored(c *changes, from uint64) error {
 			continue
 		}
 		page, there := w.buckets.tx.indexPageAt(c.restored[i].Pos, from)
-		var entries []format.IndexEntry
-		var err error
-		if there {
-			entries, err = w.buckets.tx.readIndexPage(page, &w.joiner, nil)
+		start := i
+		for i < len(c.restored) && c.restored[i].Pos <= min(page.last, from) {
+			i++
 		}
-		dirty := false
-		last := min(page.last, from)
-		for ; i < len(c.restored) && c.restored[i].Pos <= last; i++ {
-			var inserted bool
-			entries, inserted = insertEntry(entries, c.restored[i])
-			dirty = dirty || inserted
-		}
-		if there && err == nil && dirty { // a missing or corrupt page is rebuilt from the events
-			changed = append(changed, changedPage{page, entries})
+		if there { // a missing page is rebuilt from the events
+			additions = append(additions, addition{page, c.restored[start:i]})
 		}
 	}
-	for _, c := range changed {
-		if err := w.removePage(c.key); err != nil {
-			return err
-		}
-		if err := w.putPages(c.key.first, c.key.last, c.entries); err != nil {
+	for _, a := range additions {
+		if err := w.addToPage(a.page, a.entries); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// addToPage inserts entries into a page. It skips a corrupt page, which is rebuilt from the events.
+func (w *indexWriter) addToPage(page indexPageKey, added []format.IndexEntry) error {
+	entries, err := w.buckets.tx.readIndexPage(page, &w.joiner, nil)
+	if err != nil {
+		return nil
+	}
+	changed := false
+	for _, e := range added {
+		var inserted bool
+		entries, inserted = insertEntry(entries, e)
+		changed = changed || inserted
+	}
+	if !changed {
+		return nil
+	}
+	if err := w.removePage(page); err != nil {
+		return err
+	}
+	return w.putPages(page.first, page.last, entries)
 }
 
 // insertEntry inserts e, or replaces the entry at its position. It reports whether the entries

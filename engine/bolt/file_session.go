@@ -19,7 +19,8 @@ type session struct {
 	time        int64  // in microseconds since 1970
 	recheck     bool   // corruption was found: the next Open for writing checks everything
 	scrub       scrubProgress
-	unjournaled bool // the transaction's process wrote without the journal; a field of its own
+	unjournaled bool          // the transaction's process wrote without the journal; a field of its own
+	sweep       sweepProgress // a field of its own
 }
 
 // scrubProgress is the partial checksum of the bucket that a scrub is reading. It lets a scrub that
@@ -32,8 +33,10 @@ type scrubProgress struct {
 }
 
 const (
-	fieldSession     = 1  // number of the field
-	fieldUnjournaled = 3  // number of the field that is present if session.unjournaled is set
+	fieldSession     = 1 // number of the field
+	fieldUnjournaled = 3 // number of the field that is present if session.unjournaled is set
+	fieldSweep       = 5 // number of the field that holds session.sweep, unless that is zero
+	sweepLen         = 16
 	sessionLen       = 58 // without scrubProgress.upTo
 
 	// longestProgressKey is the maximum length of a stored scrubProgress.upTo. It keeps the value
@@ -84,7 +87,18 @@ func parseSession(counters []byte) session {
 			upTo:   bytes.Clone(b[sessionLen:]),
 		},
 		unjournaled: len(unjournaled) > 0,
+		sweep:       parseSweep(payload[countersLen:]),
 	}
+}
+
+// parseSweep returns the progress of the index's sweep from the fields of the counters, or the zero
+// value.
+func parseSweep(fields []byte) sweepProgress {
+	b, _ := format.Field(fields, fieldSweep)
+	if len(b) < sweepLen {
+		return sweepProgress{}
+	}
+	return sweepProgress{next: binary.BigEndian.Uint64(b), removed: binary.BigEndian.Uint64(b[8:])}
 }
 
 // putSession stores the session at the end of a write transaction. It leaves missing or corrupt
@@ -108,6 +122,10 @@ func (e *Engine) putSession(tx *txn) error {
 	}
 	if unjournaled {
 		fields = append(fields, format.Numbered{Number: fieldUnjournaled, Bytes: []byte{1}})
+	}
+	if p := e.batch.sweep.sweepProgress; p != (sweepProgress{}) {
+		b := binary.BigEndian.AppendUint64(nil, p.next)
+		fields = append(fields, format.Numbered{Number: fieldSweep, Bytes: binary.BigEndian.AppendUint64(b, p.removed)})
 	}
 	payload = format.AppendFields(slices.Clip(payload[:countersLen]), fields...)
 	h.Raw = uint32(len(payload))

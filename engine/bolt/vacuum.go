@@ -22,7 +22,7 @@ import (
 )
 
 // vacuum copies the content of an engine's buckets to a new file in the same directory, and
-// replaces the old file with it.
+// replaces the old file with it. It first sweeps the index; see indexSweep.
 //
 //  1. The first round copies all buckets in key order, in short transactions. From then on, the
 //     keys that the engine's transactions change are tracked and copied again. Compression
@@ -132,6 +132,9 @@ func (v *vacuum) run(ctx context.Context) (err error) {
 		if err := j.checkpoint(nil); err != nil {
 			return err
 		}
+	}
+	if err := sweepIndex(ctx, v.e); err != nil {
+		return err
 	}
 	if err := v.trackChanges(newChangedKeys()); err != nil {
 		return err
