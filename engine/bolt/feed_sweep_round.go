@@ -45,7 +45,8 @@ func (r *sweepRound) addPage(at, last uint64) int {
 	_, _ = r.tx.readSummary(key, &r.joiner, &r.summary) // checks the bbolt pages that its removal touches
 	var kept []format.IndexEntry
 	for _, e := range slices.Backward(r.read) {
-		if r.keeps(&e) {
+		// If pages were merged since the previous round, later entries may be newer than r.starts.
+		if e.Pos > at || r.keeps(&e) {
 			kept = append(kept, e)
 		}
 	}

@@ -135,17 +135,17 @@ func TestSweep_Vacuum(t *testing.T) {
 	requireDays(t, e, days)
 }
 
-// restoringContext runs restore between the first two rounds of sweepIndex.
-type restoringContext struct {
+// meddlingContext runs meddle between the first two rounds of sweepIndex.
+type meddlingContext struct {
 	context.Context
-	calls   int
-	restore func()
+	calls  int
+	meddle func()
 }
 
-func (c *restoringContext) Err() error {
+func (c *meddlingContext) Err() error {
 	c.calls++
 	if c.calls == 2 {
-		c.restore()
+		c.meddle()
 	}
 	return nil
 }
@@ -159,16 +159,23 @@ func restoreOf(w engine.Write) engine.Write {
 	return back
 }
 
-func TestSweep_RestoreDuringVacuum(t *testing.T) {
+// A vacuum's sweep keeps the events that are stored while it runs.
+func TestSweep_WritesDuringVacuum(t *testing.T) {
 	const events = 9 * format.MaxPageEntries
-	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{})
-	w := writeOf("a", 0, events)
-	commitBolt(t, e, w)
-	commitBolt(t, e, trimOf("a", events, events))
-	ctx := &restoringContext{Context: t.Context(), restore: func() { commitBolt(t, e, restoreOf(w)) }}
-	require.NoError(t, sweepIndex(ctx, e))
-	entries, _ := indexSize(t, e)
-	require.Equal(t, events, entries)
+	first := writeOf("a", 0, events)
+	for name, w := range map[string]engine.Write{"restore": restoreOf(first), "append": writeOf("a", events, 5)} {
+		t.Run(name, func(t *testing.T) {
+			e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{})
+			commitBolt(t, e, first)
+			commitBolt(t, e, trimOf("a", events, events))
+			meddle := func() {
+				commitBolt(t, e, w)
+				require.NoError(t, sweepIndex(t.Context(), e)) // merges pages, as any round may
+			}
+			require.NoError(t, sweepIndex(&meddlingContext{Context: t.Context(), meddle: meddle}, e))
+			require.Equal(t, len(w.Events)+len(w.Restore), len(fed(t, e, 0)))
+		})
+	}
 }
 
 func TestSweep_NamedReader(t *testing.T) {
