@@ -47,7 +47,7 @@ func requireGates(t *testing.T, source string, args ...string) {
 	t.Helper()
 	code, out, errs := rehearse(t, cli.Kind(scores), args...)
 	require.Zero(t, code, errs)
-	assert.Equal(t, "rehearsed 1 machine in play: 0 problems, 0 skipped\n", out)
+	assert.Equal(t, "replayed 5 moves\nrehearsed 1 machine in play: 0 problems, 0 skipped\n", out)
 	assert.NotContains(t, errs, "no stored state to compare with")
 
 	code, out, errs = rehearse(t, scoresTwice(), args...)
@@ -60,11 +60,13 @@ func requireGates(t *testing.T, source string, args ...string) {
 	var got struct {
 		Source   string
 		Machines int
+		Moves    int
 		Problems []struct{ Kind, ID, Problem string }
 	}
 	require.NoError(t, json.Unmarshal([]byte(out), &got))
 	assert.Equal(t, source, got.Source)
 	assert.Equal(t, 1, got.Machines)
+	assert.Equal(t, 5, got.Moves)
 	require.Len(t, got.Problems, 1)
 	assert.Equal(t, "ann", got.Problems[0].ID)
 }

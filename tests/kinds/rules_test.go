@@ -192,7 +192,7 @@ func TestRules_OnlyAMinorVersionDeclaresAChange(t *testing.T) {
 
 func unchangedDoc(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
 
-func TestRules_TheWarningSeparatesTheVersions(t *testing.T) {
+func TestRules_TheWarningIsAboutTheRunningVersion(t *testing.T) {
 	path := dbtest.NewPath(t)
 	c := openClub(t, path, savepoint.Options{})
 	c.hit("old", 1)
@@ -203,9 +203,14 @@ func TestRules_TheWarningSeparatesTheVersions(t *testing.T) {
 
 	rep, err := rehearseClub(t, path, newRule, func(k *rallyKind) { k.Version = savepoint.V(1, 2, 0) })
 	require.NoError(t, err)
-	require.Len(t, rep.Warnings, 1)
-	assert.ErrorContains(t, rep.Warnings[0].Err, `of version 1.0.0 differently in 1 of 2 machines in play, such as "old"`)
+	assert.Empty(t, rep.Warnings)
 	assert.False(t, rep.NewRules, "the running release has the same rule")
+
+	rep, err = rehearseClub(t, path, func(k *rallyKind) { k.Version = savepoint.V(1, 2, 0) })
+	require.NoError(t, err)
+	require.Len(t, rep.Warnings, 1)
+	assert.ErrorContains(t, rep.Warnings[0].Err, `of version 1.1.0 differently in 1 of 2 machines in play, such as "new"`)
+	assert.True(t, rep.NewRules)
 
 	rep, err = rehearseClub(t, path, newRule)
 	require.NoError(t, err)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -33,11 +34,14 @@ func deployRun(s *studio, kind cli.Option, status int, args ...string) string {
 	return strings.Join(strings.Fields(out.String()), " ")
 }
 
-// deployRehearse runs the command rehearse in the binary of a release.
+// deployMoves matches the number of moves in the output of the command rehearse.
+var deployMoves = regexp.MustCompile(`replayed \d+ moves? `)
+
+// deployRehearse runs the command rehearse in the binary of a release. It omits the number of moves.
 func deployRehearse(s *studio, r *release, status int) string {
 	s.t.Helper()
 	defer running.Store(running.Swap(&r.rule))
-	return deployRun(s, cli.Kind(r.kind), status, "rehearse")
+	return deployMoves.ReplaceAllString(deployRun(s, cli.Kind(r.kind), status, "rehearse"), "")
 }
 
 // deployClean is the entire output of a rehearsal that has nothing to remark.
@@ -59,7 +63,7 @@ func TestDeploy_Rehearsal(t *testing.T) {
 				require.Equal(t, deployClean, deployRehearse(s, newRelease(1, withRule(changed)), 0))
 			}
 			require.Contains(t, deployRehearse(s, newRelease(1, verifyMajor), 0), "may go unnoticed")
-			require.Equal(t, deployClean, deployRun(s, cli.Kind(rollbackKind(0)), 0, "rehearse"), "a new field")
+			require.Equal(t, "replayed 6 moves "+deployClean, deployRun(s, cli.Kind(rollbackKind(0)), 0, "rehearse"), "a new field")
 
 			panics := withRule(func(*dice, string, int) error { panic("nil map") })
 			require.Contains(t, deployRehearse(s, newRelease(1, panics), 0), "can continue the stored games")

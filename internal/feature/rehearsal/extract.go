@@ -14,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/closing"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal/extract"
+	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -24,7 +25,8 @@ import (
 
 // Extract writes a new database file at path, with which another release can test that it handles
 // the current games; see [Rehearse]. The file contains:
-//   - the machines in play of all registered kinds, encrypted as they are in this database;
+//   - the machines in play of all registered kinds, encrypted as they are in this database, with
+//     the parts of their logs that a load and a rehearsal read;
 //   - a snapshot of each machine's latest state, so that the test also checks the latest moves;
 //   - a sample of recently finished machines, which earlier releases do not see;
 //   - the notes that Register and a replay need;
@@ -84,9 +86,6 @@ func (x *extractor) run(ctx context.Context) error {
 		if err := x.kind(ctx, k); err != nil {
 			return err
 		}
-		if err := x.sample(ctx, k); err != nil {
-			return err
-		}
 		x.manifest.Unsteady[k.StoredName] = k.NondeterministicEvents()
 		notes[kindnote.Name(k.Name)] = true
 		notes[kindnote.Name(k.StoredName)] = true
@@ -111,9 +110,13 @@ func (x *extractor) run(ctx context.Context) error {
 	return x.out.Finish(ctx, slices.Sorted(maps.Keys(notes)), &x.manifest)
 }
 
-// kind copies the machines in play of one kind.
+// kind copies the machines in play of one kind, and a sample of the finished ones.
 func (x *extractor) kind(ctx context.Context, k *core.Kind) error {
 	ids, err := IDs(ctx, x.db, k, true, false)
+	if err != nil {
+		return err
+	}
+	p, err := newPlan(ctx, x.db, k, ids, false)
 	if err != nil {
 		return err
 	}
@@ -125,7 +128,7 @@ func (x *extractor) kind(ctx context.Context, k *core.Kind) error {
 		// runtime.Goexit. One goroutine handles many machines, as one for each would be slow.
 		err := parallel.Contain(func() error {
 			for ; len(ids) > 0; ids = ids[1:] {
-				if err := x.machine(ctx, k, ids[0]); err != nil {
+				if err := x.machine(ctx, k, ids[0], p.spansOf(ids[0])); err != nil {
 					return err
 				}
 			}
@@ -134,6 +137,8 @@ func (x *extractor) kind(ctx context.Context, k *core.Kind) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
+		case err == nil:
+			continue
 		case core.IsUnreadable(err), errors.Is(err, engine.ErrDamaged), errors.Is(err, parallel.ErrEnded):
 			x.manifest.Omitted = append(x.manifest.Omitted, extract.Omission{Kind: k.Name, ID: ids[0], Why: err.Error()})
 		case !errors.Is(err, savepoint.ErrNotFound):
@@ -141,13 +146,13 @@ func (x *extractor) kind(ctx context.Context, k *core.Kind) error {
 		}
 		ids = ids[1:]
 	}
-	return nil
+	return x.sample(ctx, k, p)
 }
 
 // machine copies a machine to the new file if the machine is in play. If the running release cannot
 // load the machine, machine returns that error and copies nothing, so that the release under test
 // is not blamed for the failure.
-func (x *extractor) machine(ctx context.Context, k *core.Kind, id string) error {
+func (x *extractor) machine(ctx context.Context, k *core.Kind, id string, spans []verification.Span) error {
 	db := x.db
 	m := extract.Machine{Key: k.KeyOf(id), Kind: k.Number, Schema: k.PackedVersion}
 	stored, h, err := db.LogOf(k, id).ReadHead(ctx)
@@ -166,6 +171,12 @@ func (x *extractor) machine(ctx context.Context, k *core.Kind, id string) error 
 	if err != nil && !core.IsKeyStoreFailure(err) { // The next release may be able to reach the key store.
 		return err
 	}
+	if err == nil {
+		m.Excerpt = excerptOf(ctx, db, db.LogOf(k, id), stored, h, spans)
+	}
+	if m.Excerpt != nil {
+		m.Records = uint64(len(m.Excerpt.Records))
+	}
 	for n := 1; ; n++ {
 		err := x.out.Copy(ctx, &m)
 		if !errors.Is(err, engine.ErrChanged) || n == core.MaxConflicts {
@@ -175,13 +186,19 @@ func (x *extractor) machine(ctx context.Context, k *core.Kind, id string) error 
 }
 
 // sample copies the recently finished machines of one kind that the running release can load.
-func (x *extractor) sample(ctx context.Context, k *core.Kind) error {
-	return eachSampled(ctx, x.db, k, recentlyFinished, func(m *sampled) error {
+func (x *extractor) sample(ctx context.Context, k *core.Kind, p *plan) error {
+	return eachSampled(ctx, p, recentlyFinished, func(m *sampled) error {
 		latest, err := latestSnapshot(ctx, x.db, k, m.id, m.stored.Seq, &m.head)
 		if err != nil {
 			return err
 		}
-		return x.out.Sample(ctx, &extract.Machine{Key: k.KeyOf(m.id), Kind: k.Number, Latest: latest, Token: m.stored.Token})
+		return x.out.Sample(ctx, &extract.Machine{
+			Key:     k.KeyOf(m.id),
+			Kind:    k.Number,
+			Excerpt: excerptOf(ctx, x.db, x.db.LogOf(k, m.id), m.stored, m.head, m.spans),
+			Latest:  latest,
+			Token:   m.stored.Token,
+		})
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/closing/tails"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 )
@@ -12,15 +13,20 @@ import (
 // replayFinished replays a sample of a kind's finished machines, because no machine in play has
 // reached the final scoring. What it finds is only a warning. inPlay holds the versions of the
 // machines that were rehearsed already, by ID, and unsteady is as in judge.
-func (r *rehearser) replayFinished(ctx context.Context, k *core.Kind, inPlay map[string]uint64, unsteady map[string]bool) error {
+func (r *rehearser) replayFinished(ctx context.Context, p *plan, inPlay map[string]uint64, unsteady map[string]bool) error {
+	k := p.kind
 	var ids []string
 	var trials []trial
-	err := eachSampled(ctx, r.db, k, r.sample, func(m *sampled) error {
+	err := eachSampled(ctx, p, r.sample, func(m *sampled) error {
 		if _, ok := inPlay[m.id]; ok {
 			return nil
 		}
 		var t trial
-		err := r.db.Callbacks.Run(func() error { return t.verify(ctx, r, k, m.id, &m.head, nil) })
+		spans := m.spans
+		if tails.Has(&m.head, m.stored.Seq) {
+			spans = withLatest(spans, m.head.Snapshot)
+		}
+		err := r.db.Callbacks.Run(func() error { return t.verify(ctx, r, k, m.id, &m.head, spans, nil) })
 		if err != nil && !core.IsProgramError(err) {
 			return err
 		}
@@ -44,6 +50,7 @@ func (r *rehearser) replayFinished(ctx context.Context, k *core.Kind, inPlay map
 		t := &trials[i]
 		running = max(running, t.version)
 		r.rep.Finished++
+		r.rep.Moves += t.moves
 		if t.unreplayable {
 			r.rep.Unreplayable++
 		}

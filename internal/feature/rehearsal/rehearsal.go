@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -20,8 +19,9 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// Rehearse implements DB.Rehearse of the root package. It replays the machines in play with the
-// registered kinds, and fills in rep. The error matches ErrProgram if it has found problems.
+// Rehearse implements DB.Rehearse of the root package. It loads the machines in play with the
+// registered kinds, replays the moves that a [plan] selects, and fills in rep. The error matches
+// ErrProgram if it has found problems.
 func Rehearse(ctx context.Context, db *core.DB, rep *findings.Report) error {
 	if db.Closed.Load() {
 		return savepoint.ErrClosed
@@ -47,6 +47,7 @@ type rehearser struct {
 	unsteady map[string][]string // see extract.Manifest
 	closing  extract.Closing
 	sample   sampler
+	extract  bool // the database is an extract
 }
 
 func (r *rehearser) run(ctx context.Context) error {
@@ -57,6 +58,7 @@ func (r *rehearser) run(ctx context.Context) error {
 	if m != nil {
 		r.unsteady, r.closing = m.Unsteady, m.Closing
 		r.sample = sampledIn
+		r.extract = true
 		for _, o := range m.Omitted {
 			r.skip(o.Kind, o.ID, errors.New(o.Why))
 		}
@@ -76,7 +78,7 @@ func (r *rehearser) run(ctx context.Context) error {
 		}
 	}
 	r.db.Log.Info("rehearsal finished", "machines", r.rep.Machines, "problems", len(r.rep.Problems), "skipped", len(r.rep.Skipped),
-		"uncompared", r.rep.Uncompared, "finished", r.rep.Finished, "unreplayable", r.rep.Unreplayable)
+		"moves", r.rep.Moves, "uncompared", r.rep.Uncompared, "finished", r.rep.Finished, "unreplayable", r.rep.Unreplayable)
 	return nil
 }
 
@@ -109,14 +111,18 @@ func (r *rehearser) registered(ctx context.Context, k *core.Kind) error {
 	if err != nil {
 		return err
 	}
+	p, err := newPlan(ctx, r.db, k, ids, r.extract)
+	if err != nil {
+		return err
+	}
 	trials := make([]trial, len(ids))
 	unsteady := map[string]bool{}
 	for _, name := range slices.Concat(k.NondeterministicEvents(), r.unsteady[k.StoredName]) {
 		unsteady[name] = true
 	}
 	keyFailures := 0
-	err = parallel.Do(ctx, max(1, runtime.GOMAXPROCS(0)/2), len(ids), func(i int) (t trial, err error) {
-		err = r.db.Callbacks.Run(func() error { return t.run(ctx, r, k, ids[i]) })
+	err = parallel.Do(ctx, workers(), len(ids), func(i int) (t trial, err error) {
+		err = r.db.Callbacks.Run(func() error { return t.run(ctx, r, k, ids[i], p.spansOf(ids[i])) })
 		return t, err
 	}, func(i int, t trial, err error) error {
 		if errors.Is(err, parallel.ErrEnded) {
@@ -142,7 +148,7 @@ func (r *rehearser) registered(ctx context.Context, k *core.Kind) error {
 		return err
 	}
 	inPlay := r.judge(k, ids, trials, unsteady)
-	if err := r.replayFinished(ctx, k, inPlay, unsteady); err != nil {
+	if err := r.replayFinished(ctx, p, inPlay, unsteady); err != nil {
 		return err
 	}
 	return r.finished(ctx, k)
@@ -188,6 +194,7 @@ func (r *rehearser) judge(k *core.Kind, ids []string, trials []trial, unsteady m
 			continue
 		}
 		r.rep.Machines++
+		r.rep.Moves += t.moves
 		tried[ids[i]] = t.version
 		if t.unreplayable {
 			r.rep.Unreplayable++

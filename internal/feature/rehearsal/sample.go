@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal/extract"
+	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
@@ -105,11 +106,12 @@ func sampledIn(ctx context.Context, db *core.DB, k *core.Kind) (ids []string, er
 	return ids, err
 }
 
-// A sampled is a finished machine with its head.
+// A sampled is a finished machine with its head and its last moves.
 type sampled struct {
 	id     string
 	stored engine.Head
 	head   record.Head
+	spans  []verification.Span // to replay
 }
 
 // A sampler is recentlyFinished or sampledIn.
@@ -118,7 +120,8 @@ type sampler func(context.Context, *core.DB, *core.Kind) ([]string, error)
 // eachSampled calls fn for the machines that find returns, if they are still finished and have
 // moves to replay. The sample must never stop a deploy, so it skips a machine for which fn fails,
 // and returns an error only if ctx is done.
-func eachSampled(ctx context.Context, db *core.DB, k *core.Kind, find sampler, fn func(*sampled) error) error {
+func eachSampled(ctx context.Context, p *plan, find sampler, fn func(*sampled) error) error {
+	db, k := p.db, p.kind
 	ids, err := find(ctx, db, k)
 	if err != nil && ctx.Err() == nil {
 		db.Log.Warn("the rehearsal cannot find the recently finished machines, so it may miss changed final scoring",
@@ -128,9 +131,12 @@ func eachSampled(ctx context.Context, db *core.DB, k *core.Kind, find sampler, f
 	for _, id := range ids {
 		stored, h, err := db.LogOf(k, id).ReadHead(ctx)
 		finished := err == nil && !h.Deleted && k.Final[h.Phase]
-		if records := stored.Seq - h.Base; finished && records > 0 && records <= room {
+		if records := stored.Seq - h.Base; finished && p.isRunning(h.Version) && records > 0 && records <= room {
 			room -= records
-			err = parallel.Contain(func() error { return fn(&sampled{id, stored, h}) })
+			m := &sampled{id: id, stored: stored, head: h}
+			if m.spans, err = p.spansOfFinished(ctx, m); err == nil {
+				err = parallel.Contain(func() error { return fn(m) })
+			}
 		}
 		if ctx.Err() != nil || core.IsKeyStoreFailure(err) { // Each further machine might wait for a timeout.
 			break

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/closing/tails"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/feature/verification"
@@ -28,14 +29,15 @@ type trial struct {
 	cause   verification.SuspectDivergence // what verdict has found
 	version uint64                         // of the kind, as stored in the head
 
+	moves        int  // that were replayed
 	unreplayable bool // see report.Verify
 }
 
-// run rehearses a machine. It returns ErrNotFound if the machine is not in play, and a
-// *CorruptError only if stored bytes are corrupt.
-func (t *trial) run(ctx context.Context, r *rehearser, k *core.Kind, id string) error {
+// run rehearses a machine, with the spans that the plan has selected. It returns ErrNotFound if the
+// machine is not in play, and a *CorruptError only if stored bytes are corrupt.
+func (t *trial) run(ctx context.Context, r *rehearser, k *core.Kind, id string, spans []verification.Span) error {
 	db := r.db
-	err := t.replay(ctx, r, k, id)
+	err := t.replay(ctx, r, k, id, spans)
 	c, ok := errors.AsType[*savepoint.CorruptError](err)
 	mayBeDecoder := ok && c.Part != "head" && c.Part != "chain" && !errors.Is(c.Why, delta.ErrMisfit)
 	if mayBeDecoder && intact(ctx, db.LogOf(k, id)) {
@@ -60,7 +62,7 @@ func (t *trial) run(ctx context.Context, r *rehearser, k *core.Kind, id string) 
 
 // replay does the work of run. It may report an error from the application's decoders as
 // corruption, which run then corrects.
-func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id string) error {
+func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id string, spans []verification.Span) error {
 	db := r.db
 	stored, h, err := db.LogOf(k, id).ReadHead(ctx)
 	if err != nil {
@@ -86,7 +88,13 @@ func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id strin
 		return fmt.Errorf("after record %d: %w", s.Seq, functionError{err})
 	}
 	if savepoint.KeepsEvents(k.Strategy) {
-		err = t.verify(ctx, r, k, id, &h, s.LoadedState)
+		t.version = h.Version
+		if dependsOnTail(ctx, db.LogOf(k, id), &h, s.LoadedState) {
+			spans = withLatest(spans, min(h.Snapshot, s.From, s.Seq-1))
+		}
+		if spans[0].After < s.Seq {
+			err = t.verify(ctx, r, k, id, &h, spans, s.LoadedState)
+		}
 	}
 	if err != nil || len(t.Differences) > 0 || !feed.CanBeStale(k, &s.Head) || s.Seq != s.Stored.Seq {
 		return err
@@ -100,9 +108,25 @@ func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id strin
 	return nil
 }
 
-// verify replays the log of a machine with the head h. latest is its latest state, or nil if the
-// machine is finished.
-func (t *trial) verify(ctx context.Context, r *rehearser, k *core.Kind, id string, h *record.Head, latest *core.LoadedState) error {
+// dependsOnTail reports whether a load computes s, the latest state of a machine with the head h,
+// from unrecorded moves. The load of an extract does not show that, because it has a snapshot of s.
+func dependsOnTail(ctx context.Context, log core.StoredLog, h *record.Head, s *core.LoadedState) bool {
+	if s.FirstApplied > 0 || s.TailEnd > 0 {
+		return true
+	}
+	if !tails.Has(h, s.Seq) {
+		return false
+	}
+	if !log.Kind.Recorded {
+		return true
+	}
+	last, _, _ := log.Record(ctx, s.Seq) // If that fails, the replay reports it.
+	return last.Name != record.Replaced
+}
+
+// verify replays spans of the log of a machine with the head h. latest is its latest state, or nil
+// if the machine is finished.
+func (t *trial) verify(ctx context.Context, r *rehearser, k *core.Kind, id string, h *record.Head, spans []verification.Span, latest *core.LoadedState) error {
 	return core.RetryRewritten(ctx, func() error {
 		*t = trial{
 			version:       h.Version,
@@ -114,7 +138,8 @@ func (t *trial) verify(ctx context.Context, r *rehearser, k *core.Kind, id strin
 			Report: &report.Verify{Kind: k.Name, ID: id},
 			Trial:  &t.TrialFindings,
 		}
-		err := v.Verify(ctx)
+		err := v.VerifySpans(ctx, spans)
+		t.moves = v.Report.Events
 		t.Uncompared = t.Uncompared || v.Agreed < v.Report.Head
 		t.unreplayable = v.Report.Unreplayable
 		openTail := v.Agreed < v.Report.Head && len(t.Differences) == 0

@@ -113,18 +113,18 @@ func (v *Verifier) excusesMove(ctx context.Context, m *rerunMove) bool {
 		return true
 	}
 	edited := m.Record.Reason == record.Redacted // Its state need not be what Apply gives.
-	return !v.checksAllRules() && (v.declared || edited || m.Seq <= v.excusedUntil(ctx))
+	return !v.checksAllRules() && (v.declared || edited || m.Seq <= v.excusedUntil(ctx, m.Seq))
 }
 
 // excusedUntil returns the seq up to which the log itself explains differences. A rollback declares
-// other rules for the records before it.
-func (v *Verifier) excusedUntil(ctx context.Context) uint64 {
+// other rules for the records before it. first is the first record that has differed.
+func (v *Verifier) excusedUntil(ctx context.Context, first uint64) uint64 {
 	if v.reruns.excused != nil {
 		return *v.reruns.excused
 	}
-	all := machinelog.Records(v.Head.Base, v.Report.Head)
+	rest := machinelog.Records(first-1, v.Report.Head)
 	// If that fails, the differences stand.
-	until, _ := v.DB.LogOf(v.Kind, v.Machine.ID).Last(ctx, all, func(e *machinelog.Entry) bool {
+	until, _ := v.DB.LogOf(v.Kind, v.Machine.ID).Last(ctx, rest, func(e *machinelog.Entry) bool {
 		return e.Record.HandsBack()
 	})
 	v.reruns.excused = &until

@@ -18,7 +18,8 @@ import (
 //  1. No deploy, rollback, retention, export or redaction changes the score of a game.
 //  2. A past state has the score that was played, or is refused with ErrNoPoint.
 //  3. If a minor version or a rollback has declared the change, nothing reports a fault.
-//  4. Otherwise the rehearsal refuses the update, and retention still archives finished games.
+//  4. Otherwise the rehearsal refuses the update, even if it replays only a few moves, and retention
+//     still archives finished games.
 
 // These are parts of the warnings that a changed rule causes.
 const (
@@ -200,29 +201,62 @@ func (w *world) needsSnapshot(n name) bool {
 	return w.Model[n].hasForeign() || (w.Previous > 0 && w.on("closed"))
 }
 
-// showsChange reports whether the rehearsal of an undeclared change has to find it in a game: the
-// game is in play, and its latest state is stored and follows from a move of the other rule.
+// showsChange reports whether the rehearsal of an undeclared change has to find it in a game.
 func (w *world) showsChange(n name) bool {
+	if w.telltaleMoves(n) == 0 || isLowered("rehearsal.searchedRecords") {
+		return false
+	}
+	// If it replays only a sample, that has some move of the changed event, so each must tell.
+	sampled := isLowered("rehearsal.movesPerKind") || isLowered("rehearsal.movesPerMachine")
+	allTell := true
+	for other, m := range w.Model {
+		if other.Kind == n.Kind && m != nil {
+			sampled = sampled || len(m.Records) > rehearsedMoves
+			allTell = allTell && w.telltaleMoves(other) == m.count("double")
+		}
+	}
+	return allTell || !sampled
+}
+
+// rehearsedMoves is how many of a game's latest moves a rehearsal replays if there are few games.
+const rehearsedMoves = 100
+
+// count returns how many moves with a name a game in play has in its log.
+func (m *machine) count(move string) (n int) {
+	for seq := m.seq(); m.missing() == nil && seq > m.Base; seq-- {
+		if m.record(seq).Move.Name == move {
+			n++
+		}
+	}
+	return n
+}
+
+// telltaleMoves returns how many of a game's latest moves of the other rule show an undeclared
+// change: the game is in play, and its latest state is stored and follows from those moves.
+func (w *world) telltaleMoves(n name) (count int) {
 	m := w.Model[n]
 	if !w.mayStayInLog(m) || w.snapshotOnly(n) || m.BaseUnknown {
-		return false
+		return 0
 	}
 	// A rollback or an import declares the records up to its time.
 	declared := max(w.RolledBackAt, w.Imported)
 	if declared > 0 && w.on("clockback") {
-		return false
+		return 0
 	}
 	for seq := m.seq(); seq > m.Base && m.record(seq).Name != "_replaced"; seq-- {
 		r := m.record(seq)
 		if r.Recorded && r.Redacted { // The application may have given it any state.
-			return false
+			break
 		}
 		if w.rescores(r) && r.Version == w.Version && r.Tick > declared {
 			// One declared record excuses all that are replayed together with it.
-			return declared == 0 || m.record(w.replayStart(n, seq)+1).Tick > declared
+			if declared > 0 && m.record(w.replayStart(n, seq)+1).Tick <= declared {
+				break
+			}
+			count++
 		}
 	}
-	return false
+	return count
 }
 
 // replayStart returns the seq of the latest stored state before record seq.

@@ -55,8 +55,11 @@ func drawThresholds(seed uint64) threshold.Values {
 
 // dropsDigests reports whether this process keeps so few digests of evicted games that it may drop
 // some. A later run then finds replays that nothing confirms, although there was no crash.
-func dropsDigests() bool {
-	return strings.Contains(os.Getenv(threshold.Variable), "savepoint.maxLate=")
+func dropsDigests() bool { return isLowered("savepoint.maxLate") }
+
+// isLowered reports whether this process has a lower value for a threshold.
+func isLowered(name string) bool {
+	return strings.Contains(os.Getenv(threshold.Variable), name+"=")
 }
 
 // describeThresholds returns a line for the report of a failure, or "" if none are lowered.

@@ -36,7 +36,7 @@ func (w *Writer) Sample(ctx context.Context, m *Machine) error {
 	size := w.sampleBytes
 	usable := true
 	all := machinelog.Snapshots(engine.All).AndRecords(engine.All).Raw()
-	head, err := machinelog.Log{Source: w.from, Key: m.Key}.Walk(ctx, all, func(it *machinelog.Entry) error {
+	head, err := w.logOf(m).Walk(ctx, all, func(it *machinelog.Entry) error {
 		size += len(it.Bytes)
 		followsGap := !it.IsSnapshot && f.Seq > 0 && it.Seq != f.Seq+1
 		switch {

@@ -35,7 +35,8 @@ type Machine struct {
 	Key     string
 	Kind    uint32
 	Schema  uint64
-	Records uint64 // an estimate
+	Records uint64   // an estimate
+	Excerpt *Excerpt // what to copy, or nil for the entire log
 
 	Latest *engine.Snapshot // an additional snapshot, or nil
 	Token  [16]byte         // of the head from which Latest was taken
@@ -48,7 +49,7 @@ func (w *Writer) Copy(ctx context.Context, m *Machine) error {
 	next := engine.Write{Machine: m.Key, Kind: m.Kind, Schema: m.Schema, Events: make([]engine.Event, 0, min(m.Records, 1024))}
 	size := 0
 	all := machinelog.Snapshots(engine.All).AndRecords(engine.All).Raw()
-	head, err := machinelog.Log{Source: w.from, Key: m.Key}.Walk(ctx, all, func(it *machinelog.Entry) error {
+	head, err := w.logOf(m).Walk(ctx, all, func(it *machinelog.Entry) error {
 		switch {
 		case it.Err != nil:
 			return nil
@@ -76,7 +77,8 @@ func (w *Writer) Copy(ctx context.Context, m *Machine) error {
 			return err
 		}
 	}
-	if m.takesLatest(&head) {
+	stored := len(snapshots) > 0 && snapshots[len(snapshots)-1].Seq == head.Seq
+	if m.takesLatest(&head) && !stored {
 		snapshots = append(snapshots, *m.Latest)
 	}
 	phase, deleted, _ := record.PeekPhase(head.Bytes)
@@ -96,6 +98,13 @@ func (w *Writer) Copy(ctx context.Context, m *Machine) error {
 		next.Snapshots = append(next.Snapshots, s)
 	}
 	return w.add(ctx, &next)
+}
+
+func (w *Writer) logOf(m *Machine) machinelog.Log {
+	if m.Excerpt != nil {
+		return machinelog.Log{Source: m.Excerpt, Key: m.Key}
+	}
+	return machinelog.Log{Source: w.from, Key: m.Key}
 }
 
 // takesLatest reports whether the snapshot m.Latest can be added to the copy of the machine, whose

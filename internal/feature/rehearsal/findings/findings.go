@@ -18,7 +18,8 @@ type Report struct {
 	Problems   Problems
 
 	Finished     int // finished machines that were replayed as a sample
-	Unreplayable int // of Machines and Finished, the ones with past states that the release cannot read
+	Moves        int // records of Machines and Finished that were replayed
+	Unreplayable int // of those machines, the ones with states among Moves that the release cannot read
 }
 
 // A Problem is an error that a rehearsal found in one machine, or in an entire kind if ID is empty.
