@@ -56,10 +56,14 @@ type Step struct {
 
 // Redact returns the state of s after the redaction.
 func (h *History) Redact(s Step) ([]byte, error) {
+	reproduced := len(s.Runs) == 1 && bytes.Equal(s.Runs[0].Before, s.Played)
+	followsToday := reproduced && s.Edited == nil && !h.Everywhere // Rule 2 decides about the entire state.
+	if followsToday && h.learnEncoded(s.Previous) && h.learnEncoded(s.Runs[0]) {
+		return s.Runs[0].After, nil
+	}
 	played, err := codec.Document(s.Played)
 	if err != nil { // Only rule 2 works without a document.
-		reproduced := len(s.Runs) == 1 && bytes.Equal(s.Runs[0].Before, s.Played)
-		if reproduced && s.Edited == nil && !h.Everywhere {
+		if followsToday {
 			return s.Runs[0].After, nil
 		}
 		return nil, err

@@ -73,10 +73,14 @@ func count(v any, text string) (n int) {
 	return n
 }
 
-// OnlyReplaces reports whether p differs in nothing but the mentions of removed text.
+// OnlyReplaces reports whether p differs in nothing but the mentions of removed text, and strings
+// that were replaced in the same way before.
 func (h *History) OnlyReplaces(p Pair) bool {
+	if _, ok := h.newSwaps(p); ok {
+		return true
+	}
 	w := walk{History: h}
-	return bytes.Equal(p.Before, p.After) || equal(w.replaceAll(decoded(p.Before), nil), decoded(p.After))
+	return equal(w.replaceAll(decoded(p.Before), nil), decoded(p.After))
 }
 
 // replaceAll returns v with each mention of removed text replaced.

@@ -19,6 +19,12 @@ func (c *Changes) Reveals(value, kept []byte) bool {
 	return false
 }
 
+// Finds reports whether text mentions a removed string, or text that ClearDropped has removed.
+func (c *Changes) Finds(text string) bool {
+	m := merger{Changes: c}
+	return m.reveals(text) || c.dropped.mentionsCleared(text)
+}
+
 // Remains reports whether stored has a value of its own in a place where before was changed into
 // after. That may be the removed data in another form, such as a name with its spelling corrected.
 func Remains(stored, before, after []byte) bool {

@@ -31,6 +31,14 @@ type redactedReplay struct {
 	reencodes bool                 // the same values had other digests when the log began
 	sources   map[uint64][2][]byte // both states at each seq that a later record has copied
 
+	start uint64 // the seq of the snapshot from which both replays start
+	known uint64 // the latest record at that time; the sources of later ones may be missing
+	done  uint64 // the latest record that has its final form
+
+	agreement
+
+	lastLabels []string // of the state before the latest deletion
+
 	history *carry.History // see startRecorded
 	rebuilt *rebuiltReplay // nil unless the log has recorded states and a Rebuild
 
@@ -38,71 +46,158 @@ type redactedReplay struct {
 	labelsListed bool // a record has been listed because of its labels
 }
 
-// followCopies updates the states, snapshots and digests that derive from the edited records.
-func (r *redactor) followCopies(ctx context.Context) error {
+// startReplay returns a replay that updates the states, snapshots and digests that derive from the
+// edited records.
+func (r *redactor) startReplay() (*redactedReplay, error) {
 	k := r.Kind
-	h := r.head
 	base := r.snaps[r.head.Base]
-	c := redactedReplay{redactor: r, was: k.NewReplay(r.ID), now: k.NewReplay(r.ID), sources: map[uint64][2][]byte{}}
-	for i := range r.records {
-		if seq, _, ok := r.sourceOf(&r.records[i]); ok {
-			c.sources[seq] = [2][]byte{}
-			c.expectTail(r.records[i].was.Payload)
-		}
-		if n := r.records[i].was.Newer; n != nil && n.TakenBack != 0 {
-			c.sources[n.Seq] = [2][]byte{}
-		}
-	}
-	for _, s := range r.snaps {
-		c.expectTail(s.State)
-	}
-	if err := c.was.Start(r.base); err != nil {
-		return err
-	}
-	redactsFork := r.forked() && r.first == base.Seq+1
-	if redactsFork {
+	r.clearKeys()
+	r.clearKeepPaths()
+	c := &redactedReplay{redactor: r, was: k.NewReplay(r.ID), now: k.NewReplay(r.ID), sources: map[uint64][2][]byte{}}
+	c.known = r.top()
+	c.done = base.Seq
+	c.expectSources()
+	c.startRecorded()
+	if r.redactsFork() {
 		base.State = r.records[0].now.Payload
 		r.amended[base.Seq] = true
 	}
-	if err := c.now.Start(base); err != nil {
+	was, now := r.base, base
+	if s := c.latestStart(); s != nil {
+		was, now = s, s
+	}
+	if err := c.was.Start(was); err != nil {
+		return nil, err
+	}
+	if err := c.now.Start(now); err != nil {
+		return nil, err
+	}
+	c.start = now.Seq
+	c.agreement = agreement{agrees: true, chain: c.was.Recorded(), state: c.was.Recorded()}
+	c.reencodes = k.Patched == nil && k.EncodesDifferently(r.base)
+	r.head.Digest = base.Digest
+	r.head.Bytes = 0
+	for c.done < c.start {
+		c.pass(r.at(c.done + 1))
+	}
+	c.afterRecord(c.start)
+	return c, nil
+}
+
+// expectSources makes the replay keep the states that the remaining records and snapshots have copied.
+func (r *redactedReplay) expectSources() {
+	var seqs []uint64
+	for _, s := range r.snaps {
+		seqs = append(seqs, tailStarts(s.State)...)
+	}
+	for e := r.at(r.done + 1); e != nil; e = r.at(e.Seq + 1) {
+		seqs = append(seqs, r.sourcesOf(e)...)
+	}
+	for _, seq := range seqs {
+		if _, expected := r.sources[seq]; !expected {
+			r.sources[seq] = [2][]byte{}
+		}
+	}
+}
+
+// sourcesOf returns the seqs of the states that the redaction of e and of its snapshot needs.
+func (r *redactor) sourcesOf(e *redactedRecord) (seqs []uint64) {
+	if seq, _, ok := r.sourceOf(e); ok {
+		seqs = append(tailStarts(e.was.Payload), seq)
+	}
+	if n := e.was.Newer; n != nil && n.TakenBack != 0 {
+		seqs = append(seqs, n.Seq)
+	}
+	if s := r.snaps[e.Seq]; s != nil {
+		seqs = append(seqs, tailStarts(s.State)...)
+	}
+	return seqs
+}
+
+// followNext gives the next record and its snapshot their final form.
+func (r *redactedReplay) followNext(ctx context.Context) error {
+	k := r.Kind
+	e := r.at(r.done + 1)
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("record %d: %w", e.Seq, err)
+	}
+	r.noteLateMention(e)
+	if e.was.Name == record.Deleted && k.Labels != nil && !k.Upcasts(e.was.Version) {
+		if err := r.resume(); err != nil {
+			return err
+		}
+		r.lastLabels, _ = k.Labels(r.now.State)
+	}
+	if r.skip(e) {
+		return nil
+	}
+	if e.withdrawn {
+		return e.errWithdrawn()
+	}
+	if err := r.resume(); err != nil {
 		return err
 	}
-	c.reencodes = k.Patched == nil && k.EncodesDifferently(r.base)
-	h.Digest = base.Digest
-	h.Bytes = 0
-	c.startRecorded()
-	c.afterRecord(base.Seq)
-	var lastLabels []string // of the state before a deletion
-	for i := range r.records {
-		e := &r.records[i]
-		if e.was.Name == record.Deleted && k.Labels != nil && !k.Upcasts(e.was.Version) {
-			lastLabels, _ = k.Labels(c.now.State)
-		}
-		canceled := ctx.Err()
-		replayErr := c.replayRecord(e)
-		if err := cmp.Or(canceled, replayErr); err != nil {
-			return fmt.Errorf("record %d: %w", e.Seq, err)
-		}
-		c.afterRecord(e.Seq)
+	if err := r.checkLate(e); err != nil {
+		return err
 	}
-	if redactsFork { // followLabels may have changed the record since.
-		base.State = r.records[0].now.Payload
+	if err := r.replayRecord(e); err != nil {
+		return fmt.Errorf("record %d: %w", e.Seq, err)
+	}
+	r.noteAgreement(e)
+	r.afterRecord(e.Seq)
+	return nil
+}
+
+// pass adds e, the next record, to the head. It has its final form.
+func (r *redactedReplay) pass(e *redactedRecord) {
+	r.head.Digest = r.head.Digest.Next(e.Bytes)
+	r.head.Bytes += uint64(len(e.Bytes))
+	r.done = e.Seq
+}
+
+// finish follows the remaining records, and updates the head.
+func (r *redactedReplay) finish(ctx context.Context) error {
+	k := r.Kind
+	h := r.head
+	for r.done < r.top() {
+		if err := r.followNext(ctx); err != nil {
+			return err
+		}
+	}
+	if rewritten := r.behind == 0; rewritten {
+		handedBackWithLoss := h.HandedBack && k.Fields.Waiver.LacksFields()
+		r.dropsNewer = r.dropsNewer || k.DropsFieldsOf(&r.stored.parsed) || handedBackWithLoss
+	}
+	if err := r.resume(); err != nil {
+		return err
+	}
+	if r.redactsFork() { // followLabels may have changed the record since.
+		r.snaps[h.Base].State = r.records[0].now.Payload
+	}
+	for e := r.at(r.done); e != nil && h.Recorded; e = r.at(e.Seq - 1) {
+		if e.now.Recorded() {
+			h.RecordedShape = e.now.RecordedShape
+			break
+		}
 	}
 	// The labels may contain redacted data. If they stay unset, List computes them.
 	h.Labels = nil
 	h.Derived = nil
 	if h.Deleted { // List has no state from which to compute them.
-		h.Labels = lastLabels
+		h.Labels = r.lastLabels
 	} else if k.Labels != nil && h.Version == k.PackedVersion {
-		h.Labels, _ = k.Labels(c.now.State)
+		h.Labels, _ = k.Labels(r.now.State)
 	}
-	if top := h.Base + uint64(len(r.records)); !h.Deleted && core.HeadNeedsSum(k, top, h) {
-		sum, err := core.SumState(k, k.EncodeOrNil(c.now.State))
-		h.State, h.StateSeq = sum, top
+	if !h.Deleted && core.HeadNeedsSum(k, r.done, h) {
+		sum, err := core.SumState(k, k.EncodeOrNil(r.now.State))
+		h.State, h.StateSeq = sum, r.done
 		return err
 	}
 	return nil
 }
+
+// redactsFork reports whether the redaction changes the record of which the base is a copy.
+func (r *redactor) redactsFork() bool { return r.forked() && r.first == r.head.Base+1 }
 
 // forked reports whether the log starts with the state that Fork has copied.
 func (r *redactor) forked() bool {
@@ -139,13 +234,10 @@ func (r *redactedReplay) states() (before, after []byte) {
 // afterRecord is called when both replays have reached record seq. It keeps their states if a later
 // record has copied them, and updates the digest in the head if that belongs to this state.
 func (r *redactedReplay) afterRecord(seq uint64) {
-	if r.rebuilt != nil {
+	if r.rebuilt.reaches(seq) {
 		r.advanceRebuilt(seq)
 	}
-	if _, needed := r.sources[seq]; needed {
-		before, after := r.states()
-		r.sources[seq] = [2][]byte{before, after}
-	}
+	r.keepSource(seq)
 	if h := r.head; h.StateSeq == seq {
 		h.State = r.redactedSum(h.Version, h.State)
 		if h.State == (record.StateSum{}) {
@@ -154,10 +246,21 @@ func (r *redactedReplay) afterRecord(seq uint64) {
 	}
 }
 
+// keepSource keeps the current states, those after record seq, if a later record has copied them.
+func (r *redactedReplay) keepSource(seq uint64) {
+	source, needed := r.sources[seq]
+	if !needed || source[0] != nil {
+		return
+	}
+	if r.resume() == nil { // Otherwise the state has not changed, and so its copies need not either.
+		before, after := r.states()
+		r.sources[seq] = [2][]byte{before, after}
+	}
+}
+
 // replayRecord replays a record, and gives it and its snapshot their final form.
 func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 	k := r.Kind
-	h := r.head
 	s := r.snaps[e.Seq]
 	affected := e.Seq >= r.first
 	r.learnEdit(e)
@@ -207,10 +310,10 @@ func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 				e.now.Salt = core.NewSalt()
 			}
 			e.Bytes = e.now.Append(nil)
+			r.last = e.Seq
 		}
 	}
-	h.Digest = h.Digest.Next(e.Bytes)
-	h.Bytes += uint64(len(e.Bytes))
+	r.pass(e)
 	if s != nil && affected {
 		r.keepOrDrop(s, needed)
 	}
@@ -289,8 +392,7 @@ func (r *redactedReplay) followSource(e *redactedRecord) (err error) {
 			source[i] = k.EncodeOrNil(st)
 		}
 	}
-	mayBeRebuilt := e.was.Reason == record.Rebuilt || e.was.Reason == record.Restored
-	if r.rebuilt != nil && mayBeRebuilt && !record.IsStateTail(e.now.Payload) {
+	if r.rebuilt != nil && e.mayBeRebuilt() && !record.IsStateTail(e.now.Payload) {
 		return r.followRebuilt(e, carry.Pair{Before: source[0], After: source[1]})
 	}
 	e.now.Payload = r.carryInto("record", e.Seq, e.now, source[0], source[1])
@@ -511,11 +613,12 @@ func (r *redactedReplay) carryInto(part string, seq uint64, env record.Envelope,
 	return after
 }
 
-// expectTail makes the replay keep the states that carryIntoTail needs for a stored state.
-func (r *redactedReplay) expectTail(state []byte) {
-	for t := new(record.StateTail); t.Parse(state) == nil; state = t.State {
-		r.sources[t.Seq] = [2][]byte{}
+// tailStarts returns the seqs of the states that carryIntoTail needs for a stored state.
+func tailStarts(state []byte) (seqs []uint64) {
+	for t := new(record.StateTail); record.IsStateTail(state) && t.Parse(state) == nil; state = t.State {
+		seqs = append(seqs, t.Seq)
 	}
+	return seqs
 }
 
 // carryIntoTail redacts a state that is stored as an earlier state and the records since.

@@ -2,6 +2,8 @@ package erasure
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,19 +19,70 @@ import (
 	"github.com/liap-tui/savepoint/internal/text/distinct"
 )
 
-// edit calls the application's callback, and puts its changes into r.records.
-func (r *redactor) edit() (err error) {
+// answers holds what the callback has made of the named records. It outlasts an attempt, so that the
+// callback sees each record once.
+type answers struct {
+	bySeq map[uint64]answer
+	top   uint64 // the machine's seq before the first call; the caller could not list later records
+}
+
+// An answer is a record as the callback has left it.
+type answer struct {
+	question []byte // see redactedRecord.question
+	payload  []byte
+	meta     savepoint.Meta
+}
+
+// edit calls the application's callback for some of r.Seqs, or for the entire game of package keep,
+// and puts its changes into r.records. The machine is locked.
+func (r *redactor) edit(seqs []uint64) (err error) {
 	defer savepoint.Guard("the Redact callback", &err)
-	r.called = true
+	r.final = true
 	if r.Game != nil {
 		return r.editGame()
 	}
-	for _, seq := range r.Seqs {
+	if len(r.answers.bySeq) == 0 {
+		r.answers.top = r.top()
+	}
+	for _, seq := range seqs {
 		if err := r.editRecord(r.at(seq)); err != nil {
 			return fmt.Errorf("record %d: %w", seq, err)
 		}
 	}
+	r.final = false
 	return nil
+}
+
+// ask returns the callback's answer for e, which it sees as rec.
+func (r *redactor) ask(e *redactedRecord, rec savepoint.AnyRecord) (a answer, err error) {
+	question := e.question()
+	if earlier, asked := r.answers.bySeq[e.Seq]; asked {
+		if !bytes.Equal(earlier.question, question) {
+			return a, core.ErrRewritten
+		}
+		return earlier, nil
+	}
+	name := rec.Name
+	rec.Tags = slices.Clone(rec.Tags)
+	if err := r.Edit(&rec); err != nil {
+		return a, err
+	}
+	a = answer{question: question, meta: rec.Meta}
+	a.meta.Tags = slices.Clone(rec.Tags)
+	if a.payload, err = r.payloadOf(name, rec.Event); err == nil {
+		r.answers.bySeq[e.Seq] = a
+	}
+	return a, err
+}
+
+// question identifies what the callback sees of e. It omits the state after e, which a concurrent
+// redaction of other records may change.
+func (e *redactedRecord) question() []byte {
+	env := e.was
+	env.Delta = nil
+	env.Newer = nil
+	env.State = record.StateSum{}
+	return env.Append(binary.AppendUvarint(nil, e.Pos))
 }
 
 // editRecord passes e to the callback, and puts the edited event and metadata into e.now.
@@ -39,18 +92,18 @@ func (r *redactor) editRecord(e *redactedRecord) error {
 		return err
 	}
 	name := rec.Name
-	rec.Tags = slices.Clone(rec.Tags)
 	before, err := r.payloadOf(name, rec.Event)
-	if err == nil {
-		err = r.Edit(&rec)
-	}
 	if err != nil {
 		return err
 	}
-	after, err := r.payloadOf(name, rec.Event)
+	a, err := r.ask(e, rec)
+	if err != nil {
+		return err
+	}
+	after := a.payload
 	e.edit = carry.Pair{Before: before, After: after}
 	switch {
-	case err != nil, name == record.Deleted, name == record.Marked:
+	case name == record.Deleted, name == record.Marked:
 	case before == nil: // A migration drops the event.
 		e.now.Payload, err = carry.Blank(e.was.Payload)
 		e.edit = carry.Pair{Before: e.was.Payload, After: e.now.Payload}
@@ -68,7 +121,7 @@ func (r *redactor) editRecord(e *redactedRecord) error {
 	if r.Kind.Patched == nil && !bytes.Equal(e.now.Payload, e.was.Payload) && carry.Loses(e.was.Payload, before) {
 		r.dropOlderSums(e.Seq)
 	}
-	return r.setMeta(e, &rec.Meta)
+	return r.setMeta(e, &a.meta)
 }
 
 // dropOlderSums removes the digests that other versions have stored of the states from record seq
@@ -77,6 +130,7 @@ func (r *redactor) editRecord(e *redactedRecord) error {
 func (r *redactor) dropOlderSums(seq uint64) {
 	k := r.Kind
 	h := r.head
+	r.olderSumsFrom = cmp.Or(r.olderSumsFrom, seq)
 	older := func(version uint64, sum record.StateSum) bool { return k.Upcasts(version) || sum.Shape != k.Shape }
 	for e := r.at(seq); e != nil; e = r.at(e.Seq + 1) {
 		if older(e.now.Version, e.now.State) {

@@ -30,12 +30,12 @@ func (r *redactor) editBaseEarly(ctx context.Context) (err error) {
 	if _, err = r.db.AwaitDurable(ctx, r.Kind, r.ID); err == nil {
 		early.floor = r.floor
 		early.first = r.first
-		_, err = early.readHeadAndSnapshots(ctx, r.db.LogOf(r.Kind, r.ID))
+		err = early.readHeadAndSnapshots(ctx)
 	}
 	if err != nil { // The read under the lock decides.
 		return nil
 	}
-	return early.edit()
+	return early.edit(nil)
 }
 
 // passToCallback passes a state to the callback, but a snapshot's state only once.

@@ -34,15 +34,26 @@ func (r *redactedReplay) startRecorded() {
 	r.history.Everywhere = r.Everywhere
 	for i := range r.records {
 		e := &r.records[i]
-		payload := e.now.Payload
-		if _, _, copied := history.CopiedFrom(e.Seq, &e.was); copied || e.was.IsRepairedState() {
-			payload = nil // It is not redacted yet.
-		}
-		r.history.Stays(payload, e.now.Actor, e.now.To)
+		r.noteStaying(e)
 		if recorded && e.was.Reason == record.Rebuilt {
 			r.rebuilt = &rebuiltReplay{sources: map[uint64]carry.Pair{}}
 		}
+		if r.rebuilt != nil && e.mayBeRebuilt() {
+			r.rebuilt.until = e.Seq
+		}
 	}
+}
+
+// noteStaying tells r.history about the text that e has after the callback.
+func (r *redactedReplay) noteStaying(e *redactedRecord) {
+	if e.withdrawn { // The caller cannot have judged its text.
+		return
+	}
+	payload := e.now.Payload
+	if _, _, copied := history.CopiedFrom(e.Seq, &e.was); copied || e.was.IsRepairedState() {
+		payload = nil // It is not redacted yet.
+	}
+	r.history.Stays(payload, e.now.Actor, e.now.To)
 }
 
 // learnEdit tells r.history what the callback has done to e, the next record.
@@ -51,7 +62,7 @@ func (r *redactedReplay) learnEdit(e *redactedRecord) {
 		return
 	}
 	r.history.Next(e.edit)
-	if _, named := slices.BinarySearch(r.Seqs, e.Seq); !named {
+	if !r.named(e.Seq) {
 		return
 	}
 	previous, _ := r.states()
@@ -86,10 +97,15 @@ func (r *redactedReplay) followRecorded(e *redactedRecord) error {
 		}
 	}
 	err := r.now.Apply(e.Seq, &e.now)
-	if next := r.at(e.Seq + 1); next == nil || !next.was.Recorded() {
-		e.recorded = r.now.Recorded()
-	}
+	r.keepIfLast(e, r.now.Recorded())
 	return err
+}
+
+// keepIfLast sets e.recorded, unless another recorded event follows.
+func (r *redactor) keepIfLast(e *redactedRecord, state []byte) {
+	if next := r.at(e.Seq + 1); next == nil || !next.was.Recorded() {
+		e.recorded = state
+	}
 }
 
 // redactRecorded renews the delta of e, which r.was has applied and r.now has not.
@@ -123,9 +139,6 @@ func (r *redactedReplay) redactRecorded(e *redactedRecord, previous carry.Pair) 
 	}
 	e.now.SetRecorded(base, stored.state)
 	e.now.RecordedShape = stored.shape
-	if r.head.Recorded {
-		r.head.RecordedShape = stored.shape
-	}
 	return nil
 }
 

@@ -12,6 +12,15 @@ import (
 type rebuiltReplay struct {
 	state   carry.Pair            // a side is nil once Apply has failed or varied
 	sources map[uint64]carry.Pair // at each seq that a later record has copied
+	until   uint64                // the last record that needs this replay
+}
+
+// reaches reports whether b, which may be nil, has to compute the state after record seq.
+func (b *rebuiltReplay) reaches(seq uint64) bool { return b != nil && seq <= b.until }
+
+// mayBeRebuilt reports whether e is a Rebuild, or an undo that may cross one.
+func (e *redactedRecord) mayBeRebuilt() bool {
+	return e.was.Reason == record.Rebuilt || e.was.Reason == record.Restored
 }
 
 // advanceRebuilt brings r.rebuilt to seq, which the other replays have reached.

@@ -18,7 +18,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/repair"
-	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -39,16 +38,26 @@ type Redaction struct {
 
 func (r *Redaction) hasOptions() bool { return r.EditState != nil || r.Everywhere }
 
+// named reports whether the caller has listed record seq.
+func (r *Redaction) named(seq uint64) bool {
+	_, found := slices.BinarySearch(r.Seqs, seq)
+	return found
+}
+
 // Redact implements Store.Redact: it rewrites a machine's records and the states derived from them,
 // and removes the old data from the archive and the mirrors. unchecked is as in [repair.Result].
 func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Redaction) (unchecked bool, err error) {
 	what.Seqs = slices.Compact(slices.Sorted(slices.Values(what.Seqs)))
 	proof := OwnershipProofOf(ctx, db, k, id)
 	var r redactor
+	answers := &answers{bySeq: map[uint64]answer{}}
+	restarts := 0
 	for n := 1; ; n++ {
-		r = redactor{db: db, Upcaster: core.Upcaster{Kind: k, ID: id}, Redaction: what}
-		err = r.run(ctx)
-		if r.called || !core.ReadAgain(ctx, n, err) {
+		r = redactor{db: db, Upcaster: core.Upcaster{Kind: k, ID: id}, Redaction: what, answers: answers}
+		err = r.run(ctx, restarts < maxPreparations)
+		if errors.Is(err, errOutdated) {
+			restarts++
+		} else if r.final || !core.ReadAgain(ctx, n, err) {
 			break
 		}
 	}
@@ -81,27 +90,34 @@ const reasonRedacted = record.Redacted
 var errNothingToRedact = fmt.Errorf("%w: the SnapshotOnly strategy keeps no records to redact: instead, save a state without the data to be erased, and delete the snapshots before it",
 	savepoint.ErrUnsupported)
 
-// A redactor redacts one machine. It reads the log into memory, lets the caller edit it (edit.go),
-// brings the library's copies in line (copies.go), and writes the result.
+// A redactor is one attempt to redact a machine. It reads the log into memory (redact_read.go), lets
+// the caller edit it (edit.go), brings the library's copies in line (copies.go), and writes the
+// result. It does most of that without the machine's lock if it can (redact_unlocked.go).
 type redactor struct {
 	db *core.DB
 	core.Upcaster
 	Redaction
-	called bool   // the callback may keep state, so the redaction is not retried once it has run
-	floor  uint64 // the base of the log after unarchive
-	first  uint64 // the first record that changes
+	answers *answers
+	final   bool   // another attempt would repeat a call of the callback, which may keep state
+	floor   uint64 // the base of the log after unarchive
+	first   uint64 // the first record that changes
+	last    uint64 // the last record that has changed so far, or 0
 
-	head    *record.Head
-	base    *record.Snapshot            // as it was before the redaction
-	copied  *machinelog.Copy            // all stored records
-	records []redactedRecord            // those after the base
-	snaps   map[uint64]*record.Snapshot // the intact snapshots that stay
-	amended map[uint64]bool             // which of them have changed
-	drop    []uint64
+	stored    storedMachine
+	head      *record.Head
+	base      *record.Snapshot            // as it was before the redaction
+	leftovers []archive.Record            // the stored records up to the base
+	records   []redactedRecord            // those after the base
+	snaps     map[uint64]*record.Snapshot // the intact snapshots that stay
+	amended   map[uint64]bool             // which of them have changed
+	drop      []uint64
 
 	changes      carry.Changes
 	actors       []string // that were cleared
 	unredactable []string // the copies that cannot be redacted
+
+	olderSumsFrom uint64   // the first seq that was passed to dropOlderSums, or 0
+	lateMentions  []uint64 // the events with removed text that were written during the redaction
 
 	diverges   bool // one of those copies differs from the result of a replay
 	unchecked  bool // as in repair.Result
@@ -112,10 +128,12 @@ type redactor struct {
 
 // A redactedRecord is a record before and after a redaction.
 type redactedRecord struct {
-	*archive.Record // in redactor.copied
-	was, now        record.Envelope
-	edit            carry.Pair // the payload that the callback got and left, if it was called
-	recorded        []byte     // the redacted state, if this is the last of consecutive recorded events
+	archive.Record
+	was, now  record.Envelope
+	edit      carry.Pair // the payload that the callback got and left, if it was called
+	recorded  []byte     // the redacted state, if this is the last of consecutive recorded events
+	withdrawn bool       // a newer version has written it, with an event or a field that this release lacks
+	agrees    bool       // the redaction leaves the stored state after it as it is; see unaffected.go
 }
 
 // at returns record seq, or nil if it is not in the log.
@@ -126,8 +144,14 @@ func (r *redactor) at(seq uint64) *redactedRecord {
 	return &r.records[seq-r.head.Base-1]
 }
 
-// run performs the redaction. It holds the machine's lock until the write is durable.
-func (r *redactor) run(ctx context.Context) error {
+// top returns the seq of the latest record that has been read.
+func (r *redactor) top() uint64 { return r.head.Base + uint64(len(r.records)) }
+
+// log returns the machine's stored log.
+func (r *redactor) log() core.StoredLog { return r.db.LogOf(r.Kind, r.ID) }
+
+// run performs the redaction. Unless mayUnlock is set, it holds the machine's lock throughout.
+func (r *redactor) run(ctx context.Context, mayUnlock bool) error {
 	db := r.db
 	k := r.Kind
 	if !savepoint.KeepsEvents(k.Strategy) {
@@ -158,28 +182,16 @@ func (r *redactor) run(ctx context.Context) error {
 	if err := r.editBaseEarly(ctx); err != nil {
 		return err
 	}
-	ack := core.NewAck(core.OpCompact, time.Now())
-	queue := func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
-		w, err := r.buildWrite(ctx, db.LogOf(k, r.ID))
-		if err == nil {
-			err = archiving.FitsRestore(db, &w)
-		}
-		if err == nil { // Only the engine can reject the write now.
-			err = db.Mirrors.Forget(ctx, db.CommitContext, m.Key)
-		}
-		if err != nil {
-			return nil, err
-		}
-		m.Forget()
-		k.TellKeepChanged(r.ID, !r.head.Deleted)
-		return db.PushHead(m, r.head, w, ack), nil
-	}
-	if err := db.Rewrite(ctx, k.At(r.ID), core.Rewriting{Queue: queue}); err != nil {
+	if err := r.rewriteLog(ctx, mayUnlock); err != nil {
 		return err
 	}
 	db.Log.Info("records were redacted", "kind", k.Name, "id", r.ID, "from", r.first, "records", r.Seqs)
 	if r.unchecked {
 		db.Log.Warn(repair.UncheckedForms, "kind", k.Name, "id", r.ID)
+	}
+	if len(r.lateMentions) > 0 {
+		db.Log.Warn("events that were written during a redaction contain the removed text: redact them too",
+			"kind", k.Name, "id", r.ID, "records", r.lateMentions)
 	}
 	if r.dropsNewer {
 		db.Log.Warn("a machine was redacted after a rollback, so it may have lost the values of fields that this release lacks: check it when you deploy the newer release again",
@@ -192,37 +204,77 @@ func (r *redactor) run(ctx context.Context) error {
 	return nil
 }
 
-// buildWrite returns the engine write that stores the redaction. It updates r.head to the head that
-// the machine will have after that write.
-func (r *redactor) buildWrite(ctx context.Context, log core.StoredLog) (w engine.Write, err error) {
-	stored, err := r.readHeadAndSnapshots(ctx, log)
-	if err != nil {
-		return w, err
+// rewriteLog reads, edits and stores the log.
+func (r *redactor) rewriteLog(ctx context.Context, mayUnlock bool) error {
+	started := time.Now()
+	unlocked := false
+	begin := func(ctx context.Context, m *core.Machine) (*core.Ack, error) {
+		if err := r.readHeadAndSnapshots(ctx); err != nil {
+			return nil, err
+		}
+		if unlocked = mayUnlock && r.suitsUnlocked(ctx); unlocked {
+			return nil, nil
+		}
+		if err := r.readRecords(ctx); err != nil {
+			return nil, r.log().ExplainHeld(ctx, r.stored.version(), err)
+		}
+		if err := r.edit(r.Seqs); err != nil {
+			return nil, r.refusal(err)
+		}
+		replay, err := r.startReplay()
+		if err != nil {
+			return nil, err
+		}
+		return replay.commit(ctx, m, started)
 	}
-	h := r.head
-	digest := r.head.Digest
-	handedBackWithLoss := h.HandedBack && r.Kind.Fields.Waiver.LacksFields()
-	r.dropsNewer = r.Kind.DropsFieldsOf(h) || handedBackWithLoss
-	if err := r.readRecords(ctx, log, stored.Seq); err != nil {
-		return w, log.ExplainHeld(ctx, core.LogVersionOf(&stored, h), err)
+	err := r.db.Rewrite(ctx, r.Kind.At(r.ID), core.Rewriting{Queue: begin})
+	if err != nil || !unlocked {
+		return err
 	}
-	if err = r.edit(); err == nil {
-		r.clearKeys()
-		r.clearKeepPaths()
-		err = r.followCopies(ctx)
-	}
+	return r.rewriteUnlocked(ctx, started)
+}
+
+// commit follows the remaining records, and queues the redaction. The machine is locked.
+func (r *redactedReplay) commit(ctx context.Context, m *core.Machine, started time.Time) (*core.Ack, error) {
+	db := r.db
+	err := r.finish(ctx)
 	if err == nil {
 		r.listUnseen()
 		err = r.listLeftovers(ctx)
 	}
-	if len(r.unredactable) > 0 {
-		err = fmt.Errorf("%w: nothing was changed, because the data would remain in %s: %sreplace entire strings and change nothing else, or Purge the machine; see Store.Redact",
-			savepoint.ErrUnsupported, strings.Join(r.unredactable, ", "), r.furtherAdvice(err))
+	if err := r.refusal(err); err != nil {
+		return nil, err
+	}
+	w, err := r.buildWrite(ctx)
+	if err == nil {
+		err = archiving.FitsRestore(db, &w)
+	}
+	if err == nil { // Only the engine can reject the write now.
+		err = db.Mirrors.Forget(ctx, db.CommitContext, m.Key)
 	}
 	if err != nil {
-		return w, err
+		return nil, err
 	}
-	w = core.WriteRewritten(&stored, digest, h.Digest)
+	m.Forget()
+	r.Kind.TellKeepChanged(r.ID, !r.head.Deleted)
+	return db.PushHead(m, r.head, w, core.NewAck(core.OpCompact, started)), nil
+}
+
+// refusal returns the error for the copies that cannot be redacted, or err if there are none.
+func (r *redactor) refusal(err error) error {
+	if len(r.unredactable) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: nothing was changed, because the data would remain in %s: %sreplace entire strings and change nothing else, or Purge the machine; see Store.Redact",
+		savepoint.ErrUnsupported, strings.Join(r.unredactable, ", "), r.furtherAdvice(err))
+}
+
+// buildWrite returns the engine write that stores the redaction. It updates r.head to the head that
+// the machine will have after that write.
+func (r *redactor) buildWrite(ctx context.Context) (w engine.Write, err error) {
+	h := r.head
+	log := r.log()
+	w = core.WriteRewritten(&r.stored.head, r.stored.parsed.Digest, h.Digest)
 	for _, seq := range slices.Sorted(maps.Keys(r.snaps)) {
 		s := r.snaps[seq]
 		h.Snapshot = seq
@@ -232,95 +284,28 @@ func (r *redactor) buildWrite(ctx context.Context, log core.StoredLog) (w engine
 		}
 	}
 	w.Drop = r.drop
-	end := len(r.copied.Records)
-	for i := len(r.records) - 1; i >= 0 && !r.records[i].changed(); i-- {
-		end--
+	for _, seq := range r.stored.corrupt {
+		if seq >= r.first && r.snaps[seq] == nil { // Most of its content is still there.
+			w.Drop = append(w.Drop, seq)
+		}
 	}
-	w.Restore, _, err = log.Restorable(ctx, r.copied.Records[:end])
+	// An engine replaces all records up to the last one that it gets.
+	records := slices.Clip(r.leftovers)
+	for seq := h.Base + 1; seq <= r.last; seq++ {
+		records = append(records, r.at(seq).Record)
+	}
+	w.Restore, _, err = log.Restorable(ctx, records)
 	return w, err
+}
+
+// needsApply reports whether e is an unrecorded move.
+func (e *redactedRecord) needsApply() bool {
+	return !e.was.Recorded() && !e.was.KeepsState() && e.was.Name != record.Replaced
 }
 
 // changed reports whether the redaction has changed the record's stored form.
 func (e *redactedRecord) changed() bool {
 	return !bytes.Equal(e.was.Append(nil), e.now.Append(nil))
-}
-
-// readHeadAndSnapshots reads the machine's head and snapshots, and returns an error if it cannot be
-// redacted.
-func (r *redactor) readHeadAndSnapshots(ctx context.Context, log core.StoredLog) (stored engine.Head, err error) {
-	r.snaps = map[uint64]*record.Snapshot{}
-	r.amended = map[uint64]bool{}
-	stored, h, err := log.Read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
-		if e.Err == nil {
-			r.snaps[e.Seq] = e.KeepSnapshot()
-		} else if e.Seq >= r.first { // Most of its content is still there.
-			r.drop = append(r.drop, e.Seq)
-		}
-		return nil
-	})
-	if err != nil {
-		return stored, err
-	}
-	r.head = &h
-	base := r.snaps[h.Base]
-	switch {
-	case r.db.Options.Archive != nil && h.Base > r.floor && r.first <= h.Base:
-		return stored, core.LostRace(core.ErrRewritten)
-	case r.Game != nil:
-		r.first = h.Base + 1
-	case r.first <= h.Base:
-		return stored, fmt.Errorf("%w: record %d: the log starts after record %d; if the record is archived, set Options.Archive to that archive",
-			savepoint.ErrCompacted, r.first, h.Base)
-	case slices.Max(r.Seqs) > stored.Seq:
-		return stored, fmt.Errorf("%w: record %d does not exist: the machine is at seq %d",
-			savepoint.ErrNoPoint, slices.Max(r.Seqs), stored.Seq)
-	}
-	switch {
-	case len(h.Gaps) > 0:
-		return stored, fmt.Errorf("%w: a recovery has left gaps in the log, so it cannot be redacted: Purge the machine",
-			savepoint.ErrUnsupported)
-	case base == nil:
-		return stored, core.Corrupt(r.Kind, r.ID, "snapshot", h.Base, machinelog.ErrMissing)
-	case r.Game != nil && base.Removed == record.Archived && r.db.Options.Archive == nil:
-		return stored, fmt.Errorf("%w: nothing was changed, because the records up to %d are in an archive: set Options.Archive to it, or to an empty one if it is gone",
-			savepoint.ErrCompacted, h.Base)
-	}
-	r.base = new(*base)
-	return stored, new(r.Kind.NewReplay(r.ID)).Start(base)
-}
-
-// readRecords reads the log, whose latest record is top.
-func (r *redactor) readRecords(ctx context.Context, log core.StoredLog, top uint64) (err error) {
-	k := r.Kind
-	if r.copied, err = log.Copy(ctx, machinelog.Records(0, top)); err != nil {
-		return core.WrapEngineError(k, r.ID, err)
-	}
-	rest := r.copied.Records
-	return new(core.Replay).Run(ctx, log.In(r.copied), machinelog.Records(r.head.Base, top), func(e *machinelog.Entry) error {
-		env := e.KeepRecord()
-		switch v := env.Version; {
-		case v > k.PackedVersion && !knowsAllOf(k, &env):
-			return fmt.Errorf("%w: record %d was written by the newer version %s: redact with that release, or Purge the machine",
-				savepoint.ErrUnsupported, e.Seq, savepoint.UnpackVersion(v))
-		case k.Patched != nil && r.Game == nil && k.Upcasts(v):
-			return fmt.Errorf("%w: record %d was saved by version %s, and converting it needs the entire game: call Store.Redact of package keep",
-				savepoint.ErrUnsupported, e.Seq, savepoint.UnpackVersion(v))
-		}
-		for rest[0].Seq < e.Seq {
-			rest = rest[1:]
-		}
-		r.records = append(r.records, redactedRecord{Record: &rest[0], was: env, now: env})
-		return nil
-	})
-}
-
-// knowsAllOf reports whether the kind has the event and all fields of env, a newer version's
-// record.
-func knowsAllOf(k *core.Kind, env *record.Envelope) bool {
-	_, err := k.MigrationPath(savepoint.UnpackVersion(env.Version))
-	lacksFields := k.Untyped() || k.Fields.Lossy || k.Fields.Waiver.LacksFields()
-	lacksEvent := env.Name[0] != '_' && k.Events[env.Name] == nil
-	return err == nil && !lacksFields && !lacksEvent
 }
 
 // listUnredactable lists a record or a snapshot that cannot be redacted, which fails the redaction.

@@ -113,7 +113,7 @@ func (r *redactedReplay) followRepair(e *redactedRecord) error {
 	paths := edit.Surviving(e.was.Assigned, e.was.Payload, original)
 	switch {
 	case len(paths) == 0: // It may be the application's own Save, which its callback can judge.
-		named := slices.Contains(r.Seqs, e.Seq)
+		named := r.named(e.Seq)
 		remains := false
 		if !edited {
 			remains = (!named && carry.Remains(stored, before, after)) || r.changes.Reveals(stored, after)

@@ -136,7 +136,7 @@ func (r *redactor) listUnseen() {
 // listLeftovers lists the records that SnapshotOnly has left before the base, if they may contain
 // the data.
 func (r *redactor) listLeftovers(ctx context.Context) error {
-	left := r.copied.Records[:len(r.copied.Records)-len(r.records)]
+	left := r.leftovers
 	if len(left) == 0 {
 		return nil
 	}

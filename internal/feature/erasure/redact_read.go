@@ -1,0 +1,136 @@
+package erasure
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// A storedMachine is the head and the snapshots of a machine at one time, before the redaction.
+type storedMachine struct {
+	head      engine.Head
+	parsed    record.Head
+	snapshots map[uint64][]byte // the intact ones
+	corrupt   []uint64          // the others
+}
+
+func (s *storedMachine) version() core.LogVersion { return core.LogVersionOf(&s.head, &s.parsed) }
+
+// readStored reads the machine's head and snapshots. It also returns the snapshots in parsed form.
+func (r *redactor) readStored(ctx context.Context) (s storedMachine, snaps map[uint64]*record.Snapshot, err error) {
+	s.snapshots = map[uint64][]byte{}
+	snaps = map[uint64]*record.Snapshot{}
+	s.head, s.parsed, err = r.log().Read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
+		if e.Err != nil {
+			s.corrupt = append(s.corrupt, e.Seq)
+			return nil
+		}
+		s.snapshots[e.Seq] = bytes.Clone(e.Bytes)
+		snaps[e.Seq] = e.KeepSnapshot()
+		return nil
+	})
+	return s, snaps, err
+}
+
+// readHeadAndSnapshots reads the machine's head and snapshots, and returns an error if it cannot be
+// redacted.
+func (r *redactor) readHeadAndSnapshots(ctx context.Context) (err error) {
+	r.amended = map[uint64]bool{}
+	if r.stored, r.snaps, err = r.readStored(ctx); err != nil {
+		return err
+	}
+	h := r.stored.parsed
+	r.head = &h
+	base := r.snaps[h.Base]
+	switch {
+	case r.db.Options.Archive != nil && h.Base > r.floor && r.first <= h.Base:
+		return core.LostRace(core.ErrRewritten)
+	case r.Game != nil:
+		r.first = h.Base + 1
+	case r.first <= h.Base:
+		return fmt.Errorf("%w: record %d: the log starts after record %d; if the record is archived, set Options.Archive to that archive",
+			savepoint.ErrCompacted, r.first, h.Base)
+	case slices.Max(r.Seqs) > r.stored.head.Seq:
+		return fmt.Errorf("%w: record %d does not exist: the machine is at seq %d",
+			savepoint.ErrNoPoint, slices.Max(r.Seqs), r.stored.head.Seq)
+	}
+	switch {
+	case len(h.Gaps) > 0:
+		return fmt.Errorf("%w: a recovery has left gaps in the log, so it cannot be redacted: Purge the machine",
+			savepoint.ErrUnsupported)
+	case base == nil:
+		return core.Corrupt(r.Kind, r.ID, "snapshot", h.Base, machinelog.ErrMissing)
+	case r.Game != nil && base.Removed == record.Archived && r.db.Options.Archive == nil:
+		return fmt.Errorf("%w: nothing was changed, because the records up to %d are in an archive: set Options.Archive to it, or to an empty one if it is gone",
+			savepoint.ErrCompacted, h.Base)
+	}
+	r.base = new(*base)
+	return new(r.Kind.NewReplay(r.ID)).Start(base)
+}
+
+// readRecords reads the records up to the head in r.stored, except for those that it has read before.
+func (r *redactor) readRecords(ctx context.Context) error {
+	k := r.Kind
+	log := r.log()
+	top := r.stored.head.Seq
+	after := r.top()
+	if len(r.records) == 0 {
+		after = 0
+	} else if after == top {
+		return nil
+	}
+	copied, err := log.Copy(ctx, machinelog.Records(after, top))
+	if err != nil {
+		return core.WrapEngineError(k, r.ID, err)
+	}
+	rest := copied.Records
+	for len(rest) > 0 && rest[0].Seq <= r.head.Base {
+		r.leftovers = append(r.leftovers, rest[0])
+		rest = rest[1:]
+	}
+	r.records = slices.Grow(r.records, len(rest))
+	return new(core.Replay).Run(ctx, log.In(copied), machinelog.Records(r.top(), top), func(e *machinelog.Entry) error {
+		stored := rest[0]
+		rest = rest[1:]
+		return r.addRecord(stored, e.KeepRecord())
+	})
+}
+
+// addRecord appends a record to r.records, and returns an error if it rules out any redaction.
+func (r *redactor) addRecord(stored archive.Record, env record.Envelope) error {
+	k := r.Kind
+	e := redactedRecord{Record: stored, was: env, now: env}
+	e.withdrawn = env.Version > k.PackedVersion && !knowsAllOf(k, &env)
+	switch {
+	case e.withdrawn && (k.Patched != nil || e.needsApply() || r.named(e.Seq)):
+		return e.errWithdrawn()
+	case k.Patched != nil && r.Game == nil && k.Upcasts(env.Version):
+		return fmt.Errorf("%w: record %d was saved by version %s, and converting it needs the entire game: call Store.Redact of package keep",
+			savepoint.ErrUnsupported, e.Seq, savepoint.UnpackVersion(env.Version))
+	}
+	r.records = append(r.records, e)
+	return nil
+}
+
+// knowsAllOf reports whether the kind has the event and all fields of env, a newer version's
+// record.
+func knowsAllOf(k *core.Kind, env *record.Envelope) bool {
+	_, err := k.MigrationPath(savepoint.UnpackVersion(env.Version))
+	lacksFields := k.Untyped() || k.Fields.Lossy || k.Fields.Waiver.LacksFields()
+	lacksEvent := env.Name[0] != '_' && k.Events[env.Name] == nil
+	return err == nil && !lacksFields && !lacksEvent
+}
+
+// errWithdrawn returns the error for a withdrawn record that the redaction may have to change.
+func (e *redactedRecord) errWithdrawn() error {
+	return fmt.Errorf("%w: record %d was written by the newer version %s, and may hold the data: redact with that release, or Purge the machine",
+		savepoint.ErrUnsupported, e.Seq, savepoint.UnpackVersion(e.was.Version))
+}

@@ -1,0 +1,158 @@
+package recorded_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/stretchr/testify/require"
+)
+
+// redactDuring redacts the guest, and calls meanwhile when the redaction has reached roll n. That
+// waits for the game's lock if the redaction holds it. The callback must run exactly once.
+func (s *studio) redactDuring(n int, meanwhile func()) error {
+	s.t.Helper()
+	var reached atomic.Bool
+	score := *running.Load()
+	hooked := rule(func(g *dice, player string, die int) error {
+		if len(g.Rolls) == n && g.Seats[1] == "gone" && !reached.Swap(true) {
+			meanwhile()
+		}
+		return score(g, player, die)
+	})
+	running.Store(&hooked)
+	defer running.Store(&score)
+	calls := 0
+	err := s.Redact(s.t.Context(), "g", []uint64{2}, func(r *savepoint.Record[dice]) error {
+		calls++
+		r.Event = joined{"gone"}
+		return nil
+	})
+	require.True(s.t, reached.Load())
+	require.Equal(s.t, 1, calls)
+	return err
+}
+
+func TestRedact_WhileTheGameGoesOn(t *testing.T) {
+	for title, meanwhile := range map[string]func(*studio){
+		"one move":   func(s *studio) { s.roll(1) },
+		"many moves": func(s *studio) { s.roll(30) },
+		"undo":       func(s *studio) { s.roll(1).revertTo(savepoint.AtSeq(4)) },
+		"snapshot": func(s *studio) {
+			_, err := s.Snapshot(s.t.Context(), "g")
+			require.NoError(s.t, err)
+		},
+		"compaction": func(s *studio) {
+			_, err := s.Compact(s.t.Context(), "g", savepoint.AtSeq(1))
+			require.NoError(s.t, err)
+		},
+		"redaction of the host": func(s *studio) {
+			require.NoError(s.t, s.Redact(s.t.Context(), "g", []uint64{1}, func(r *savepoint.Record[dice]) error {
+				r.Event = joined{"nobody"}
+				return nil
+			}))
+			s.redactSeen(host, "nobody")
+		},
+	} {
+		for _, recorded := range []bool{true, false} {
+			t.Run(fmt.Sprint(title, "/recorded=", recorded), func(t *testing.T) {
+				changes := []change{snapshotsEvery(4), func(r *release) { r.kind.Recorded = recorded }}
+				s := newStudio(t).deploy(0, changes...).join().roll(11)
+				require.NoError(t, s.redactDuring(8, func() { meanwhile(s) }))
+				s.redactSeen(guest, "gone").requireReplay(1).requireVerified()
+				s.deploy(0, changes...).roll(1).requireReplay(1).requireVerified()
+			})
+		}
+	}
+}
+
+func TestRedact_SameRecordConcurrently(t *testing.T) {
+	s := newStudio(t).deploy(0).join().roll(10)
+	err := s.redactDuring(5, func() { require.NoError(t, s.redactGuest(redactOptions{})) })
+	require.ErrorIs(t, err, savepoint.ErrConflict)
+	s.redactExactly(redactOptions{})
+}
+
+func TestRedact_DataWrittenMeanwhile(t *testing.T) {
+	var log strings.Builder
+	logged := func(r *release) { r.options.Logger = slog.New(slog.NewTextHandler(&log, nil)) }
+	s := newStudio(t).deploy(0, logged).join().roll(10)
+	require.NoError(t, s.redactDuring(5, func() { s.play(joined{guest + " again"}) }))
+	s.stop()
+	require.Regexp(t, `redact them too.*records=\[13\]`, log.String())
+
+	s = newStudio(t).deploy(0).join().roll(10)
+	err := s.redactDuring(5, func() {
+		_, err := s.Save(t.Context(), "g", s.seen[12])
+		require.NoError(t, err)
+	})
+	require.ErrorIs(t, err, savepoint.ErrUnsupported)
+	require.ErrorContains(t, err, "record 13 was saved during the redaction")
+	s.requireReplay(1)
+
+	// With a saved state among the records, no other one can come in between.
+	var waited error
+	probing := rule(func(g *dice, player string, die int) error {
+		if len(g.Rolls) == 5 && waited == nil {
+			_, waited = s.Save(t.Context(), "g", s.seen[12])
+		}
+		return times(1)(g, player, die)
+	})
+	running.Store(&probing)
+	require.NoError(t, s.Redact(t.Context(), "g", []uint64{2, 13}, func(r *savepoint.Record[dice]) error {
+		if r.Seq == 2 {
+			r.Event = joined{"gone"}
+		}
+		return nil
+	}))
+	require.ErrorIs(t, waited, savepoint.ErrNested)
+}
+
+func TestRedact_CallbackHoldsTheLock(t *testing.T) {
+	s := newStudio(t).deploy(0).join().roll(10)
+	err := s.Redact(t.Context(), "g", []uint64{2}, func(*savepoint.Record[dice]) error {
+		_, err := s.Append(t.Context(), "g", rolled{})
+		return err
+	})
+	require.ErrorIs(t, err, savepoint.ErrNested)
+}
+
+// The players never pause, and in the second game they also outdate each preparation.
+func TestRedact_FinishesUnderContinuousPlay(t *testing.T) {
+	short := withRule(func(g *dice, _ string, _ int) error {
+		g.Rolls = nil
+		return nil
+	})
+	for _, undoes := range []bool{false, true} {
+		s := newStudio(t).deploy(0, short).join().roll(50)
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		var players sync.WaitGroup
+		for seat := range 2 {
+			players.Go(func() {
+				for ctx.Err() == nil {
+					if undoes && seat == 0 {
+						s.Update(ctx, "g", func(m *savepoint.Machine[dice]) error { return m.RevertTo(savepoint.AtSeq(3)) })
+					} else {
+						s.Append(ctx, "g", rolled{seat})
+					}
+				}
+			})
+		}
+		err := s.redactGuest(redactOptions{})
+		require.NoError(t, ctx.Err())
+		stop()
+		players.Wait()
+		require.NoError(t, err)
+		for st, err := range s.DB().States(t.Context(), "dice", "g", savepoint.AtSeq(1)) {
+			require.NoError(t, err)
+			require.NotContains(t, fmt.Sprint(st.Value), guest, "state %d", st.Seq)
+		}
+		s.requireVerified()
+	}
+}
