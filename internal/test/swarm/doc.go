@@ -44,7 +44,8 @@
 // a kill, and "closed" runs the command without a server.
 //
 // What a record shows then depends on the release that reads it (reading.go). Where the contract
-// leaves a value open, the model accepts any.
+// leaves a value open, the model accepts any. A redaction may pass over records that the release
+// cannot read, or refuse and change nothing (eraseobstacle.go).
 //
 // # Changed rules
 //

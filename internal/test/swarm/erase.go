@@ -182,12 +182,14 @@ func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 		return nil, sp.ErrNoPoint
 	case old.record(old.Base).Version > w.Version:
 		return nil, sp.ErrNewer
-	case old.hasNewer(w.Version, old.Base+1):
-		return nil, sp.ErrUnsupported
+	case w.hasObstacle(n, red):
+		return nil, errObstacle
 	}
-	if err := w.redactionObstacle(n, red); err != nil {
-		return nil, err
-	}
+	return red.applyTo(old), nil
+}
+
+// applyTo returns a game of an event kind after the redaction.
+func (red *redaction) applyTo(old *machine) *machine {
 	m := old.clone()
 	if m.Records[0].Time == red.result.Records[0].Time {
 		copy(m.Records, red.result.Records)
@@ -201,31 +203,7 @@ func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 	m.allRewritten()
 	m.dropKeys(old, m.Base)
 	m.untag(func(seq uint64) bool { return seq >= red.seqs[0] })
-	return m, nil
-}
-
-// redactionObstacle returns the error of redacting a game with records of the update that the
-// previous release cannot rewrite or replay.
-func (w *world) redactionObstacle(n name, red *redaction) error {
-	m := w.Model[n]
-	if w.lacksNewerMinor(n, m.Base+1) {
-		return sp.ErrUnsupported
-	}
-	if slices.ContainsFunc(red.seqs, func(seq uint64) bool { return w.lacks(m.record(seq)) }) {
-		return sp.ErrNewer
-	}
-	for _, r := range m.Records[m.Base+1-m.First:] {
-		if r.Recorded {
-			continue
-		}
-		if w.lacks(&r) {
-			return sp.ErrNewer
-		}
-		if w.rejects(r.Move) {
-			return sp.ErrUnsupported
-		}
-	}
-	return nil
+	return m
 }
 
 // change rewrites a record of an event kind.
@@ -275,7 +253,9 @@ func (w *world) opRedact(n name) {
 	m, want := w.afterRedaction(n, red)
 	w.redacted = append(w.redacted, n)
 	w.tell(note{Redacted: &n})
-	if w.change(red.String(), n, m, want, func() error { return w.redactDespiteDoubt(n, red) }) {
+	if want == errObstacle {
+		w.redactPastObstacle(n, red)
+	} else if w.change(red.String(), n, m, want, func() error { return w.redactDespiteDoubt(n, red) }) {
 		w.use("redact", "vacuumatpurge")
 		if w.keeps(n) {
 			w.checkRedacted(n, red.who)

@@ -138,6 +138,9 @@ func (w *world) liveRedactActor(n name, seq uint64) bool {
 	m, want := w.afterRedaction(n, red)
 	w.redacted = append(w.redacted, n)
 	w.tell(note{Redacted: &n})
+	if want == errObstacle && !w.meetsObstacle(n, red) { // Only opRedact accepts both outcomes.
+		return false
+	}
 	return w.repair(n, n, m, want, "redact", fmt.Sprint(seq), "-actor", "-yes")
 }
 
