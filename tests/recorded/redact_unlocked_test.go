@@ -123,6 +123,26 @@ func TestRedact_CallbackHoldsTheLock(t *testing.T) {
 	require.ErrorIs(t, err, savepoint.ErrNested)
 }
 
+// Each undo returns to a state that the redaction has passed, so it has to start again.
+func TestRedact_KeepsTheLockInTheEnd(t *testing.T) {
+	s := newStudio(t).deploy(0).join().roll(20)
+	undos := 0
+	var refusal error
+	undoing := rule(func(g *dice, player string, die int) error {
+		if len(g.Rolls) == 10 && g.Seats[1] == "gone" && undos < 8 {
+			undos++
+			to := savepoint.AtSeq(uint64(2 + undos))
+			_, refusal = s.Update(t.Context(), "g", func(m *savepoint.Machine[dice]) error { return m.RevertTo(to) })
+		}
+		return times(1)(g, player, die)
+	})
+	running.Store(&undoing)
+	require.NoError(t, s.redactGuest(redactOptions{}))
+	require.ErrorIs(t, refusal, savepoint.ErrNested)
+	s.seen[25] = s.seen[5]
+	s.redactSeen(guest, "gone").requireReplay(1).requireVerified()
+}
+
 // The players never pause, and in the second game they also outdate each preparation.
 func TestRedact_FinishesUnderContinuousPlay(t *testing.T) {
 	short := withRule(func(g *dice, _ string, _ int) error {
