@@ -80,6 +80,24 @@ func TestRedact_ResumesAfterAnUndo(t *testing.T) {
 	s.roll(4).redactCounted()
 }
 
+// aged stores a number, which no search can find.
+type aged struct{ Years int }
+
+func (e aged) Apply(g *dice, _ savepoint.Meta) error {
+	g.Scores["age"] = e.Years
+	return nil
+}
+
+func TestRedact_UndoBringsBackANumber(t *testing.T) {
+	s := newStudio(t).deploy(0, func(r *release) { r.kind.Events["aged"] = aged{} })
+	s.join().play(aged{47}).play(aged{1}).roll(2).revertTo(savepoint.AtSeq(3))
+	require.NoError(t, s.roll(2).Redact(t.Context(), "g", []uint64{3}, func(r *savepoint.Record[dice]) error {
+		r.Event = aged{0}
+		return nil
+	}))
+	s.redactSeen(`"age":47`, `"age":0`).requireReplay(1).requireVerified()
+}
+
 // The old rule knows the name from elsewhere, so nothing in the state before its move shows it.
 func TestRedact_SearchesLaterStates(t *testing.T) {
 	for _, text := range []string{"Bye, " + guest, "ZEBULONS"} {

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/stretchr/testify/require"
 )
 
@@ -69,6 +71,28 @@ func TestRedact_WhileTheGameGoesOn(t *testing.T) {
 				s.deploy(0, changes...).roll(1).requireReplay(1).requireVerified()
 			})
 		}
+	}
+}
+
+// The log is compacted after each of the redaction's reads in turn, unless the game is locked then.
+func TestRedact_CompactionAtAnyTime(t *testing.T) {
+	for n, reached := int64(1), true; reached; n++ {
+		e := faulty.New()
+		s := newStudio(t).deploy(0, func(r *release) { r.options.Engine = e }).join().roll(6)
+		reached = false
+		var loads atomic.Int64
+		heal := e.Inject(faulty.AfterLoad(func(string, engine.LoadRange) {
+			if loads.Add(1) != n {
+				return
+			}
+			reached = true
+			if _, err := s.Compact(t.Context(), "g", savepoint.AtSeq(1)); err != nil {
+				require.ErrorIs(t, err, savepoint.ErrNested)
+			}
+		}))
+		require.NoError(t, s.redactGuest(redactOptions{}), "read %d", n)
+		heal()
+		s.redactSeen(guest, "gone").requireReplay(1).requireVerified().stop()
 	}
 }
 
