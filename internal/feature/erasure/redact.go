@@ -91,7 +91,7 @@ var errNothingToRedact = fmt.Errorf("%w: the SnapshotOnly strategy keeps no reco
 	savepoint.ErrUnsupported)
 
 // A redactor is one attempt to redact a machine. It reads the log into memory (redact_read.go), lets
-// the caller edit it (edit.go), brings the library's copies in line (copies.go), and writes the
+// the caller edit it (edit.go), brings the library's copies in line (replay.go), and writes the
 // result. It does most of that without the machine's lock if it can (redact_unlocked.go).
 type redactor struct {
 	db *core.DB

@@ -1,0 +1,189 @@
+package erasure
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/liap-tui/savepoint/internal/codec/carry"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// A redactedReplay replays a log with and without a redaction, side by side. The difference between
+// the two states is what the redaction has changed, and only that is carried into the states that
+// the library has stored. Replacing them with the result of a replay would rewrite the game if
+// Apply has changed since. Like a load, both replays continue from each snapshot.
+type redactedReplay struct {
+	*redactor
+	was, now  core.Replay
+	broken    bool                 // Apply has rejected an original record, so was has no state
+	reencodes bool                 // the same values had other digests when the log began
+	sources   map[uint64][2][]byte // both states at each seq that a later record has copied
+
+	start uint64 // the seq of the snapshot from which both replays start
+	known uint64 // the latest record at that time; the sources of later ones may be missing
+	done  uint64 // the latest record that has its final form
+
+	agreement
+
+	lastLabels []string // of the state before the latest deletion
+
+	history *carry.History // see startRecorded
+	rebuilt *rebuiltReplay // nil unless the log has recorded states and a Rebuild
+
+	gameChanged  bool // the data of a record has changed so far; see followLabels
+	labelsListed bool // a record has been listed because of its labels
+}
+
+// startReplay returns a replay that updates the states, snapshots and digests that derive from the
+// edited records.
+func (r *redactor) startReplay() (*redactedReplay, error) {
+	k := r.Kind
+	base := r.snaps[r.head.Base]
+	r.clearKeys()
+	r.clearKeepPaths()
+	c := &redactedReplay{redactor: r, was: k.NewReplay(r.ID), now: k.NewReplay(r.ID), sources: map[uint64][2][]byte{}}
+	c.known = r.top()
+	c.done = base.Seq
+	c.expectSources()
+	c.startRecorded()
+	if r.redactsFork() {
+		base.State = r.records[0].now.Payload
+		r.amended[base.Seq] = true
+	}
+	was, now := r.base, base
+	if s := c.latestStart(); s != nil {
+		was, now = s, s
+	}
+	if err := c.was.Start(was); err != nil {
+		return nil, err
+	}
+	if err := c.now.Start(now); err != nil {
+		return nil, err
+	}
+	c.start = now.Seq
+	c.agreement = agreement{agrees: true, chain: c.was.Recorded(), state: c.was.Recorded()}
+	c.reencodes = k.Patched == nil && k.EncodesDifferently(r.base)
+	r.head.Digest = base.Digest
+	r.head.Bytes = 0
+	for c.done < c.start {
+		c.pass(r.at(c.done + 1))
+	}
+	c.afterRecord(c.start)
+	return c, nil
+}
+
+// expectSources makes the replay keep the states that the remaining records and snapshots have copied.
+func (r *redactedReplay) expectSources() {
+	var seqs []uint64
+	for _, s := range r.snaps {
+		seqs = append(seqs, tailStarts(s.State)...)
+	}
+	for e := r.at(r.done + 1); e != nil; e = r.at(e.Seq + 1) {
+		seqs = append(seqs, r.sourcesOf(e)...)
+	}
+	for _, seq := range seqs {
+		if _, expected := r.sources[seq]; !expected {
+			r.sources[seq] = [2][]byte{}
+		}
+	}
+}
+
+// sourcesOf returns the seqs of the states that the redaction of e and of its snapshot needs.
+func (r *redactor) sourcesOf(e *redactedRecord) (seqs []uint64) {
+	if seq, _, ok := r.sourceOf(e); ok {
+		seqs = append(tailStarts(e.was.Payload), seq)
+	}
+	if n := e.was.Newer; n != nil && n.TakenBack != 0 {
+		seqs = append(seqs, n.Seq)
+	}
+	if s := r.snaps[e.Seq]; s != nil {
+		seqs = append(seqs, tailStarts(s.State)...)
+	}
+	return seqs
+}
+
+// followNext gives the next record and its snapshot their final form.
+func (r *redactedReplay) followNext(ctx context.Context) error {
+	k := r.Kind
+	e := r.at(r.done + 1)
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("record %d: %w", e.Seq, err)
+	}
+	r.noteLateMention(e)
+	if e.was.Name == record.Deleted && k.Labels != nil && !k.Upcasts(e.was.Version) {
+		if err := r.resume(); err != nil {
+			return err
+		}
+		r.lastLabels, _ = k.Labels(r.now.State)
+	}
+	if r.skip(e) {
+		return nil
+	}
+	if e.withdrawn {
+		return e.errWithdrawn()
+	}
+	if err := r.resume(); err != nil {
+		return err
+	}
+	if err := r.checkLate(e); err != nil {
+		return err
+	}
+	if err := r.replayRecord(e); err != nil {
+		return fmt.Errorf("record %d: %w", e.Seq, err)
+	}
+	r.noteAgreement(e)
+	r.afterRecord(e.Seq)
+	return nil
+}
+
+// pass adds e, the next record, to the head. It has its final form.
+func (r *redactedReplay) pass(e *redactedRecord) {
+	r.head.Digest = r.head.Digest.Next(e.Bytes)
+	r.head.Bytes += uint64(len(e.Bytes))
+	r.done = e.Seq
+}
+
+// finish follows the remaining records, and updates the head.
+func (r *redactedReplay) finish(ctx context.Context) error {
+	k := r.Kind
+	h := r.head
+	for r.done < r.top() {
+		if err := r.followNext(ctx); err != nil {
+			return err
+		}
+	}
+	if rewritten := r.behind == 0; rewritten {
+		handedBackWithLoss := h.HandedBack && k.Fields.Waiver.LacksFields()
+		r.dropsNewer = r.dropsNewer || k.DropsFieldsOf(&r.stored.parsed) || handedBackWithLoss
+	}
+	if err := r.resume(); err != nil {
+		return err
+	}
+	if r.redactsFork() { // followLabels may have changed the record since.
+		r.snaps[h.Base].State = r.records[0].now.Payload
+	}
+	for e := r.at(r.done); e != nil && h.Recorded; e = r.at(e.Seq - 1) {
+		if e.now.Recorded() {
+			h.RecordedShape = e.now.RecordedShape
+			break
+		}
+	}
+	// The labels may contain redacted data. If they stay unset, List computes them.
+	h.Labels = nil
+	h.Derived = nil
+	if h.Deleted { // List has no state from which to compute them.
+		h.Labels = r.lastLabels
+	} else if k.Labels != nil && h.Version == k.PackedVersion {
+		h.Labels, _ = k.Labels(r.now.State)
+	}
+	if !h.Deleted && core.HeadNeedsSum(k, r.done, h) {
+		sum, err := core.SumState(k, k.EncodeOrNil(r.now.State))
+		h.State, h.StateSeq = sum, r.done
+		return err
+	}
+	return nil
+}
+
+// redactsFork reports whether the redaction changes the record of which the base is a copy.
+func (r *redactor) redactsFork() bool { return r.forked() && r.first == r.head.Base+1 }
