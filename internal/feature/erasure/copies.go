@@ -3,7 +3,6 @@ package erasure
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -20,89 +19,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// A redactedReplay replays a log with and without a redaction, side by side. The difference between
-// the two states is what the redaction has changed, and only that is carried into the states that
-// the library has stored. Replacing them with the result of a replay would rewrite the game if
-// Apply has changed since. Like a load, both replays continue from each snapshot.
-type redactedReplay struct {
-	*redactor
-	was, now  core.Replay
-	broken    bool                 // Apply has rejected an original record, so was has no state
-	reencodes bool                 // the same values had other digests when the log began
-	sources   map[uint64][2][]byte // both states at each seq that a later record has copied
-
-	history *carry.History // see startRecorded
-	rebuilt *rebuiltReplay // nil unless the log has recorded states and a Rebuild
-
-	gameChanged  bool // the data of a record has changed so far; see followLabels
-	labelsListed bool // a record has been listed because of its labels
-}
-
-// followCopies updates the states, snapshots and digests that derive from the edited records.
-func (r *redactor) followCopies(ctx context.Context) error {
-	k := r.Kind
-	h := r.head
-	base := r.snaps[r.head.Base]
-	c := redactedReplay{redactor: r, was: k.NewReplay(r.ID), now: k.NewReplay(r.ID), sources: map[uint64][2][]byte{}}
-	for i := range r.records {
-		if seq, _, ok := r.sourceOf(&r.records[i]); ok {
-			c.sources[seq] = [2][]byte{}
-			c.expectTail(r.records[i].was.Payload)
-		}
-		if n := r.records[i].was.Newer; n != nil && n.TakenBack != 0 {
-			c.sources[n.Seq] = [2][]byte{}
-		}
-	}
-	for _, s := range r.snaps {
-		c.expectTail(s.State)
-	}
-	if err := c.was.Start(r.base); err != nil {
-		return err
-	}
-	redactsFork := r.forked() && r.first == base.Seq+1
-	if redactsFork {
-		base.State = r.records[0].now.Payload
-		r.amended[base.Seq] = true
-	}
-	if err := c.now.Start(base); err != nil {
-		return err
-	}
-	c.reencodes = k.Patched == nil && k.EncodesDifferently(r.base)
-	h.Digest = base.Digest
-	h.Bytes = 0
-	c.startRecorded()
-	c.afterRecord(base.Seq)
-	var lastLabels []string // of the state before a deletion
-	for i := range r.records {
-		e := &r.records[i]
-		if e.was.Name == record.Deleted && k.Labels != nil && !k.Upcasts(e.was.Version) {
-			lastLabels, _ = k.Labels(c.now.State)
-		}
-		canceled := ctx.Err()
-		replayErr := c.replayRecord(e)
-		if err := cmp.Or(canceled, replayErr); err != nil {
-			return fmt.Errorf("record %d: %w", e.Seq, err)
-		}
-		c.afterRecord(e.Seq)
-	}
-	if redactsFork { // followLabels may have changed the record since.
-		base.State = r.records[0].now.Payload
-	}
-	// The labels may contain redacted data. If they stay unset, List computes them.
-	h.Labels = nil
-	h.Derived = nil
-	if h.Deleted { // List has no state from which to compute them.
-		h.Labels = lastLabels
-	} else if k.Labels != nil && h.Version == k.PackedVersion {
-		h.Labels, _ = k.Labels(c.now.State)
-	}
-	if top := h.Base + uint64(len(r.records)); !h.Deleted && core.HeadNeedsSum(k, top, h) {
-		sum, err := core.SumState(k, k.EncodeOrNil(c.now.State))
-		h.State, h.StateSeq = sum, top
-		return err
-	}
-	return nil
-}
+// This file redacts one record, and the copies of states in it and in its snapshot.
 
 // forked reports whether the log starts with the state that Fork has copied.
 func (r *redactor) forked() bool {
@@ -139,13 +56,10 @@ func (r *redactedReplay) states() (before, after []byte) {
 // afterRecord is called when both replays have reached record seq. It keeps their states if a later
 // record has copied them, and updates the digest in the head if that belongs to this state.
 func (r *redactedReplay) afterRecord(seq uint64) {
-	if r.rebuilt != nil {
+	if r.rebuilt.reaches(seq) {
 		r.advanceRebuilt(seq)
 	}
-	if _, needed := r.sources[seq]; needed {
-		before, after := r.states()
-		r.sources[seq] = [2][]byte{before, after}
-	}
+	r.keepSource(seq)
 	if h := r.head; h.StateSeq == seq {
 		h.State = r.redactedSum(h.Version, h.State)
 		if h.State == (record.StateSum{}) {
@@ -154,10 +68,21 @@ func (r *redactedReplay) afterRecord(seq uint64) {
 	}
 }
 
+// keepSource keeps the current states, those after record seq, if a later record has copied them.
+func (r *redactedReplay) keepSource(seq uint64) {
+	source, needed := r.sources[seq]
+	if !needed || source[0] != nil {
+		return
+	}
+	if r.resume() == nil { // Otherwise the state has not changed, and so its copies need not either.
+		before, after := r.states()
+		r.sources[seq] = [2][]byte{before, after}
+	}
+}
+
 // replayRecord replays a record, and gives it and its snapshot their final form.
 func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 	k := r.Kind
-	h := r.head
 	s := r.snaps[e.Seq]
 	affected := e.Seq >= r.first
 	r.learnEdit(e)
@@ -207,10 +132,10 @@ func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 				e.now.Salt = core.NewSalt()
 			}
 			e.Bytes = e.now.Append(nil)
+			r.last = e.Seq
 		}
 	}
-	h.Digest = h.Digest.Next(e.Bytes)
-	h.Bytes += uint64(len(e.Bytes))
+	r.pass(e)
 	if s != nil && affected {
 		r.keepOrDrop(s, needed)
 	}
@@ -289,8 +214,7 @@ func (r *redactedReplay) followSource(e *redactedRecord) (err error) {
 			source[i] = k.EncodeOrNil(st)
 		}
 	}
-	mayBeRebuilt := e.was.Reason == record.Rebuilt || e.was.Reason == record.Restored
-	if r.rebuilt != nil && mayBeRebuilt && !record.IsStateTail(e.now.Payload) {
+	if r.rebuilt != nil && e.mayBeRebuilt() && !record.IsStateTail(e.now.Payload) {
 		return r.followRebuilt(e, carry.Pair{Before: source[0], After: source[1]})
 	}
 	e.now.Payload = r.carryInto("record", e.Seq, e.now, source[0], source[1])
@@ -511,11 +435,12 @@ func (r *redactedReplay) carryInto(part string, seq uint64, env record.Envelope,
 	return after
 }
 
-// expectTail makes the replay keep the states that carryIntoTail needs for a stored state.
-func (r *redactedReplay) expectTail(state []byte) {
-	for t := new(record.StateTail); t.Parse(state) == nil; state = t.State {
-		r.sources[t.Seq] = [2][]byte{}
+// tailStarts returns the seqs of the states that carryIntoTail needs for a stored state.
+func tailStarts(state []byte) (seqs []uint64) {
+	for t := new(record.StateTail); record.IsStateTail(state) && t.Parse(state) == nil; state = t.State {
+		seqs = append(seqs, t.Seq)
 	}
+	return seqs
 }
 
 // carryIntoTail redacts a state that is stored as an earlier state and the records since.
