@@ -100,7 +100,7 @@ func (r *pointReader) seqAtTime(ctx context.Context) (uint64, error) {
 	found := false
 	seq := uint64(0)
 	later := r.top + 1 // the oldest readable record that is known to be later than the point
-	_, err := r.Walk(ctx, machinelog.Records(0, engine.All).Backward(true), func(e *machinelog.Entry) error {
+	err := r.SearchBack(ctx, r.top, func(e *machinelog.Entry) error {
 		switch {
 		case e.Err != nil:
 		case e.Record.Time <= limit:
