@@ -257,6 +257,10 @@ func (b Bridge) VerifyAll(ctx context.Context) error {
 	return b.DB.Maintainer.VerifyAll(ctx)
 }
 
+func (b Bridge) VerifyNext(ctx context.Context) error {
+	return b.DB.Maintainer.VerifyNext(ctx)
+}
+
 func (b Bridge) EvictAll() { b.DB.Cache.EvictAll() }
 
 func (b Bridge) AwaitBackupAtClose() { b.DB.Backup.BePatient() }

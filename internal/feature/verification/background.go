@@ -24,8 +24,10 @@ type Machines struct {
 // verifyBytes is how many bytes of a machine's latest snapshots are compared.
 var verifyBytes = threshold.New("savepoint.verifyBytes", 16<<20, 256)
 
+func (m Machines) Recorded() bool { return m.Kind.Recorded }
+
 // Verify locks the machine only to encode its live state.
-func (m Machines) Verify(ctx context.Context, id string, pause func() error) error {
+func (m Machines) Verify(ctx context.Context, id string, after uint64, pause func() error) error {
 	k := m.Kind
 	findings := &m.DB.Maintainer.Findings
 	v := &Verifier{
@@ -33,6 +35,7 @@ func (m Machines) Verify(ctx context.Context, id string, pause func() error) err
 		Kind:             k,
 		Report:           &report.Verify{Kind: k.Name, ID: id},
 		maxSnapshotBytes: verifyBytes,
+		afterPos:         after,
 		pause:            pause,
 	}
 	// An application function may exit the goroutine.

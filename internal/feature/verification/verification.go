@@ -53,6 +53,7 @@ type Verifier struct {
 	Compacts         bool           // the end of a game excuses its differences
 	pause            func() error   // called after each page of records; may be nil
 	maxSnapshotBytes int            // limit on the total size of snapshots, dropping the oldest first; 0 = none
+	afterPos         uint64         // the records up to this position need no verification; 0 = all do
 	Trial            *TrialFindings // set by Rehearse, whose findings must not affect the database
 
 	Start core.LogVersion // of the log when Snapshots read it
@@ -91,7 +92,11 @@ func (v *Verifier) Verify(ctx context.Context) (err error) {
 	if err := v.EncodeLive(ctx); err != nil {
 		return err
 	}
-	snaps, err := v.Snapshots(ctx)
+	read := v.Snapshots
+	if v.afterPos > 0 {
+		read = v.latestSnapshots
+	}
+	snaps, err := read(ctx)
 	if err != nil {
 		return err
 	}
@@ -112,10 +117,8 @@ func (v *Verifier) Verify(ctx context.Context) (err error) {
 // Snapshots returns all snapshots from the base on, oldest first, and sets v.Head to the head from
 // the same read.
 func (v *Verifier) Snapshots(ctx context.Context) (out []record.Snapshot, err error) {
-	k := v.Kind
-	id := v.Machine.ID
 	size := 0
-	log := v.DB.LogOf(k, id)
+	log := v.DB.LogOf(v.Kind, v.Machine.ID)
 	head, h, err := log.Read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
 		if e.Err != nil {
 			return log.Lost(e)
@@ -131,12 +134,17 @@ func (v *Verifier) Snapshots(ctx context.Context) (out []record.Snapshot, err er
 	if err != nil {
 		return nil, err
 	}
+	return v.setHead(head, h, out)
+}
+
+// setHead sets the head that was read with the snapshots out, and returns those from its base on.
+func (v *Verifier) setHead(head engine.Head, h record.Head, out []record.Snapshot) ([]record.Snapshot, error) {
 	v.Report.Head, v.Head = head.Seq, h
 	v.DB.AddLateSum(&v.Head, v.Machine.Key, head.Seq)
 	v.Start = core.LogVersionOf(&head, &h)
 	out = slices.DeleteFunc(out, func(s record.Snapshot) bool { return s.Seq < v.Head.Base })
 	if len(out) == 0 {
-		return nil, core.Corrupt(k, id, "snapshot", v.Head.Base, errors.New("the base of the log is missing (the snapshot that a replay starts from)"))
+		return nil, core.Corrupt(v.Kind, v.Machine.ID, "snapshot", v.Head.Base, errors.New("the base of the log is missing (the snapshot that a replay starts from)"))
 	}
 	return out, nil
 }

@@ -13,9 +13,11 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// Progress is the note that records how far the background passes over a large kind have got; see
-// package maintain. It is kept here because the survey uses it too, and because it contains IDs,
-// which a purge must remove. If the note is lost, some work is merely repeated.
+// Progress is the note that records how far the background passes over a large or recorded kind
+// have got; see package maintain. It must not gain a field, which earlier releases could not decode.
+//
+// It is kept here because the survey uses it too, and because it contains IDs, which a purge must
+// remove. If the note is lost, some work is merely repeated.
 type Progress struct {
 	Verified  uint64 // the machines written up to this position have been verified
 	Surveyed  uint64 // the version of the kind whose survey is complete; see surveyedValue

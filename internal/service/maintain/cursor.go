@@ -20,6 +20,8 @@ type cursor struct {
 	kind   *catalog.Kind
 	sweep  func(*catalog.Progress) *catalog.Sweep // selects the job's own
 	stored bool
+
+	evenIfSmall bool // the cursor of a small kind is stored too
 }
 
 // open decides where the cursor is kept during the next pass.
@@ -35,7 +37,7 @@ func (c *cursor) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.stored = large || c.sweep(&note).Laps > 0 // The kind may have shrunk during a sweep.
+	c.stored = large || c.evenIfSmall || c.sweep(&note).Laps > 0 // The kind may have shrunk during a sweep.
 	if c.stored {
 		c.Progress = note
 	}

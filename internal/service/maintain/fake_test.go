@@ -37,6 +37,7 @@ const (
 // A config describes the database of a fake.
 type config struct {
 	snapshotOnly bool
+	recorded     bool
 	noFeed       bool // the engine has no optional interfaces
 }
 
@@ -202,11 +203,19 @@ func (f *fake) visit(ids ...string) error {
 	return nil
 }
 
-func (f *fake) Verify(_ context.Context, id string, _ func() error) error { return f.visit(id) }
-func (f *fake) Rebuild(_ context.Context, ids []string) (int, error)      { return 0, f.visit(ids...) }
-func (f *fake) CheckHead(_ context.Context, id string)                    { _ = f.visit(id) }
-func (f *fake) Correct(_ context.Context, id string) error                { return f.visit(id) }
-func (f *fake) RolledBack(h *heads.Stored) bool                           { return h.Head.Phase == newer }
+// Verify notes a visit of only the latest records as "id>position".
+func (f *fake) Verify(_ context.Context, id string, after uint64, _ func() error) error {
+	if after > 0 {
+		id = fmt.Sprint(id, ">", after)
+	}
+	return f.visit(id)
+}
+
+func (f *fake) Recorded() bool                                       { return f.recorded }
+func (f *fake) Rebuild(_ context.Context, ids []string) (int, error) { return 0, f.visit(ids...) }
+func (f *fake) CheckHead(_ context.Context, id string)               { _ = f.visit(id) }
+func (f *fake) Correct(_ context.Context, id string) error           { return f.visit(id) }
+func (f *fake) RolledBack(h *heads.Stored) bool                      { return h.Head.Phase == newer }
 
 // MayBeStale keeps the sample of stale heads out of the tests that use only the usual phases.
 func (f *fake) MayBeStale(h *heads.Stored) bool { return strings.HasPrefix(h.Head.Phase, "stale") }

@@ -37,10 +37,12 @@ type Env struct {
 // Machines provides the operations that need the states of a kind's machines. None of them loads a
 // machine into the cache, except Correct.
 type Machines interface {
-	// Verify replays a machine, and compares the result with everything that is stored. It calls
-	// pause between pieces of work, and reports what it finds to the [Findings]. An error means
-	// that the pass cannot continue.
-	Verify(ctx context.Context, id string, pause func() error) error
+	// Recorded reports whether the kind records its states, so that they do not depend on the release.
+	Recorded() bool
+	// Verify replays a machine, and compares the result with what is stored. It covers the records
+	// after a position, or the entire log if that is 0. It calls pause between pieces of work, and
+	// reports what it finds to the [Findings]. An error means that the pass cannot continue.
+	Verify(ctx context.Context, id string, after uint64, pause func() error) error
 	// Rebuild rebuilds the latest states of machines, and returns how many it could not rebuild.
 	Rebuild(ctx context.Context, ids []string) (failed int, err error)
 
@@ -73,7 +75,8 @@ type Kind struct {
 
 	// Only the verification's task uses these.
 	verified cursor
-	begun    bool // this process has verified the machines in play
+	swept    int64 // when this process last began a weekly sweep, in Unix seconds
+	begun    bool  // this process has verified the machines in play
 }
 
 // New returns a Maintainer without kinds.
@@ -81,7 +84,8 @@ func New(env Env) *Maintainer { return &Maintainer{Findings: Findings{log: env.C
 
 // Register adds a kind. Call [Kind.Start] when the kind is ready for use.
 func (m *Maintainer) Register(c *catalog.Kind, machines Machines) *Kind {
-	k := &Kind{Kind: c, of: m, machines: machines, verified: cursor{kind: c, sweep: catalog.VerifySweep}}
+	k := &Kind{Kind: c, of: m, machines: machines}
+	k.verified = cursor{kind: c, sweep: catalog.VerifySweep, evenIfSmall: machines.Recorded()}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.kinds = append(m.kinds, k)

@@ -13,19 +13,29 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
+// A restRule pauses after a piece of work that began at the given time.
+type restRule = func(ctx context.Context, began time.Time) error
+
+func noRest(context.Context, time.Time) error { return nil }
+
 // verify makes one pass of the verification. It replays one machine after another, so that a
 // changed Apply is reported before the game is needed.
 func (m *Maintainer) verify(ctx context.Context) error {
 	rest := func(ctx context.Context, began time.Time) error {
 		return m.env.Catalog.Tasks.Rest(ctx, task.Idle, began)
 	}
-	return m.verifyKinds(func(k *Kind) error { return k.verifyNext(ctx, k.verification(rest)) })
+	return m.verifyKinds(func(k *Kind) error { return k.verifyNext(ctx, rest) })
+}
+
+// VerifyNext makes the next pass of the verification without pauses. It is for tests, and must not
+// be used with Env.Verify.
+func (m *Maintainer) VerifyNext(ctx context.Context) error {
+	return m.verifyKinds(func(k *Kind) error { return k.verifyNext(ctx, noRest) })
 }
 
 // VerifyAll verifies all machines at once, without pauses. It is for tests.
 func (m *Maintainer) VerifyAll(ctx context.Context) error {
-	rest := func(context.Context, time.Time) error { return nil }
-	return m.verifyKinds(func(k *Kind) error { return k.verification(rest).Sweep(ctx, "", nil) })
+	return m.verifyKinds(func(k *Kind) error { return k.verification(0, noRest).Sweep(ctx, "", nil) })
 }
 
 func (m *Maintainer) verifyKinds(verify func(*Kind) error) error {
@@ -41,8 +51,8 @@ func (m *Maintainer) verifyKinds(verify func(*Kind) error) error {
 	return nil
 }
 
-// verification returns a Pass that verifies machines.
-func (k *Kind) verification(rest func(context.Context, time.Time) error) *Pass {
+// verification returns a Pass that verifies the records after a position, or entire logs if it is 0.
+func (k *Kind) verification(after uint64, rest restRule) *Pass {
 	p := k.pass(rest, func(ctx context.Context, ids []string) error {
 		began := time.Now()
 		pause := func() error {
@@ -53,7 +63,7 @@ func (k *Kind) verification(rest func(context.Context, time.Time) error) *Pass {
 		for _, id := range ids {
 			if !k.KeepsEvents {
 				k.machines.CheckHead(ctx, id)
-			} else if err := k.machines.Verify(ctx, id, pause); err != nil {
+			} else if err := k.machines.Verify(ctx, id, after, pause); err != nil {
 				return err
 			}
 			if err := pause(); err != nil {
@@ -68,39 +78,27 @@ func (k *Kind) verification(rest func(context.Context, time.Time) error) *Pass {
 
 // pass returns a Pass that visits every machine that it comes to. A slice of its sweep has four
 // pages.
-func (k *Kind) pass(rest func(context.Context, time.Time) error, visit func(context.Context, []string) error) *Pass {
+func (k *Kind) pass(rest restRule, visit func(context.Context, []string) error) *Pass {
 	c := k.of.env.Catalog
 	return &Pass{Catalog: c, Kind: k.Kind, Page: int(c.SweepSize() / 4), Visit: visit, Rest: rest}
 }
 
 // verifyNext verifies the machines that were written since the previous pass, and the next slice of
-// the sweep. Any process may be the first to run a release with a changed Apply, so its first pass
-// starts with the machines in play, and makes the sweep visit every machine again.
-func (k *Kind) verifyNext(ctx context.Context, p *Pass) error {
+// the sweep. In a recorded kind, only the sweep reads entire logs.
+func (k *Kind) verifyNext(ctx context.Context, rest restRule) error {
 	c := &k.verified
-	last, err := p.Catalog.LastPosition(ctx)
+	last, err := k.openVerified(ctx)
 	if err != nil {
 		return err
 	}
-	reached := c.Verified
-	if !k.begun {
-		reached = k.recent()
-	}
-	if err := c.open(ctx); err != nil {
-		return err
-	}
-	if err := c.update(ctx, func(p *catalog.Progress) {
-		if p.Verified == 0 || p.Verified > last {
-			p.Verified = reached
-		}
-		if !k.begun {
-			p.Verify.Renew()
-		}
-	}); err != nil {
-		return err
+	sweep := k.verification(0, rest)
+	urgent := sweep
+	if k.machines.Recorded() {
+		urgent = k.verification(c.Verified, rest)
+		sweep.Page = max(1, sweep.Page/16) // A restart repeats a page, and logs may be long.
 	}
 	if !k.begun {
-		if err := p.InPlay(ctx); err != nil {
+		if err := urgent.InPlay(ctx); err != nil {
 			return err
 		}
 		k.begun = true
@@ -108,11 +106,40 @@ func (k *Kind) verifyNext(ctx context.Context, p *Pass) error {
 	// Without events, a write matters only because it can repair a stale head. Finding the written
 	// machines then takes all heads, so a large kind leaves them to its sweep.
 	if k.KeepsEvents || (k.HasStale() && !c.stored) {
-		if err := p.Written(ctx, c.Verified, last, func(pos uint64) error {
+		if err := urgent.Written(ctx, c.Verified, last, func(pos uint64) error {
 			return c.update(ctx, func(p *catalog.Progress) { p.Verified = max(p.Verified, pos) })
 		}); err != nil {
 			return err
 		}
 	}
-	return c.continueSweep(ctx, p)
+	return c.continueSweep(ctx, sweep)
+}
+
+// openVerified prepares the verification's cursor for a pass, and returns the last position.
+func (k *Kind) openVerified(ctx context.Context) (last uint64, err error) {
+	c := &k.verified
+	if last, err = k.of.env.Catalog.LastPosition(ctx); err != nil {
+		return 0, err
+	}
+	reached := c.Verified
+	if !k.begun {
+		reached = k.recent()
+	}
+	if err := c.open(ctx); err != nil {
+		return 0, err
+	}
+	if err := c.update(ctx, func(p *catalog.Progress) {
+		if p.Verified == 0 || p.Verified > last {
+			p.Verified = reached
+		}
+	}); err != nil {
+		return 0, err
+	}
+	switch {
+	case k.machines.Recorded():
+		err = k.renewWeekly(ctx)
+	case !k.begun: // Any process may be the first to run a release with a changed Apply.
+		err = c.renew(ctx)
+	}
+	return last, err
 }

@@ -59,7 +59,8 @@
 // With "recorded", the kinds have Kind.Recorded, which "switched" turns off and on again at restarts
 // (recorded.go). A recorded state is never refused, and always has the score that was played. With
 // "hotfix", the update is the first to open the file after a kill. With "corrected", a run ends with
-// a Rebuild under changed rules (correction.go).
+// a Rebuild under changed rules (correction.go). The background verification, which reads only the
+// latest records of such a kind, must find nothing (verification.go).
 //
 // # Size
 //

@@ -172,6 +172,7 @@ func (s *setup) options() *sp.Options {
 		VacuumAtPurge: s.on("vacuumatpurge"),
 		Shared:        s.on("shared"),
 		RetainEvery:   -1,
+		NoVerify:      s.on("recorded"), // See checkVerification.
 		// These limits judge the host and the workload, not the database.
 		Health: report.HealthLimits{WriteLatency: -1, HitRate: -1, DiskFree: -1, Queue: -1},
 	}
