@@ -236,7 +236,7 @@ func (m *Migrator) olderState(ctx context.Context, u *core.Upcaster, c *savepoin
 		}
 		return olderPoint{version: savepoint.PackVersion(m.Options.To), state: converted.old}, err
 	}
-	if p, err = lastOfVersion(ctx, m.DB, m.Kind, u.ID, savepoint.PackVersion(m.Options.To)); err != nil {
+	if p, err = lastOfVersion(ctx, m.DB, m.Kind, u.ID, savepoint.PackVersion(m.Options.To), engine.All); err != nil {
 		return p, err
 	}
 	if p.version == 0 && !m.createdByNewer(h) {

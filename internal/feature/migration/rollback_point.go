@@ -32,13 +32,18 @@ type olderPoint struct {
 
 // lastOfVersion returns the latest state that a machine had under the given version or an older
 // one. That is the state after the last record that such a version wrote, or else the latest
-// snapshot that such a version stored.
-func lastOfVersion(ctx context.Context, db *core.DB, k *core.Kind, id string, version uint64) (p olderPoint, err error) {
+// snapshot that such a version stored. It reads the records up to seq to, so p.later is complete
+// only if that is engine.All.
+func lastOfVersion(ctx context.Context, db *core.DB, k *core.Kind, id string, version, to uint64) (p olderPoint, err error) {
 	log := db.LogOf(k, id)
+	want := log.All()
+	if savepoint.KeepsEvents(k.Strategy) {
+		want = want.AndRecords(to)
+	}
 	var damage error
 	var found, deleted bool // deleted: at that point
 	migrated := 0           // how many snapshots of migrations are after the one found
-	head, h, err := log.Read(ctx, log.All().Backward(true), func(e *machinelog.Entry) error {
+	head, h, err := log.Read(ctx, want.Backward(true), func(e *machinelog.Entry) error {
 		switch snap, env := e.Snapshot, e.Record; {
 		case found && e.IsSnapshot:
 		case found && e.Seq <= p.seq:
@@ -133,7 +138,11 @@ func (m *Migrator) olderPhase(ctx context.Context, u *core.Upcaster, old *olderP
 	if !k.Upcasts(old.version) {
 		return ""
 	}
-	last, err := lastOfVersion(ctx, m.DB, k, u.ID, old.version)
+	end, err := endOfVersion(ctx, m.DB.LogOf(k, u.ID), old.version)
+	if err != nil {
+		return ""
+	}
+	last, err := lastOfVersion(ctx, m.DB, k, u.ID, old.version, end)
 	if err != nil || last.state == nil || last.version != old.version {
 		return ""
 	}
@@ -156,4 +165,27 @@ func (m *Migrator) olderPhase(ctx context.Context, u *core.Upcaster, old *olderP
 		return ""
 	}
 	return last.phase
+}
+
+// endOfVersion returns a seq after which only newer versions have written, or engine.All. It relies
+// on the snapshot of the older state that an upgrade keeps.
+func endOfVersion(ctx context.Context, log core.StoredLog, version uint64) (uint64, error) {
+	var older uint64    // the latest snapshot that may be of the version
+	newer := engine.All // the snapshot after it
+	_, err := log.Walk(ctx, machinelog.Snapshots(engine.All).Backward(true), func(e *machinelog.Entry) error {
+		if e.Err != nil || e.Snapshot.Version <= version {
+			older = e.Seq
+			return engine.Stop
+		}
+		newer = e.Seq
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	next, _, err := log.Record(ctx, older+1)
+	if next.Version > version {
+		return older, err
+	}
+	return newer, err
 }
