@@ -6,6 +6,7 @@ import (
 	"iter"
 	"net/http"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/liap-tui/savepoint"
@@ -104,6 +105,7 @@ func (h *handler) recordsOf(ctx context.Context, c *counts, since time.Time) ite
 			}
 			return errors.Is(err, savepoint.ErrNotFound) || yield(rec, err) // ErrNotFound: purged since it was listed
 		}
+		first := h.firstPosition(ctx, c.Kind, since)
 		for head, err := range h.db.List(ctx, c.Kind, savepoint.ListOptions{Deleted: true, Since: since}) {
 			if err != nil && head.ID != "" { // One unreadable machine does not end the count.
 				c.Lost++
@@ -115,11 +117,43 @@ func (h *handler) recordsOf(ctx context.Context, c *counts, since time.Time) ite
 				}
 				continue
 			}
-			for rec, err := range h.db.Events(ctx, c.Kind, head.ID, savepoint.EventRange{}) {
+			var want savepoint.EventRange
+			if first > 0 && head.Created.Before(since) {
+				// The pause before a record counts only if the record before it is read too.
+				want.After = max(1, h.seqBefore(ctx, &head, first)) - 1
+			}
+			for rec, err := range h.db.Events(ctx, c.Kind, head.ID, want) {
 				if !pass(rec, err) {
 					return
 				}
 			}
 		}
 	}
+}
+
+// firstPosition returns the position of a kind's first record since a time, or 0 if it is unknown.
+// Unlike times, positions are in order even if the clock has been set back.
+func (h *handler) firstPosition(ctx context.Context, kind string, since time.Time) uint64 {
+	if since.IsZero() {
+		return 0
+	}
+	page, err := h.db.Query(ctx, savepoint.Query{Kind: kind, Since: since, Limit: 1})
+	if err != nil || len(page.Records) == 0 || len(page.Damaged) > 0 {
+		return 0
+	}
+	return page.Records[0].Pos
+}
+
+// seqBefore returns the seq of a machine's latest record before a position. If a record cannot be
+// read, it may return an earlier seq.
+func (h *handler) seqBefore(ctx context.Context, head *savepoint.Head, pos uint64) uint64 {
+	base := h.base(ctx, head)
+	earlier := sort.Search(int(head.Seq-base), func(i int) bool {
+		after := base + uint64(i)
+		for rec, err := range h.db.Events(ctx, head.Kind, head.ID, savepoint.EventRange{After: after, To: after + 1}) {
+			return err != nil || rec.Pos >= pos
+		}
+		return true
+	})
+	return base + uint64(earlier)
 }

@@ -14,7 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/inspect"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/view"
 )
 
@@ -135,6 +137,30 @@ func TestDays(t *testing.T) {
 	const first, third = `{"name":"2020-01-01","records":6,"p50":3600,"p95":3600}`, `{"name":"2020-01-03","records":2,"p50":180000,"p95":180000}`
 	assert.Contains(t, get(h, "days", "all", "1").Body.String(), `"days":[`+first+","+third+"]")
 	assert.Contains(t, get(h, "days", "all", "1", "since", "2020-01-02").Body.String(), `"days":[`+third+"]")
+}
+
+func TestDays_ReadsOnlyTheRequestedDays(t *testing.T) {
+	var day, read atomic.Int64
+	counting := faulty.ChangeItems(func(_ string, it *engine.Item) bool {
+		if it.Part == engine.PartEvent {
+			read.Add(1)
+		}
+		return false
+	})
+	db := must(savepoint.Open("", &savepoint.Options{
+		Engine: faulty.NewMemory(counting),
+		Now:    func() time.Time { return time.Date(2020, 1, int(day.Load()), 0, 0, 0, 0, time.UTC) },
+	}))
+	defer db.Close()
+	s := must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": Bet{}}}))
+	for _, played := range []struct{ day, bets int }{{1, 1000}, {5, 3}, {2, 4}, {5, 2}} { // The clock is set back once.
+		day.Store(int64(played.day))
+		bet(t, s, "a", played.bets)
+	}
+	read.Store(0)
+	w := get(inspect.Handler(db, inspect.Options{}), "days", "all", "1", "since", "2020-01-04")
+	assert.Contains(t, w.Body.String(), `"days":[{"name":"2020-01-05","records":5,`)
+	assert.Less(t, read.Load(), int64(50))
 }
 
 // A see function that modifies the state is reported, and does not affect the states after it.
