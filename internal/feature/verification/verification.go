@@ -154,7 +154,7 @@ func (v *Verifier) setHead(head engine.Head, h record.Head, out []record.Snapsho
 // not as a divergence.
 func (v *Verifier) compareListed() {
 	seq := v.Report.Head
-	if v.unreadable || v.replay.Seq != seq || v.Trial != nil {
+	if v.unreadable || v.replay.Seq != seq {
 		return
 	}
 	problem := feed.CheckHead(v.DB, v.Kind, v.Machine.ID, seq, &v.Head, &v.replay.State)
@@ -173,7 +173,7 @@ func (v *Verifier) compareListed() {
 func (v *Verifier) checkGame(ctx context.Context, log *slog.Logger) error {
 	k, seq := v.Kind, v.Report.Head
 	hasLatestState := !v.Head.Deleted && !v.unreadable && v.replay.Seq == seq
-	if k.Patched == nil || !hasLatestState || v.Trial != nil {
+	if k.Patched == nil || !hasLatestState {
 		return nil
 	}
 	return v.DB.Callbacks.Run(func() error {
