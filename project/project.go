@@ -40,8 +40,8 @@
 //
 // If unread records were archived from a file, Run stops before the first of them, so you can call
 // Store.Unarchive and then Run again. Run may already have passed some if it is over 30 days behind
-// or has gone back, and on PostgreSQL and etcd. Unarchive then reports that in the log and in
-// DB.Health, and only a projection under a new name receives them.
+// or has gone back, if they begin a fork or an import, and on PostgreSQL and etcd. Unarchive then
+// reports that in the log and in DB.Health, and only a projection under a new name receives them.
 //
 // If you restore a backup from before a purge, rebuild the projections that lost records to that
 // purge, because they may already be past them.

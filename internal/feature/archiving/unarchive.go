@@ -36,6 +36,8 @@ type Unarchiver struct {
 	Kind   *core.Kind
 	ID     string
 	Report *report.Compact // counts what has been restored
+
+	firstPos, lastPos uint64 // of the restored records
 }
 
 // Run restores segments until the archive has no older one.
@@ -51,6 +53,7 @@ func (u *Unarchiver) Run(ctx context.Context) error {
 		return fmt.Errorf("%w: set Options.Archive", savepoint.ErrUnsupported)
 	}
 	db.Retainer.Spare(u.Kind.KeyOf(u.ID))
+	defer u.logForReaders()
 	for more := true; more; {
 		if err := core.RetryRewritten(ctx, func() (err error) {
 			more, err = u.next(ctx)
@@ -60,6 +63,15 @@ func (u *Unarchiver) Run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// logForReaders reports that the feed has lost the marker at the last restored record. An engine need
+// keep no other, and nothing tells where the readers without a name are.
+func (u *Unarchiver) logForReaders() {
+	if u.lastPos > 0 {
+		u.DB.Log.Info("archived records were restored: a reader of DB.Feed that had not reached their last position may have skipped earlier ones without ErrCompacted",
+			"kind", u.Kind.Name, "id", u.ID, "last_position", u.lastPos)
+	}
 }
 
 // next restores the segment that ends at the base of the log, and reports whether there was one.
@@ -77,7 +89,7 @@ func (u *Unarchiver) next(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	if feed, ok := contract.As[engine.Feeder](u.DB.Engine); ok {
-		if err := u.DB.Projections.ReportPassed(ctx, feed, u.Kind.Name, u.ID, s.Records); err != nil {
+		if err := u.DB.Projections.ReportPassed(ctx, feed, u.Kind.Name, u.ID, s.Records, u.firstPos); err != nil {
 			return false, err
 		}
 	}
@@ -172,6 +184,10 @@ func (u *Unarchiver) putBack(ctx context.Context, seen core.LogVersion, base *re
 		u.Report.Segments++
 		u.Report.Records += len(s.Records)
 		u.Report.Bytes += size
+		if n := len(s.Records); n > 0 {
+			u.firstPos = s.Records[0].Pos
+			u.lastPos = max(u.lastPos, s.Records[n-1].Pos)
+		}
 	}
 	return u.DB.Rewrite(ctx, u.Kind.At(u.ID), core.Rewriting{Queue: queue, Durable: count})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sort"
 
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
@@ -81,26 +82,27 @@ func (r *Registry) Purged(ctx context.Context, records []engine.Record, after, u
 }
 
 // ReportPassed is called before archived records of a machine are restored to the log. It logs and
-// counts a loss for each projection whose position lies among those records.
+// counts a loss for each projection whose position lies among those records, or between them and
+// next, the position of the first record that the same call has already restored. next may be 0.
 //
 // When a range of records is removed, an engine may keep a marker in the feed only at the position
 // of the last one. A projection whose position is within the range has then skipped records, but
 // does not find out until it reaches the marker. Restoring the records removes the marker, so
 // without ReportPassed the loss would go unnoticed.
-func (r *Registry) ReportPassed(ctx context.Context, feed engine.Feeder, kind, id string, records []archive.Record) error {
-	if len(records) < 2 {
+func (r *Registry) ReportPassed(ctx context.Context, feed engine.Feeder, kind, id string, records []archive.Record, next uint64) error {
+	if len(records) == 0 {
 		return nil
 	}
 	positions, err := r.positions(ctx)
 	if err != nil {
 		return err
 	}
-	first, last := records[0].Pos, records[len(records)-1].Pos
+	first, last := records[0].Pos, max(records[len(records)-1].Pos, next)
 	for name, pos := range positions {
 		if pos < first || pos >= last {
 			continue
 		}
-		unread := slices.IndexFunc(records, func(r archive.Record) bool { return r.Pos > pos })
+		unread := sort.Search(len(records), func(i int) bool { return records[i].Pos > pos })
 		passed := records[unread-1].Pos
 		marked, err := feed.Feed(ctx, passed-1, 1, func(engine.Record) error { return nil })
 		if err != nil {

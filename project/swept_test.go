@@ -1,0 +1,137 @@
+package project_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/project"
+)
+
+func openArchived(t *testing.T, log io.Writer) (*savepoint.DB, *savepoint.Store[Score]) {
+	o := savepoint.Options{Archive: archive.Dir(t.TempDir()), Logger: slog.New(slog.NewTextHandler(log, nil))}
+	db := must(savepoint.Open(filepath.Join(t.TempDir(), "scores.db"), &o))
+	t.Cleanup(func() { db.Close() })
+	return db, must(savepoint.Register(db, scoreKind()))
+}
+
+// readFeed reads the positions after from, up to last. told reports whether it met ErrCompacted.
+func readFeed(t *testing.T, db *savepoint.DB, from, last uint64) (got []int, told bool) {
+	for r, err := range db.Feed(t.Context(), from) {
+		if errors.Is(err, savepoint.ErrCompacted) {
+			told = true
+		} else {
+			require.NoError(t, err)
+			got = append(got, r.Event.(Scored).Points)
+		}
+		if r.Pos >= last {
+			break
+		}
+	}
+	return got, told
+}
+
+// sweptOrNot runs a test without and with a sweep of the index.
+func sweptOrNot(t *testing.T, test func(t *testing.T, sweep func(*savepoint.DB))) {
+	t.Run("not swept", func(t *testing.T) { test(t, func(*savepoint.DB) {}) })
+	t.Run("swept", func(t *testing.T) {
+		test(t, func(db *savepoint.DB) { must(db.Vacuum(context.Background())) })
+	})
+}
+
+// A reader that is catching up while a machine is unarchived may not be told what it has skipped,
+// so the log says which readers that concerns.
+func TestFeed_UnarchivedWhileCatchingUp(t *testing.T) {
+	sweptOrNot(t, func(t *testing.T, sweep func(*savepoint.DB)) {
+		var log bytes.Buffer
+		db, s := openArchived(t, &log)
+		stopped := add(t, s, "a", 0)
+		add(t, s, "a", 1)
+		middle := add(t, s, "b", 2)
+		last := add(t, s, "a", 3)
+		must(s.Compact(t.Context(), "a", savepoint.Latest()))
+		sweep(db)
+		before, toldBefore := readFeed(t, db, stopped, middle)
+		must(s.Unarchive(t.Context(), "a"))
+		after, toldAfter := readFeed(t, db, middle, last)
+		require.NoError(t, db.Close())
+		assert.Equal(t, []int{2, 3}, append(before, after...))
+		assert.Equal(t, strings.HasSuffix(t.Name(), "not_swept"), toldBefore || toldAfter)
+		assert.Contains(t, log.String(), fmt.Sprint("last_position=", last))
+	})
+}
+
+// A new projection receives the archived records of a fork, whose log does not start at 1, or is
+// told that it has lost them.
+func TestRun_ForkContinuesAfterSweep(t *testing.T) {
+	sweptOrNot(t, func(t *testing.T, sweep func(*savepoint.DB)) {
+		db, s := openArchived(t, io.Discard)
+		add(t, s, "a", 0, 1)
+		must(s.Fork(t.Context(), "a", savepoint.Latest(), "fork"))
+		add(t, s, "fork", 2)
+		add(t, s, "a", 3)
+		last := add(t, s, "fork", 4)
+		must(s.Compact(t.Context(), "fork", savepoint.Latest()))
+		sweep(db)
+		var got []int
+		run := func() error {
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			return project.Run(ctx, db, "p", func(_ context.Context, records []savepoint.AnyRecord) error {
+				for _, r := range records {
+					if e, ok := r.Event.(Scored); ok {
+						got = append(got, e.Points)
+					}
+					if r.Pos == last {
+						stop()
+					}
+				}
+				return nil
+			}, &project.Options{Logger: quiet})
+		}
+		require.ErrorIs(t, run(), savepoint.ErrCompacted)
+		before := db.Stats().Feeds["p"].Losses
+		must(s.Unarchive(t.Context(), "fork"))
+		reported := db.Stats().Feeds["p"].Losses > before
+		require.ErrorIs(t, run(), context.Canceled)
+		assert.NotEqual(t, slices.Equal(upTo(5), got), reported, "it has received %v", got)
+	})
+}
+
+// A projection that has passed one archive segment, and stops before the next, receives the records
+// after Unarchive or is told that it has lost them.
+func TestRun_StopsBetweenSweptSegments(t *testing.T) {
+	sweptOrNot(t, func(t *testing.T, sweep func(*savepoint.DB)) {
+		db, s := openArchived(t, io.Discard)
+		first := add(t, s, "a", 0)
+		add(t, s, "a", 1, 2)
+		must(s.Compact(t.Context(), "a", savepoint.Latest()))
+		add(t, s, "b", 3)
+		last := add(t, s, "a", 4)
+		must(s.Compact(t.Context(), "a", savepoint.Latest()))
+		sweep(db)
+		require.NoError(t, db.SaveFeedPos(t.Context(), "p", first))
+		stopped := launch(t, db, project.Options{}, nil)
+		require.ErrorIs(t, stopped.wait(), savepoint.ErrCompacted)
+		before := db.Stats().Feeds["p"].Losses
+		must(s.Unarchive(t.Context(), "a"))
+		reported := db.Stats().Feeds["p"].Losses > before
+		p := launch(t, db, project.Options{}, nil)
+		reach(t, db, "p", last)
+		if !reported {
+			assert.Equal(t, []int{1, 2, 3, 4}, append(stopped.points(), p.points()...))
+		}
+	})
+}
