@@ -142,6 +142,7 @@ func TestUpkeep_VerificationFindsCorruptionAtAnyAge(t *testing.T) {
 	for _, seq := range []uint64{71, 80, 100} {
 		t.Run(fmt.Sprint("new record ", seq), func(t *testing.T) {
 			withAgedGame(t, 70, func(g *agedGame) {
+				t := g.t
 				g.rollSlowly(30)
 				g.restart().engine.Inject(verifyMisfit(engine.PartEvent, seq, false))
 				require.Contains(t, g.verifyNext(), corrupt)
@@ -154,6 +155,7 @@ func TestUpkeep_VerificationFindsCorruptionAtAnyAge(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withAgedGame(t, 70, func(g *agedGame) {
+				t := g.t
 				g.engine.Inject(fault)
 				g.rollSlowly(1)
 				require.Empty(t, g.restart().verifyNext())
@@ -170,23 +172,14 @@ func TestUpkeep_VerificationFindsCorruptionAtAnyAge(t *testing.T) {
 }
 
 func TestUpkeep_MigrationThatFailsOnAnOldStateIsReported(t *testing.T) {
-	failing := func(r *release) {
-		r.kind.Migrations[0].Up = func(d savepoint.Doc) (savepoint.Doc, error) {
-			if rolls, _ := d["Rolls"].([]any); len(rolls) == 3 {
-				return nil, errors.New("three rolls")
-			}
-			return d, nil
-		}
-	}
 	withAgedGame(t, 70, func(g *agedGame) {
-		rep, err := g.restart(verifyMajor, failing).Migrate(t.Context(), savepoint.MigrateOptions{DryRun: true})
+		t := g.t
+		rep, err := g.restart(verifyMajor, failingOnThreeRolls).Migrate(t.Context(), savepoint.MigrateOptions{DryRun: true})
 		require.NoError(t, err)
 		require.ErrorContains(t, errors.Join(rep.Failed...), "three rolls")
 
 		g.migrate(savepoint.MigrateOptions{})
-		g.stop()
-		time.Sleep(7 * 24 * time.Hour)
-		require.Contains(t, g.restart(verifyMajor, failing).verifyNext(), "three rolls")
+		require.Contains(t, g.restart(verifyMajor, failingOnThreeRolls).verifyNext(), "three rolls")
 
 		_, err = g.restart(verifyMajor).At(t.Context(), "g", savepoint.AtSeq(5))
 		require.NoError(t, err, "a corrected migration reads the state")

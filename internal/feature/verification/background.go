@@ -9,6 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/recovery"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/maintain"
 	"github.com/liap-tui/savepoint/internal/storage/heads"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
@@ -26,25 +27,35 @@ var verifyBytes = threshold.New("savepoint.verifyBytes", 16<<20, 256)
 
 func (m Machines) Recorded() bool { return m.Kind.Recorded }
 
+func (m Machines) Release() maintain.Release {
+	return maintain.Release{Version: m.Kind.PackedVersion, Shape: uint64(m.Kind.Shape)}
+}
+
 // Verify locks the machine only to encode its live state.
-func (m Machines) Verify(ctx context.Context, id string, after uint64, pause func() error) error {
+func (m Machines) Verify(ctx context.Context, id string, after uint64, pause func() error) (repeat bool, err error) {
 	k := m.Kind
 	findings := &m.DB.Maintainer.Findings
-	v := &Verifier{
-		DB:               m.DB,
-		Kind:             k,
-		Report:           &report.Verify{Kind: k.Name, ID: id},
-		maxSnapshotBytes: verifyBytes,
-		afterPos:         after,
-		pause:            pause,
-	}
-	// An application function may exit the goroutine.
-	err := parallel.Contain(func() error { return v.Verify(ctx) })
+	var v *Verifier
+	err = core.RetryRewritten(ctx, func() error {
+		v = &Verifier{
+			DB:               m.DB,
+			Kind:             k,
+			Report:           &report.Verify{Kind: k.Name, ID: id},
+			maxSnapshotBytes: verifyBytes,
+			afterPos:         after,
+			pause:            pause,
+		}
+		// An application function may exit the goroutine.
+		return parallel.Contain(func() error { return v.Verify(ctx) })
+	})
 	if k.Catalog.DerivedIn(&v.Head) != nil || k.Catalog.TrustsOlder(&v.Head) {
 		m.CheckHead(ctx, id)
 	}
 	if ctx.Err() != nil {
-		return context.Cause(ctx)
+		return false, context.Cause(ctx)
+	}
+	if core.IsOutage(err) {
+		return false, err
 	}
 	findings.Verified(v.Report)
 	switch {
@@ -53,8 +64,10 @@ func (m Machines) Verify(ctx context.Context, id string, after uint64, pause fun
 		findings.Corrupt(k.Name, id, err)
 	case errors.Is(err, savepoint.ErrProgram):
 		findings.Unusable(k.Name, id, err)
+	default:
+		return v.applied, nil
 	}
-	return nil
+	return true, nil
 }
 
 func (m Machines) Rebuild(ctx context.Context, ids []string) (failed int, err error) {

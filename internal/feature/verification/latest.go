@@ -12,8 +12,12 @@ import (
 
 // This file finds where a verification starts if it needs to cover only the latest records.
 
+// maxRepeated is how many verified records are read again to reach new ones, if there is a choice.
+const maxRepeated = 1000
+
 // latestSnapshots is like Snapshots, but starts with the latest snapshot that precedes all records
-// after v.afterPos.
+// after v.afterPos. If that one is far back, because the others were pruned, it starts with the next
+// one, and leaves the records in between to the sweep.
 func (v *Verifier) latestSnapshots(ctx context.Context) ([]record.Snapshot, error) {
 	log := v.DB.LogOf(v.Kind, v.Machine.ID)
 	verified, err := seqAtPosition(ctx, log, v.afterPos)
@@ -27,7 +31,8 @@ func (v *Verifier) latestSnapshots(ctx context.Context) ([]record.Snapshot, erro
 			return log.Lost(e)
 		}
 		size += len(e.Bytes)
-		if size > v.maxSnapshotBytes && len(out) >= 2 {
+		farBack := e.Seq+maxRepeated < verified && len(out) > 0
+		if farBack || (size > v.maxSnapshotBytes && len(out) >= 2) {
 			return engine.Stop
 		}
 		out = append(out, *e.KeepSnapshot())

@@ -222,6 +222,7 @@ func (v *Verifier) next(ctx context.Context, r *core.Replay, e *machinelog.Entry
 	}
 	if !e.Record.Recorded() {
 		v.meet(v.Kind, e.Record)
+		v.applied = v.applied || !(e.Standalone() || e.Record.KeepsState())
 	}
 	if !v.unreadable || e.Standalone() {
 		err := r.Next(e)

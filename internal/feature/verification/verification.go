@@ -68,6 +68,7 @@ type Verifier struct {
 	differs    bool             // a difference has been reported since the replay started
 	upcast     bool             // the replay's state comes from one that an older version wrote
 	unreadable bool             // this build cannot read the latest full state, so records are skipped until the next one
+	applied    bool             // the replay has met an event that is not recorded
 	rulesMet
 
 	recorded []byte // the recorded state at the replay's seq, or nil

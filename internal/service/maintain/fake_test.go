@@ -204,13 +204,14 @@ func (f *fake) visit(ids ...string) error {
 }
 
 // Verify notes a visit of only the latest records as "id>position".
-func (f *fake) Verify(_ context.Context, id string, after uint64, _ func() error) error {
+func (f *fake) Verify(_ context.Context, id string, after uint64, _ func() error) (bool, error) {
 	if after > 0 {
 		id = fmt.Sprint(id, ">", after)
 	}
-	return f.visit(id)
+	return false, f.visit(id)
 }
 
+func (f *fake) Release() Release                                     { return Release{Version: 1} }
 func (f *fake) Recorded() bool                                       { return f.recorded }
 func (f *fake) Rebuild(_ context.Context, ids []string) (int, error) { return 0, f.visit(ids...) }
 func (f *fake) CheckHead(_ context.Context, id string)               { _ = f.visit(id) }

@@ -39,10 +39,15 @@ type Env struct {
 type Machines interface {
 	// Recorded reports whether the kind records its states, so that they do not depend on the release.
 	Recorded() bool
+	// Release returns the kind's release in this process.
+	Release() Release
 	// Verify replays a machine, and compares the result with what is stored. It covers the records
 	// after a position, or the entire log if that is 0. It calls pause between pieces of work, and
 	// reports what it finds to the [Findings]. An error means that the pass cannot continue.
-	Verify(ctx context.Context, id string, after uint64, pause func() error) error
+	//
+	// It returns repeat if the next process should verify the machine again, because it has a fault,
+	// or because its replay needs Apply.
+	Verify(ctx context.Context, id string, after uint64, pause func() error) (repeat bool, err error)
 	// Rebuild rebuilds the latest states of machines, and returns how many it could not rebuild.
 	Rebuild(ctx context.Context, ids []string) (failed int, err error)
 

@@ -61,9 +61,7 @@ func (k *Kind) verification(after uint64, rest restRule) *Pass {
 			return err
 		}
 		for _, id := range ids {
-			if !k.KeepsEvents {
-				k.machines.CheckHead(ctx, id)
-			} else if err := k.machines.Verify(ctx, id, after, pause); err != nil {
+			if err := k.verifyMachine(ctx, id, after, pause); err != nil {
 				return err
 			}
 			if err := pause(); err != nil {
@@ -74,6 +72,18 @@ func (k *Kind) verification(after uint64, rest restRule) *Pass {
 	})
 	p.Select = func(h *heads.Stored) bool { return !errors.Is(h.Err, keystore.ErrNoKey) } // An erased machine has nothing to replay.
 	return p
+}
+
+func (k *Kind) verifyMachine(ctx context.Context, id string, after uint64, pause func() error) error {
+	if !k.KeepsEvents {
+		k.machines.CheckHead(ctx, id)
+		return nil
+	}
+	repeat, err := k.machines.Verify(ctx, id, after, pause)
+	if repeat && k.machines.Recorded() {
+		k.repeatAfterStart(ctx)
+	}
+	return err
 }
 
 // pass returns a Pass that visits every machine that it comes to. A slice of its sweep has four

@@ -65,7 +65,7 @@ func TestVerify_RecordedKindSweepsAMachineThatIsAlwaysWritten(t *testing.T) {
 
 func TestVerify_RecordedKindIsSweptAfterTheClockWasSetBack(t *testing.T) {
 	eachRecordedKind(t, func(t *testing.T, f *fake, all []string) {
-		future := f.db.Now().Add(2 * sweepEvery).Unix()
+		future := lastSweep{Began: f.db.Now().Add(2 * sweepEvery).Unix(), Release: f.Release()}
 		assert.NoError(t, sweptNote.Of("game").Write(t.Context(), f.db.Notes, future))
 		f.restart(verifying)
 		assert.Equal(t, all, f.after(5*passEvery))
