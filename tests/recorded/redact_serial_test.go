@@ -1,6 +1,7 @@
 package recorded_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,13 +12,14 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/stretchr/testify/require"
 )
 
 // redactBeside redacts the guest, and starts other when the redaction has reached the fifth roll.
-// other gets a moment to finish, which it cannot use if the redaction holds the game's lock.
-// The redaction also names the records in more, but leaves them as they are.
+// other gets a moment to finish, which it cannot use if it has to wait for the redaction.
+// The redaction also names the records in more, and clears their actors and reasons.
 func (s *studio) redactBeside(other func() error, more ...uint64) (redactErr, otherErr error) {
 	var reached atomic.Bool
 	done := make(chan struct{})
@@ -40,6 +42,9 @@ func (s *studio) redactBeside(other func() error, more ...uint64) (redactErr, ot
 	redactErr = s.Redact(s.t.Context(), "g", append(more, 2), func(r *savepoint.Record[dice]) error {
 		if r.Seq == 2 {
 			r.Event = joined{"gone"}
+		} else {
+			r.Actor = ""
+			r.Because = ""
 		}
 		return nil
 	})
@@ -51,18 +56,24 @@ func (s *studio) redactBeside(other func() error, more ...uint64) (redactErr, ot
 // A record that keeps the state can be the only one that names the text.
 func TestRedact_EverywhereFromAMark(t *testing.T) {
 	const moderator = "Ottoline"
-	s := newStudio(t).deploy(0, func(r *release) { r.kind.Events["cheered"] = cheered{} })
-	s.join().play(cheered{Text: "Thanks, " + moderator})
-	head, err := s.Mark(t.Context(), "g", 1, errors.New("suspect"), savepoint.By(moderator))
-	require.NoError(t, err)
-	s.roll(6)
-	require.NoError(t, s.RedactWith(t.Context(), "g", []uint64{head.Seq}, func(r *savepoint.Record[dice]) error {
-		r.Actor = ""
-		return nil
-	}, redactOptions{Everywhere: true}))
-	st, err := s.Load(t.Context(), "g")
-	require.NoError(t, err)
-	require.NotContains(t, st.Value.Banner, moderator)
+	for laterMarks := range 2 {
+		s := newStudio(t).deploy(0, func(r *release) { r.kind.Events["cheered"] = cheered{} })
+		s.join().play(cheered{Text: "Thanks, " + moderator})
+		head, err := s.Mark(t.Context(), "g", 1, errors.New("suspect"), savepoint.By(moderator))
+		require.NoError(t, err)
+		for range laterMarks {
+			_, err = s.Mark(t.Context(), "g", 2, errors.New("suspect"))
+			require.NoError(t, err)
+		}
+		s.roll(6)
+		require.NoError(t, s.RedactWith(t.Context(), "g", []uint64{head.Seq}, func(r *savepoint.Record[dice]) error {
+			r.Actor = ""
+			return nil
+		}, redactOptions{Everywhere: true}))
+		st, err := s.Load(t.Context(), "g")
+		require.NoError(t, err)
+		require.NotContains(t, st.Value.Banner, moderator)
+	}
 }
 
 // challenged names a seated player.
@@ -76,12 +87,23 @@ func (e challenged) Apply(g *dice, _ savepoint.Meta) error {
 }
 
 func TestRedact_LateMoveNeedsTheData(t *testing.T) {
-	s := newStudio(t).deploy(0, func(r *release) { r.kind.Events["challenged"] = challenged{} }).join().roll(10)
-	err, _ := s.redactBeside(func() error {
-		_, err := s.Append(t.Context(), "g", challenged{guest})
-		return err
-	})
-	require.NoError(t, err)
+	for _, recorded := range []bool{true, false} {
+		s := newStudio(t).deploy(0, func(r *release) {
+			r.kind.Events["challenged"] = challenged{}
+			r.kind.Recorded = recorded
+		}).join().roll(10)
+		err := s.redactDuring(5, func() { s.play(challenged{guest}) })
+		require.ErrorIs(t, err, savepoint.ErrUnsupported)
+		require.ErrorContains(t, err, "record 13 was written during the redaction")
+		s.requireReplay(1)
+
+		edited := map[uint64]savepoint.Event[dice]{2: joined{"gone"}, 13: challenged{"gone"}}
+		require.NoError(t, s.Redact(t.Context(), "g", []uint64{2, 13}, func(r *savepoint.Record[dice]) error {
+			r.Event = edited[r.Seq]
+			return nil
+		}))
+		s.redactSeen(guest, "gone").requireReplay(1).requireVerified()
+	}
 }
 
 // signed copies its actor into the state.
@@ -93,18 +115,33 @@ func (signed) Apply(g *dice, m savepoint.Meta) error {
 }
 
 func TestRedact_ReportsLateMetadata(t *testing.T) {
-	var log strings.Builder
-	s := newStudio(t).deploy(0, func(r *release) {
-		r.kind.Events["signed"] = signed{}
-		r.options.Logger = slog.New(slog.NewTextHandler(&log, nil))
-	}).join().roll(10)
-	err, moveErr := s.redactBeside(func() error {
-		_, err := s.Append(t.Context(), "g", signed{}, savepoint.By(guest))
-		return err
-	})
-	require.NoError(t, errors.Join(err, moveErr))
-	s.stop()
-	require.Contains(t, log.String(), "redact them too")
+	const actor, reason = "account-7", "born in Tartu"
+	for _, recorded := range []bool{true, false} {
+		var log strings.Builder
+		s := newStudio(t).deploy(0, func(r *release) {
+			r.kind.Events["signed"] = signed{}
+			r.kind.Events["cheered"] = cheered{}
+			r.kind.Recorded = recorded
+			r.options.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		}).join()
+		write := func(e savepoint.Event[dice], opts ...savepoint.WriteOption) error {
+			_, err := s.Append(t.Context(), "g", e, opts...)
+			return err
+		}
+		require.NoError(t, write(cheered{}, savepoint.By(actor), savepoint.Because(reason)))
+		err, moveErr := s.roll(10).redactBeside(func() error {
+			return errors.Join(
+				write(signed{}, savepoint.By(guest)),
+				write(cheered{}, savepoint.Because("for "+guest)),
+				write(cheered{}, savepoint.By(host), savepoint.Because("unrelated")),
+				write(cheered{}, savepoint.By(actor)),
+				write(cheered{Text: reason, Quiet: true}),
+			)
+		}, 3)
+		require.NoError(t, errors.Join(err, moveErr))
+		s.stop()
+		require.Regexp(t, `redact them too.*records="\[14 15 17 18\]"`, log.String())
+	}
 }
 
 func TestRedact_BesideACompactionOfItsRecord(t *testing.T) {
@@ -115,6 +152,83 @@ func TestRedact_BesideACompactionOfItsRecord(t *testing.T) {
 	})
 	require.NoError(t, compactErr)
 	require.NoError(t, err)
+	base, err := s.At(t.Context(), "g", savepoint.AtSeq(12))
+	require.NoError(t, err)
+	require.NotContains(t, fmt.Sprint(base.Value), guest)
+}
+
+func TestRedact_WaitingCompactionIsCanceled(t *testing.T) {
+	s := newStudio(t).deploy(0).join().roll(10)
+	require.NoError(t, s.redactDuring(5, func() {
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		result := make(chan error)
+		go func() {
+			_, err := s.Compact(ctx, "g", savepoint.AtSeq(12))
+			result <- err
+		}()
+		require.ErrorIs(t, <-result, context.DeadlineExceeded)
+	}))
+}
+
+func TestRedact_RetentionSkipsTheGame(t *testing.T) {
+	s := newStudio(t).deploy(0, func(r *release) {
+		r.options.Retention.MaxRecords = 1
+		r.options.RetainEvery = -1
+	}).join().roll(10)
+	compacted := -1
+	retain := func() error {
+		rep, err := s.DB().Retain(t.Context())
+		compacted = rep.Compacted
+		return errors.Join(err, errors.Join(rep.Failed...))
+	}
+	require.NoError(t, s.redactDuring(5, func() {
+		result := make(chan error)
+		go func() { result <- retain() }()
+		require.NoError(t, <-result)
+	}))
+	require.Zero(t, compacted)
+	require.NoError(t, retain())
+	require.Positive(t, compacted)
+}
+
+func TestRedact_SameRecordConcurrently(t *testing.T) {
+	s := newStudio(t).deploy(0).join().roll(10)
+	err, otherErr := s.redactBeside(func() error {
+		return s.Redact(t.Context(), "g", []uint64{2}, func(r *savepoint.Record[dice]) error {
+			r.Event = joined{r.Event.(joined).Name + " for good"}
+			return nil
+		})
+	})
+	require.NoError(t, errors.Join(err, otherErr))
+	s.redactSeen(guest, "gone for good").requireReplay(1).requireVerified()
+}
+
+func TestRedact_BesideAnotherProcess(t *testing.T) {
+	redact := func(meanwhile func(other *studio) error) error {
+		shared := memory.New()
+		share := func(r *release) {
+			r.options.Engine = shared.Share()
+			r.options.Shared = true
+		}
+		other := newStudio(t).deploy(0, share)
+		s := newStudio(t).deploy(0, share).join().roll(10)
+		return s.redactDuring(5, func() { require.NoError(t, meanwhile(other)) })
+	}
+	compactTo := func(seq uint64) func(*studio) error {
+		return func(other *studio) error {
+			_, err := other.Compact(t.Context(), "g", savepoint.AtSeq(seq))
+			return err
+		}
+	}
+	require.NoError(t, redact(compactTo(1)))
+
+	err := redact(compactTo(12))
+	require.ErrorIs(t, err, savepoint.ErrCompacted)
+	require.ErrorContains(t, err, "record 2 was compacted during the redaction")
+
+	err = redact(func(other *studio) error { return other.redactGuest(redactOptions{}) })
+	require.ErrorIs(t, err, savepoint.ErrConflict)
 }
 
 // The other redaction changes the deltas of the named rolls.

@@ -50,17 +50,6 @@ func TestRedact_WhileTheGameGoesOn(t *testing.T) {
 			_, err := s.Snapshot(s.t.Context(), "g")
 			require.NoError(s.t, err)
 		},
-		"compaction": func(s *studio) {
-			_, err := s.Compact(s.t.Context(), "g", savepoint.AtSeq(1))
-			require.NoError(s.t, err)
-		},
-		"redaction of the host": func(s *studio) {
-			require.NoError(s.t, s.Redact(s.t.Context(), "g", []uint64{1}, func(r *savepoint.Record[dice]) error {
-				r.Event = joined{"nobody"}
-				return nil
-			}))
-			s.redactSeen(host, "nobody")
-		},
 	} {
 		for _, recorded := range []bool{true, false} {
 			t.Run(fmt.Sprint(title, "/recorded=", recorded), func(t *testing.T) {
@@ -74,7 +63,7 @@ func TestRedact_WhileTheGameGoesOn(t *testing.T) {
 	}
 }
 
-// The log is compacted after each of the redaction's reads in turn, unless the game is locked then.
+// The log is compacted after each of the redaction's reads in turn, unless the redaction has locked it.
 func TestRedact_CompactionAtAnyTime(t *testing.T) {
 	for n, reached := int64(1), true; reached; n++ {
 		e := faulty.New()
@@ -96,11 +85,15 @@ func TestRedact_CompactionAtAnyTime(t *testing.T) {
 	}
 }
 
-func TestRedact_SameRecordConcurrently(t *testing.T) {
+// The redaction runs Apply without the game's lock, but a rewrite would wait for the redaction itself.
+func TestRedact_NestedRewrites(t *testing.T) {
 	s := newStudio(t).deploy(0).join().roll(10)
-	err := s.redactDuring(5, func() { require.NoError(t, s.redactGuest(redactOptions{})) })
-	require.ErrorIs(t, err, savepoint.ErrConflict)
-	s.redactExactly(redactOptions{})
+	require.NoError(t, s.redactDuring(5, func() {
+		require.ErrorIs(t, s.redactGuest(redactOptions{}), savepoint.ErrNested)
+		_, err := s.Compact(t.Context(), "g", savepoint.AtSeq(1))
+		require.ErrorIs(t, err, savepoint.ErrNested)
+	}))
+	s.redactSeen(guest, "gone").requireReplay(1).requireVerified()
 }
 
 func TestRedact_DataWrittenMeanwhile(t *testing.T) {

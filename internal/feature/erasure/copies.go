@@ -124,7 +124,7 @@ func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 			return err
 		}
 		if err := r.checkState(&e.now); err != nil {
-			return err
+			return r.adviseIfLate(e, err)
 		}
 		e.now.State = r.redactedRecordSum(&e.now)
 		if e.changed() {
@@ -142,10 +142,13 @@ func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 	return nil
 }
 
-// adviseOnRejection adds the remedy to err, the failure of e, unless the redaction has caused it.
+// adviseOnRejection adds the remedy to err, the failure of e, if one is known.
 func (r *redactedReplay) adviseOnRejection(e *redactedRecord, err error) error {
-	if !r.broken || e.was.Name == record.Replaced || core.IsUnknownVersion(err) {
+	if e.was.Name == record.Replaced || core.IsUnknownVersion(err) {
 		return err
+	}
+	if !r.broken { // The redaction has caused it.
+		return r.adviseIfLate(e, err)
 	}
 	return fmt.Errorf("%w: nothing was changed, because this release rejects a move that was played: %w; keep the old rule in a branch on Meta.Version, or else Purge the machine",
 		savepoint.ErrUnsupported, err)

@@ -75,8 +75,8 @@ func (r *redactor) ask(e *redactedRecord, rec savepoint.AnyRecord) (a answer, er
 	return a, err
 }
 
-// question identifies what the callback sees of e. It omits the state after e, which a concurrent
-// redaction of other records may change.
+// question identifies what the callback sees of e, which a purge or another process may replace. It
+// omits the state after e, which that process may change by redacting other records.
 func (e *redactedRecord) question() []byte {
 	env := e.was
 	env.Delta = nil
@@ -121,7 +121,20 @@ func (r *redactor) editRecord(e *redactedRecord) error {
 	if r.Kind.Patched == nil && !bytes.Equal(e.now.Payload, e.was.Payload) && carry.Loses(e.was.Payload, before) {
 		r.dropOlderSums(e.Seq)
 	}
-	return r.setMeta(e, &a.meta)
+	err = r.setMeta(e, &a.meta)
+	kept := metadataOf(&e.now)
+	for _, text := range metadataOf(&e.was) {
+		if !slices.Contains(kept, text) {
+			r.lostMetadata = append(r.lostMetadata, text)
+		}
+	}
+	return err
+}
+
+// metadataOf returns the strings that a record has outside its payload and its states.
+func metadataOf(env *record.Envelope) []string {
+	fields := []string{env.Actor, env.Because, env.Key, env.Cause, env.Correlation, env.Error, env.Report}
+	return slices.Concat(fields, env.Tags, env.Assigned)
 }
 
 // dropOlderSums removes the digests that other versions have stored of the states from record seq

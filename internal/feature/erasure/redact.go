@@ -51,13 +51,10 @@ func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Reda
 	proof := OwnershipProofOf(ctx, db, k, id)
 	var r redactor
 	answers := &answers{bySeq: map[uint64]answer{}}
-	restarts := 0
 	for n := 1; ; n++ {
 		r = redactor{db: db, Upcaster: core.Upcaster{Kind: k, ID: id}, Redaction: what, answers: answers}
-		err = r.run(ctx, restarts < maxPreparations)
-		if errors.Is(err, errOutdated) {
-			restarts++
-		} else if r.final || !core.ReadAgain(ctx, n, err) {
+		err = r.run(ctx)
+		if r.final || !core.ReadAgain(ctx, n, err) {
 			break
 		}
 	}
@@ -117,7 +114,8 @@ type redactor struct {
 	unredactable []string // the copies that cannot be redacted
 
 	olderSumsFrom uint64   // the first seq that was passed to dropOlderSums, or 0
-	lateMentions  []uint64 // the events with removed text that were written during the redaction
+	lostMetadata  []string // what the callback has removed from the metadata of the named records
+	lateMentions  []uint64 // the records with removed text that were written during the redaction
 
 	diverges   bool // one of those copies differs from the result of a replay
 	unchecked  bool // as in repair.Result
@@ -150,8 +148,8 @@ func (r *redactor) top() uint64 { return r.head.Base + uint64(len(r.records)) }
 // log returns the machine's stored log.
 func (r *redactor) log() core.StoredLog { return r.db.LogOf(r.Kind, r.ID) }
 
-// run performs the redaction. Unless mayUnlock is set, it holds the machine's lock throughout.
-func (r *redactor) run(ctx context.Context, mayUnlock bool) error {
+// run performs the redaction.
+func (r *redactor) run(ctx context.Context) error {
 	db := r.db
 	k := r.Kind
 	if !savepoint.KeepsEvents(k.Strategy) {
@@ -182,7 +180,8 @@ func (r *redactor) run(ctx context.Context, mayUnlock bool) error {
 	if err := r.editBaseEarly(ctx); err != nil {
 		return err
 	}
-	if err := r.rewriteLog(ctx, mayUnlock); err != nil {
+	rewrite := func() error { return r.rewriteUntilCurrent(ctx) }
+	if err := WithLogLock(ctx, db, k, r.ID, rewrite); err != nil {
 		return err
 	}
 	db.Log.Info("records were redacted", "kind", k.Name, "id", r.ID, "from", r.first, "records", r.Seqs)
@@ -204,7 +203,19 @@ func (r *redactor) run(ctx context.Context, mayUnlock bool) error {
 	return nil
 }
 
-// rewriteLog reads, edits and stores the log.
+// rewriteUntilCurrent repeats rewriteLog as long as other writes outdate its preparation.
+func (r *redactor) rewriteUntilCurrent(ctx context.Context) error {
+	fresh := *r
+	for restarts := 0; ; restarts++ {
+		if err := r.rewriteLog(ctx, restarts < maxPreparations); !errors.Is(err, errOutdated) {
+			return err
+		}
+		*r = fresh
+	}
+}
+
+// rewriteLog reads, edits and stores the log. Unless mayUnlock is set, it holds the machine's lock
+// throughout.
 func (r *redactor) rewriteLog(ctx context.Context, mayUnlock bool) error {
 	started := time.Now()
 	unlocked := false

@@ -55,6 +55,9 @@ func (r *redactor) readHeadAndSnapshots(ctx context.Context) (err error) {
 		return core.LostRace(core.ErrRewritten)
 	case r.Game != nil:
 		r.first = h.Base + 1
+	case r.first <= h.Base && len(r.answers.bySeq) > 0:
+		return fmt.Errorf("%w: nothing was redacted, because record %d was compacted during the redaction, so the stored states may still hold the data: save a state without it and compact again, or Purge the machine; see Store.Redact",
+			savepoint.ErrCompacted, r.first)
 	case r.first <= h.Base:
 		return fmt.Errorf("%w: record %d: the log starts after record %d; if the record is archived, set Options.Archive to that archive",
 			savepoint.ErrCompacted, r.first, h.Base)

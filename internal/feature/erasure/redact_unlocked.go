@@ -25,6 +25,7 @@ import (
 //  4. If anything else has changed that the replay has passed, the redaction starts again.
 //  5. It ends, however fast the game is played: it slows the moves down if they outpace it, and in
 //     the end keeps the lock.
+//  6. Other redactions and compactions wait for it, unless another process runs them; see logLock.
 
 var (
 	// lockedRecords is how many records are left to the lock that covers the commit.
@@ -89,7 +90,8 @@ func (r *redactor) prepare(ctx context.Context) (*redactedReplay, error) {
 	if err := r.readRecords(ctx); err != nil {
 		return nil, err
 	}
-	for seqs := range slices.Chunk(r.Seqs, turnRecords) {
+	// The frame of an iterator would make a wait for the lock look like a nested call.
+	for _, seqs := range slices.Collect(slices.Chunk(r.Seqs, turnRecords)) {
 		if err := r.whileLocked(ctx, func() error { return r.edit(seqs) }); err != nil {
 			return nil, err
 		}
@@ -245,12 +247,30 @@ func (r *redactedReplay) adoptHead(h record.Head) {
 // isLate reports whether e was written after the redaction began, so that the caller could not list it.
 func (r *redactor) isLate(e *redactedRecord) bool { return r.Game == nil && e.Seq > r.answers.top }
 
-// noteLateMention remembers e if it is a late event with removed text. It stays, as it would if it
+// noteLateMention remembers e if it is a late record with removed text. It stays, as it would if it
 // had waited for the redaction.
 func (r *redactor) noteLateMention(e *redactedRecord) {
-	if r.isLate(e) && e.was.Name != record.Replaced && r.changes.Reveals(e.was.Payload, nil) {
+	if !r.isLate(e) {
+		return
+	}
+	texts := metadataOf(&e.was)
+	if e.was.Name != record.Replaced { // A state is redacted or refused.
+		texts = append(texts, carry.Gained(nil, e.was.Payload)...)
+	}
+	hasRemoved := func(text string) bool { return r.changes.Finds(text) || mentionsAny(text, r.lostMetadata) }
+	if slices.ContainsFunc(texts, hasRemoved) {
 		r.lateMentions = append(r.lateMentions, e.Seq)
 	}
+}
+
+// adviseIfLate adds the remedy to err, the failure of e after the redaction, if e is a late record.
+// Its write has succeeded, and only the caller knows how to change it.
+func (r *redactor) adviseIfLate(e *redactedRecord, err error) error {
+	if !r.isLate(e) {
+		return err
+	}
+	return fmt.Errorf("%w: nothing was changed, because record %d was written during the redaction, and needs the data: %w; stop such moves, and redact again with that record and any like it listed too",
+		savepoint.ErrUnsupported, e.Seq, err)
 }
 
 // checkLate returns an error if e, the next record, has copied a state that the replay has not kept,

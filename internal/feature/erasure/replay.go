@@ -3,6 +3,7 @@ package erasure
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/liap-tui/savepoint/internal/codec/carry"
 	"github.com/liap-tui/savepoint/internal/core"
@@ -42,6 +43,8 @@ func (r *redactor) startReplay() (*redactedReplay, error) {
 	base := r.snaps[r.head.Base]
 	r.clearKeys()
 	r.clearKeepPaths()
+	slices.Sort(r.lostMetadata)
+	r.lostMetadata = slices.Compact(r.lostMetadata)
 	c := &redactedReplay{redactor: r, was: k.NewReplay(r.ID), now: k.NewReplay(r.ID), sources: map[uint64][2][]byte{}}
 	c.known = r.top()
 	c.done = base.Seq

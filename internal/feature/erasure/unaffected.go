@@ -17,7 +17,8 @@ import (
 //
 //  1. The callback has not changed it, and it is not an unrecorded move.
 //  2. The state before it is unchanged, and so are all states that it has copied.
-//  3. The strings that it adds to the state do not contain the removed text.
+//  3. The strings that it adds to the state do not contain the removed text. If more text was removed
+//     since a state was last searched or redacted, that goes for all strings of the state.
 //
 // Any other record is replayed, or is refused if it is withdrawn.
 
@@ -27,6 +28,8 @@ type agreement struct {
 	state  []byte // as it is stored; nil after an unrecorded move
 	chain  []byte // the same if it is a recorded one, and otherwise nil
 	behind uint64 // the record that holds it, if the replays have skipped that
+
+	unsearched bool // a later record that keeps it may have added to the removed text
 }
 
 // latestStart returns the latest snapshot after the base from which the replays can start, or nil.
@@ -123,7 +126,11 @@ func (r *redactedReplay) mayBringData(e *redactedRecord, state []byte) bool {
 	if e.Seq < r.first && !searchesRecord {
 		return false
 	}
-	texts := carry.Gained(r.state, state)
+	searched := r.state
+	if r.unsearched {
+		searched = nil
+	}
+	texts := carry.Gained(searched, state)
 	if s := r.snaps[e.Seq]; s != nil {
 		texts = append(texts, carry.Gained(state, s.State)...)
 	}
@@ -131,15 +138,14 @@ func (r *redactedReplay) mayBringData(e *redactedRecord, state []byte) bool {
 		if record.IsStateTail(env.Newer.State) {
 			return true
 		}
-		texts = append(texts, carry.Gained(r.state, env.Newer.State)...)
+		texts = append(texts, carry.Gained(searched, env.Newer.State)...)
 	}
 	// A false alarm costs a replay of the record, but in a withdrawn one it would fail the redaction.
 	if !e.withdrawn && slices.ContainsFunc(texts, r.history.Resembles) {
 		return true
 	}
 	if searchesRecord {
-		metadata := []string{env.Actor, env.Because, env.Key, env.Cause, env.Correlation, env.Error, env.Report}
-		texts = slices.Concat(texts, metadata, env.Tags, env.Assigned)
+		texts = append(texts, metadataOf(env)...)
 	}
 	if e.withdrawn && env.Recorded() {
 		texts = append(texts, carry.Gained(nil, env.Payload)...)
@@ -149,8 +155,12 @@ func (r *redactedReplay) mayBringData(e *redactedRecord, state []byte) bool {
 
 // hasRemoved reports whether text contains something that the redaction removes.
 func (r *redactedReplay) hasRemoved(text string) bool {
-	mentioned := func(actor string) bool { return carry.Mentions(text, actor) }
-	return r.history.Finds(text) || r.changes.Finds(text) || slices.ContainsFunc(r.actors, mentioned)
+	return r.history.Finds(text) || r.changes.Finds(text) || mentionsAny(text, r.actors)
+}
+
+// mentionsAny reports whether text mentions one of names.
+func mentionsAny(text string, names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return carry.Mentions(text, name) })
 }
 
 // resume brings both replays to the latest state, if they have skipped the record that holds it.
@@ -198,6 +208,8 @@ func (r *redactedReplay) noteAgreement(e *redactedRecord) {
 	}
 	r.agrees = (r.agrees && !r.broken) || e.Seq < r.first
 	e.agrees = r.agrees
+	// Only named records add to the removed text, and a replay covers all of a new state.
+	r.unsearched = e.was.KeepsState() && (r.unsearched || r.named(e.Seq))
 }
 
 // sameNewer reports whether the redaction has left the newer state of a record, if it has one.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/erasure"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/feature/retention/retainer"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -48,6 +49,9 @@ func (r retained) Head(ctx context.Context, id string) (record.Head, error) {
 }
 
 func (r retained) Plan(ctx context.Context, req retainer.Request, rep *report.Compact) (*retainer.Compaction, error) {
+	if erasure.IsLogLocked(r.db, r.kind, req.ID) { // A redaction may take long. The next pass looks again.
+		return nil, nil
+	}
 	c, err := planCompaction(ctx, r.db, r.kind, req.ID, req.Number, req.To, rep)
 	if c == nil || err != nil {
 		return nil, err
