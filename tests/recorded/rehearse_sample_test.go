@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -159,8 +160,8 @@ func TestSample_CostWithPrunedSnapshots(t *testing.T) {
 				require.NoError(t, err)
 				return info.Size(), applied.Load()
 			}
-			youngSize, youngCalls := cost(2050)
-			oldSize, oldCalls := cost(20050)
+			youngSize, youngCalls := cost(1250)
+			oldSize, oldCalls := cost(5050)
 			assert.LessOrEqual(t, oldSize, 2*youngSize, "bytes in the extract")
 			assert.LessOrEqual(t, oldCalls, 2*youngCalls, "calls of Apply")
 		})
@@ -179,7 +180,13 @@ func TestSample_LongFinishedGames(t *testing.T) {
 		}
 	}
 	s := newStudio(t).deploy(0, smallState, withToast, ends)
-	s.repeat("g", 1, joined{host}).repeat("g", 100_000, rolled{}).repeat("g", 1, toasted{})
+	s.repeat("g", 1, joined{host})
+	rolls := slices.Repeat([]savepoint.Event[dice]{rolled{}}, 1000)
+	for range 100 {
+		_, err := s.Update(t.Context(), "g", func(m *savepoint.Machine[dice]) error { return m.Append(rolls...) })
+		require.NoError(t, err)
+	}
+	s.repeat("g", 1, toasted{})
 	for source, path := range s.sources() {
 		rep, err := sampleRehearse(t, path, newRelease(0, smallState, withLouderToast, ends))
 		require.NoError(t, err)
@@ -192,7 +199,7 @@ func TestSample_Edges(t *testing.T) {
 	compressed := func(r *release) { r.options.NoCompression = false }
 	for name, mode := range sampleModes {
 		t.Run(name, func(t *testing.T) {
-			s := newStudio(t).deploy(0, mode, withToast, compressed)
+			s := newStudio(t).deploy(0, mode, withToast, compressed, smallState)
 			ctx := t.Context()
 			must := func(_ any, err error) { t.Helper(); require.NoError(t, err) }
 			undo := func(id string, seq uint64) {
@@ -217,7 +224,7 @@ func TestSample_Edges(t *testing.T) {
 			} {
 				for later := 97; later <= 101; later++ {
 					id := fmt.Sprint(op, later)
-					s.repeat(id, 1, joined{host}).repeat(id, 350, rolled{})
+					s.repeat(id, 1, joined{host}).repeat(id, 210, rolled{})
 					run(id)
 					s.repeat(id, later, rolled{})
 				}
@@ -225,24 +232,29 @@ func TestSample_Edges(t *testing.T) {
 			s.repeat("g", 1, toasted{}).repeat("g", 300, rolled{})
 			for source, path := range s.sources() {
 				for minor := range 2 {
-					_, err := sampleRehearse(t, path, newRelease(minor, mode, withToast))
+					_, err := sampleRehearse(t, path, newRelease(minor, mode, withToast, smallState))
 					assert.NoError(t, err, "%s, minor version %d", source, minor)
 				}
-				_, err := sampleRehearse(t, path, newRelease(0, mode, withLouderToast))
+				_, err := sampleRehearse(t, path, newRelease(0, mode, withLouderToast, smallState))
 				assert.ErrorContains(t, err, "toasted", source)
 			}
 		})
 	}
 }
 
-// Old snapshots are thinned out by default, so the way to an old move grows with the log.
+// A move that is far from any snapshot is replayed only if its event type has no other.
 func TestSample_CostOfAnOldUnrecordedMove(t *testing.T) {
-	cost := func(rolls int) int64 {
-		s := newStudio(t).deploy(0, unrecorded, smallState)
-		s.repeat("g", 1, joined{host}).repeat("g", rolls, rolled{})
-		_, err := sampleRehearse(t, s.stop().path, newRelease(0, unrecorded, smallState))
-		require.NoError(t, err)
-		return applied.Load()
+	pruned := func(r *release) { r.kind.Snapshot.Keep = 1 }
+	s := newStudio(t).deploy(0, unrecorded, pruned, smallState, withToast)
+	s.repeat("g", 1, joined{host}).repeat("g", 1, toasted{}).repeat("g", 1250, rolled{})
+	for source, path := range s.sources() {
+		_, err := sampleRehearse(t, path, newRelease(0, unrecorded, pruned, smallState, withLouderToast))
+		assert.ErrorContains(t, err, "toasted", source)
 	}
-	assert.LessOrEqual(t, cost(100_050), 2*cost(10_050), "calls of Apply")
+
+	s.deploy(0, unrecorded, pruned, smallState, withToast)
+	s.repeat("young", 1, joined{host}).repeat("young", 1, toasted{}).repeat("g", 250, rolled{})
+	_, err := sampleRehearse(t, s.sources()["extract"], newRelease(0, unrecorded, pruned, smallState, withToast))
+	require.NoError(t, err)
+	assert.Less(t, applied.Load(), int64(300), "calls of Apply")
 }

@@ -86,7 +86,6 @@ func (x *extractor) run(ctx context.Context) error {
 		if err := x.kind(ctx, k); err != nil {
 			return err
 		}
-		x.manifest.Unsteady[k.StoredName] = k.NondeterministicEvents()
 		notes[kindnote.Name(k.Name)] = true
 		notes[kindnote.Name(k.StoredName)] = true
 		notes[record.NoteRules+k.StoredName] = true
@@ -146,7 +145,10 @@ func (x *extractor) kind(ctx context.Context, k *core.Kind) error {
 		}
 		ids = ids[1:]
 	}
-	return x.sample(ctx, k, p)
+	err = x.sample(ctx, k, p)
+	p.addUnsteady(k.NondeterministicEvents()) // Play has continued meanwhile.
+	x.manifest.Unsteady[k.StoredName] = slices.Sorted(maps.Keys(p.unsteady))
+	return err
 }
 
 // machine copies a machine to the new file if the machine is in play. If the running release cannot

@@ -12,8 +12,8 @@ import (
 
 // replayFinished replays a sample of a kind's finished machines, because no machine in play has
 // reached the final scoring. What it finds is only a warning. inPlay holds the versions of the
-// machines that were rehearsed already, by ID, and unsteady is as in judge.
-func (r *rehearser) replayFinished(ctx context.Context, p *plan, inPlay map[string]uint64, unsteady map[string]bool) error {
+// machines that were rehearsed already, by ID.
+func (r *rehearser) replayFinished(ctx context.Context, p *plan, inPlay map[string]uint64) error {
 	k := p.kind
 	var ids []string
 	var trials []trial
@@ -31,9 +31,7 @@ func (r *rehearser) replayFinished(ctx context.Context, p *plan, inPlay map[stri
 			return err
 		}
 		t.err = err
-		for _, name := range t.Outcomes {
-			unsteady[name] = true
-		}
+		p.addUnsteady(t.Outcomes)
 		ids = append(ids, m.id)
 		trials = append(trials, t)
 		return nil
@@ -54,7 +52,7 @@ func (r *rehearser) replayFinished(ctx context.Context, p *plan, inPlay map[stri
 		if t.unreplayable {
 			r.rep.Unreplayable++
 		}
-		if t.verdict(unsteady) != nil {
+		if t.verdict(p.unsteady) != nil {
 			faulty = append(faulty, i)
 		} else if t.Change != nil {
 			declared = append(declared, i)
@@ -63,7 +61,7 @@ func (r *rehearser) replayFinished(ctx context.Context, p *plan, inPlay map[stri
 	tried := plural.Count(len(trials), "recently finished machine")
 	if len(faulty) > 0 {
 		t := &trials[faulty[0]]
-		cause := t.verdict(unsteady)
+		cause := t.verdict(p.unsteady)
 		if remedy := r.remedy(k, t, cause); remedy != "" {
 			cause = fmt.Errorf("%w; what to do: %s", cause, remedy)
 		}

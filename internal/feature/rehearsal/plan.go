@@ -23,6 +23,9 @@ var (
 	movesPerMachine = threshold.New("rehearsal.movesPerMachine", 100, 1)
 )
 
+// farRecords is how many records a plan reads between a move and a snapshot, unless it has no choice.
+var farRecords = 10 * uint64(movesPerMachine)
+
 // fewestMoves is the smallest share of movesPerKind that is worth starting a replay for.
 const fewestMoves = 10
 
@@ -38,8 +41,11 @@ type plan struct {
 	db       *core.DB
 	kind     *core.Kind
 	running  uint64 // the latest version that has played a machine
+	ownRules bool   // a version with the rules of this release has played a machine
 	machines map[string]*planned
-	met      map[string]int // the selected moves, by the name of their event
+	met      map[string]int  // the selected moves that stand for their event type, by its name
+	room     int             // what is left of searchedRecords for reaching earlier moves
+	unsteady map[string]bool // the events that are known to be nondeterministic
 }
 
 // A planned is a machine in a plan.
@@ -51,9 +57,13 @@ type planned struct {
 	version uint64
 	inPlay  bool
 
-	after   uint64              // the records after this one are its latest moves
-	hasMore bool                // the running version may have played earlier moves too
-	earlier []verification.Span // around the moves of rare event types
+	after    uint64              // the records after this one are its latest moves
+	hasMore  bool                // the running version may have played earlier moves too
+	earlier  []verification.Span // around the moves of rare event types
+	unsteady []string            // see storedUnsteady
+
+	excusedAt uint64 // its latest record that excusesEarlier, or 0 if none was found
+	searched  uint64 // the records after this one were searched for that
 }
 
 // workers returns how many machines a rehearsal handles concurrently.
@@ -61,7 +71,8 @@ func workers() int { return max(1, runtime.GOMAXPROCS(0)/2) }
 
 // newPlan selects moves of the machines with the given IDs. isExtract says whether db is an extract.
 func newPlan(ctx context.Context, db *core.DB, k *core.Kind, ids []string, isExtract bool) (*plan, error) {
-	p := &plan{db: db, kind: k, machines: map[string]*planned{}, met: map[string]int{}}
+	p := &plan{db: db, kind: k, machines: map[string]*planned{}, met: map[string]int{}, unsteady: map[string]bool{}}
+	p.addUnsteady(k.NondeterministicEvents())
 	if !savepoint.KeepsEvents(k.Strategy) {
 		return p, nil
 	}
@@ -106,12 +117,19 @@ func (p *plan) readHeads(ctx context.Context, ids []string) error {
 	err := parallel.Do(ctx, workers(), len(ids), func(i int) (*planned, error) {
 		log := p.db.LogOf(p.kind, ids[i])
 		stored, h, err := log.ReadHead(ctx)
-		return newPlanned(log, stored.Seq, &h), err
+		if err != nil {
+			return nil, err
+		}
+		m := newPlanned(log, stored.Seq, &h)
+		m.unsteady = storedUnsteady(ctx, log)
+		return m, nil
 	}, func(i int, m *planned, err error) error {
 		switch {
 		case err == nil:
 			p.machines[ids[i]] = m
 			p.running = max(p.running, m.version)
+			p.ownRules = p.ownRules || p.kind.SameRules(m.version)
+			p.addUnsteady(m.unsteady)
 		case core.IsKeyStoreFailure(err):
 			keyFailures++
 			return core.StopUnless(keyFailures == 1) // Each further machine might wait for a timeout.
@@ -128,13 +146,14 @@ func (p *plan) readHeads(ctx context.Context, ids []string) error {
 
 func newPlanned(log core.StoredLog, seq uint64, h *record.Head) *planned {
 	return &planned{
-		log:     log,
-		seq:     seq,
-		base:    h.Base,
-		updated: h.Updated,
-		version: h.Version,
-		inPlay:  !h.Deleted && !log.Kind.Final[h.Phase],
-		after:   seq,
+		log:      log,
+		seq:      seq,
+		base:     h.Base,
+		updated:  h.Updated,
+		version:  h.Version,
+		inPlay:   !h.Deleted && !log.Kind.Final[h.Phase],
+		after:    seq,
+		searched: seq,
 	}
 }
 
@@ -147,9 +166,18 @@ func (p *plan) isRunning(version uint64) bool {
 	return sameMinor || version > p.running || p.kind.SameRules(version)
 }
 
-// addLatest selects up to n of the latest moves of m. It returns how many records their replay
-// takes, which are more if it has to start at a snapshot.
+// standsForType reports whether a changed rule would show in record seq of m, as far as is known.
+func (p *plan) standsForType(m *planned, seq uint64, e *record.Envelope) bool {
+	excused := seq < m.excusedAt || e.Reason == record.Redacted
+	withdrawn := p.ownRules && p.kind.OtherRules(e)
+	return p.isRunning(e.Version) && !excused && !withdrawn
+}
+
+// addLatest selects up to n of the latest moves of m, or only those after a snapshot if the one
+// before it is far away. It returns how many records that takes, including those on the way from a
+// snapshot, unless they are recorded and a load reads them anyway.
 func (p *plan) addLatest(ctx context.Context, m *planned, n int) (cost int, err error) {
+	names := map[uint64]string{} // of the moves that stand for their type, by seq
 	startIsRecorded := false
 	m.hasMore = false
 	_, err = m.log.Walk(ctx, machinelog.Records(m.base, m.seq).Backward(true), func(e *machinelog.Entry) error {
@@ -162,18 +190,54 @@ func (p *plan) addLatest(ctx context.Context, m *planned, n int) (cost int, err 
 			startIsRecorded = e.Record.Recorded()
 			return engine.Stop
 		}
-		p.met[e.Record.Name]++
+		if excusesEarlier(e) {
+			m.excusedAt = max(m.excusedAt, e.Seq)
+		}
+		if p.standsForType(m, e.Seq, e.Record) {
+			names[e.Seq] = e.Record.Name
+		}
 		m.after--
 		m.hasMore = m.after > m.base
 		cost++
 		return nil
 	})
-	if err != nil || startIsRecorded || cost == 0 {
+	m.searched = m.after
+	if err != nil || cost == 0 {
 		return cost, err
 	}
-	span := verification.Span{After: m.after, To: m.after}
-	start, err := span.Snapshots(ctx, m.log, func(*machinelog.Entry) error { return nil })
-	return int(m.seq - max(start, m.base)), err
+	start, next, err := m.snapshotsAround(ctx, m.after)
+	if err != nil {
+		return cost, err
+	}
+	mayCut := next < m.seq || (next == m.seq && m.inPlay) // Nothing else stands in for a final scoring.
+	if m.after-start > farRecords && mayCut {
+		start = next
+		m.after = next
+		m.hasMore = true
+	}
+	for seq, name := range names {
+		if seq > m.after {
+			p.met[name]++
+		}
+	}
+	if startIsRecorded && next == engine.All {
+		return cost, nil
+	}
+	return int(m.seq - start), nil
+}
+
+// snapshotsAround returns the seq of the snapshot from which the state after record seq is
+// computed, and that of the next snapshot after seq, or engine.All.
+func (m *planned) snapshotsAround(ctx context.Context, seq uint64) (start, next uint64, err error) {
+	next = engine.All
+	span := verification.Span{After: seq, To: engine.All}
+	start, err = span.Snapshots(ctx, m.log, func(e *machinelog.Entry) error {
+		if e.Seq > seq {
+			next = e.Seq
+		}
+		return nil
+	})
+	return min(max(start, m.base), seq), next, err
 }
 
 // spansOf returns the selected parts of a machine's log, in order. The last one ends at engine.All,
@@ -186,11 +250,14 @@ func (p *plan) spansOf(id string) []verification.Span {
 	return withLatest(m.earlier, m.after)
 }
 
-// spansOfFinished is like spansOf for a machine of the sample, which is outside movesPerKind.
-func (p *plan) spansOfFinished(ctx context.Context, s *sampled) ([]verification.Span, error) {
+// addFinished sets the spans of a machine of the sample, which is outside movesPerKind. It returns
+// how many records are read to load and replay the machine.
+func (p *plan) addFinished(ctx context.Context, s *sampled) (cost int, err error) {
 	m := newPlanned(p.db.LogOf(p.kind, s.id), s.stored.Seq, &s.head)
-	_, err := p.addLatest(ctx, m, movesPerMachine)
-	return withLatest(nil, m.after), err
+	p.addUnsteady(storedUnsteady(ctx, m.log))
+	cost, err = p.addLatest(ctx, m, movesPerMachine)
+	s.spans = withLatest(nil, m.after)
+	return max(cost, int(m.seq-max(s.head.Snapshot, m.base))), err
 }
 
 // withLatest returns spans together with the records after a seq, in order and without overlaps.

@@ -33,44 +33,29 @@ type move struct {
 	recorded bool
 }
 
-// wantedMoves holds the moves that were found for the event types that need more, by name.
-type wantedMoves map[string][]move
-
 // addEventTypes selects earlier moves of the given machines for each event type that has fewer than
 // movesPerEvent. The first move of a type is selected whatever it costs.
 func (p *plan) addEventTypes(ctx context.Context, machines []*planned, isExtract bool) (err error) {
-	found := p.wanted()
-	if len(machines) == 0 || len(found) == 0 {
+	p.room = searchedRecords
+	names := p.wanted()
+	if len(machines) == 0 || len(names) == 0 {
 		return nil
 	}
 	// Other engines may scan for each name, and the records of an erasable kind do not show theirs.
 	querier, ok := contract.As[engine.Querier](p.db.SealedEngine())
 	if ok && p.db.FileEngine() != nil && !p.kind.Erasable {
-		err = p.searchIndex(ctx, querier, found, isExtract)
+		err = p.searchIndex(ctx, querier, names, isExtract)
 	} else {
-		err = p.searchLogs(ctx, machines, found)
+		err = p.searchLogs(ctx, machines, names)
 	}
 	if stopsPlan(err) {
 		return err
 	}
-	room := searchedRecords
-	for _, name := range slices.Sorted(maps.Keys(found)) {
-		for _, mv := range found[name] {
-			if room <= 0 && p.met[name] > 0 {
-				break
-			}
-			cost, err := p.addEarlier(ctx, name, mv)
-			if stopsPlan(err) {
-				return err
-			}
-			room -= cost
-		}
-	}
 	return nil
 }
 
-// wanted returns an empty entry for each event type that needs more moves, under each stored name.
-func (p *plan) wanted() wantedMoves {
+// wanted returns the event types that need more moves, under each stored name, in order.
+func (p *plan) wanted() []string {
 	if !p.kind.ReplaysApply() {
 		return nil
 	}
@@ -80,30 +65,22 @@ func (p *plan) wanted() wantedMoves {
 			names = slices.AppendSeq(names, maps.Keys(hop.Events))
 		}
 	}
-	wanted := wantedMoves{}
-	for _, name := range names {
-		if p.met[name] < movesPerEvent {
-			wanted[name] = nil
-		}
-	}
-	return wanted
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return !p.needsMore(name) })
 }
 
-// offer adds record seq of m to found, if its event type needs it and a difference would be a fault.
-func (p *plan) offer(found wantedMoves, m *planned, seq uint64, e *record.Envelope) {
-	moves, wanted := found[e.Name]
+func (p *plan) needsMore(name string) bool {
+	return p.met[name] == 0 || (p.met[name] < movesPerEvent && p.room > 0)
+}
+
+// mayAdd reports whether record seq of m is a candidate for addEarlier.
+func (p *plan) mayAdd(m *planned, seq uint64, e *record.Envelope) bool {
 	unselected := m.hasMore && m.base < seq && seq <= m.after
-	if wanted && unselected && p.needsMore(found, e.Name) && p.isRunning(e.Version) && e.Reason != record.Redacted {
-		found[e.Name] = append(moves, move{m, seq, e.Recorded()})
-	}
+	return unselected && p.standsForType(m, seq, e)
 }
 
-func (p *plan) needsMore(found wantedMoves, name string) bool {
-	return p.met[name]+len(found[name]) < movesPerEvent
-}
-
-// searchIndex finds the latest moves of each event type with the index of the file.
-func (p *plan) searchIndex(ctx context.Context, querier engine.Querier, found wantedMoves, isExtract bool) error {
+// searchIndex selects the latest moves of the named event types with the index of the file.
+func (p *plan) searchIndex(ctx context.Context, querier engine.Querier, names []string, isExtract bool) error {
 	last, err := p.db.Catalog.LastPosition(ctx)
 	if err != nil {
 		return err
@@ -112,31 +89,51 @@ func (p *plan) searchIndex(ctx context.Context, querier engine.Querier, found wa
 	share := math.MaxInt // An extract is ordered by machine, so the latest moves may be anywhere.
 	if !isExtract {
 		q.After = last - min(last, indexWindow)
-		share = searchedRecords / len(found)
+		share = searchedRecords / len(names)
 	}
-	prefix := p.kind.KeyOf("")
-	var env record.Envelope
-	for _, name := range slices.Sorted(maps.Keys(found)) {
-		q.Name = name
-		room := share
-		err := querier.Query(ctx, q, func(r engine.Record) error {
-			id, ofKind := strings.CutPrefix(r.Machine, prefix)
-			m := p.machines[id]
-			if ofKind && m != nil && r.Err == nil && env.Parse(r.Bytes, &env) == nil && env.Name == name {
-				p.offer(found, m, r.Seq, &env)
-			}
-			room--
-			return core.StopUnless(room > 0 && p.needsMore(found, name))
-		})
-		if err != nil {
+	for _, q.Name = range names {
+		if err := p.searchName(ctx, querier, q, share); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// searchLogs finds moves of each event type by reading the logs backward.
-func (p *plan) searchLogs(ctx context.Context, machines []*planned, found wantedMoves) error {
+// searchName selects moves among the first n records of q, which names an event type. It interrupts
+// the query at each candidate, because addEarlier calls the engine.
+func (p *plan) searchName(ctx context.Context, querier engine.Querier, q engine.Query, n int) error {
+	prefix := p.kind.KeyOf("")
+	var env record.Envelope
+	for p.needsMore(q.Name) {
+		var found *move
+		err := querier.Query(ctx, q, func(r engine.Record) error {
+			id, ofKind := strings.CutPrefix(r.Machine, prefix)
+			m := p.machines[id]
+			readable := ofKind && m != nil && r.Err == nil && env.Parse(r.Bytes, &env) == nil
+			if readable && env.Name == q.Name && p.mayAdd(m, r.Seq, &env) {
+				found = &move{m, r.Seq, env.Recorded()}
+			}
+			q.Before = r.Pos
+			n--
+			return core.StopUnless(n > 0 && found == nil)
+		})
+		if err != nil || found == nil {
+			return err
+		}
+		tooFar, err := p.addEarlier(ctx, q.Name, *found)
+		if stopsPlan(err) {
+			return err
+		}
+		if tooFar || n <= 0 {
+			break
+		}
+	}
+	return nil
+}
+
+// searchLogs selects moves of the named event types by reading the logs backward.
+func (p *plan) searchLogs(ctx context.Context, machines []*planned, names []string) error {
+	found := map[string][]move{}
 	share := max(searchedRecords/len(machines), movesPerMachine)
 	room := searchedRecords
 	for _, m := range machines {
@@ -149,11 +146,24 @@ func (p *plan) searchLogs(ctx context.Context, machines []*planned, found wanted
 			if e.Record == nil {
 				return nil
 			}
-			p.offer(found, m, e.Seq, e.Record)
+			name := e.Record.Name
+			if p.met[name]+len(found[name]) < movesPerEvent && p.mayAdd(m, e.Seq, e.Record) {
+				found[name] = append(found[name], move{m, e.Seq, e.Record.Recorded()})
+			}
 			return core.StopUnless(p.isRunning(e.Record.Version) && !excusesEarlier(e))
 		})
 		if stopsPlan(err) {
 			return err
+		}
+	}
+	for _, name := range names {
+		for _, mv := range found[name] {
+			if !p.needsMore(name) {
+				break
+			}
+			if _, err := p.addEarlier(ctx, name, mv); stopsPlan(err) {
+				return err
+			}
 		}
 	}
 	return nil
@@ -165,30 +175,33 @@ func excusesEarlier(e *machinelog.Entry) bool {
 	return e.Record.Reason == record.Rebuilt || e.Record.HandsBack()
 }
 
-// addEarlier selects a move of the named event, unless a later record excuses it. It returns how
-// many records that has involved.
-func (p *plan) addEarlier(ctx context.Context, name string, mv move) (cost int, err error) {
+// addEarlier selects a move of the named event, unless a later record excuses it, or the event has
+// a move already and this one is too far from the snapshots that its replay needs.
+func (p *plan) addEarlier(ctx context.Context, name string, mv move) (tooFar bool, err error) {
 	m := mv.machine
-	excusedAt, err := m.log.Last(ctx, machinelog.Records(mv.seq, m.seq), excusesEarlier)
-	if err != nil || excusedAt > 0 {
-		return int(m.seq - max(excusedAt, mv.seq)), err
-	}
-	span := verification.Span{After: mv.seq - 1, To: engine.All}
-	next := engine.All // the first snapshot that depends on the move
-	start, err := span.Snapshots(ctx, m.log, func(e *machinelog.Entry) error {
-		if e.Seq >= mv.seq {
-			next = e.Seq
+	if m.excusedAt == 0 && mv.seq < m.searched {
+		if m.excusedAt, err = m.log.Last(ctx, machinelog.Records(mv.seq, m.searched), excusesEarlier); err != nil {
+			return false, err
 		}
-		return nil
-	})
+		p.room -= int(m.searched - max(m.excusedAt, mv.seq))
+		m.searched = mv.seq
+	}
+	if mv.seq < m.excusedAt {
+		return false, nil
+	}
+	start, end, err := m.snapshotsAround(ctx, mv.seq-1)
 	if err != nil {
-		return 0, err
+		return false, err
 	}
-	span.To = next
 	if mv.recorded {
-		span.To = mv.seq
+		end = mv.seq
 	}
-	m.earlier = append(m.earlier, span)
+	cost := min(end, m.seq) - start
+	if cost > farRecords && p.met[name] > 0 {
+		return true, nil
+	}
+	m.earlier = append(m.earlier, verification.Span{After: mv.seq - 1, To: end})
 	p.met[name]++
-	return int(m.seq - max(start, m.base)), nil
+	p.room -= int(cost)
+	return false, nil
 }

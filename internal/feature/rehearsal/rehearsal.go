@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/liap-tui/savepoint/internal/core"
@@ -116,10 +115,7 @@ func (r *rehearser) registered(ctx context.Context, k *core.Kind) error {
 		return err
 	}
 	trials := make([]trial, len(ids))
-	unsteady := map[string]bool{}
-	for _, name := range slices.Concat(k.NondeterministicEvents(), r.unsteady[k.StoredName]) {
-		unsteady[name] = true
-	}
+	p.addUnsteady(r.unsteady[k.StoredName])
 	keyFailures := 0
 	err = parallel.Do(ctx, workers(), len(ids), func(i int) (t trial, err error) {
 		err = r.db.Callbacks.Run(func() error { return t.run(ctx, r, k, ids[i], p.spansOf(ids[i])) })
@@ -139,16 +135,14 @@ func (r *rehearser) registered(ctx context.Context, k *core.Kind) error {
 		}
 		trials[i] = t
 		trials[i].err = err
-		for _, name := range t.Outcomes {
-			unsteady[name] = true
-		}
+		p.addUnsteady(t.Outcomes)
 		return context.Cause(ctx)
 	})
 	if err != nil {
 		return err
 	}
-	inPlay := r.judge(k, ids, trials, unsteady)
-	if err := r.replayFinished(ctx, p, inPlay, unsteady); err != nil {
+	inPlay := r.judge(k, ids, trials, p.unsteady)
+	if err := r.replayFinished(ctx, p, inPlay); err != nil {
 		return err
 	}
 	return r.finished(ctx, k)

@@ -21,7 +21,7 @@ import (
 const (
 	sampleWindow   = 100_000 // the latest records of the database, among which the machines have finished
 	samplePerPhase = 20      // machines in each final phase
-	sampleRecords  = 100_000 // in the logs of all those machines
+	sampleRecords  = 100_000 // that are read from the logs of all those machines
 	sampleHeads    = 10_000  // that finishedByHead reads
 )
 
@@ -127,14 +127,15 @@ func eachSampled(ctx context.Context, p *plan, find sampler, fn func(*sampled) e
 		db.Log.Warn("the rehearsal cannot find the recently finished machines, so it may miss changed final scoring",
 			"kind", k.Name, "error", err)
 	}
-	room := uint64(sampleRecords)
+	room := sampleRecords
 	for _, id := range ids {
 		stored, h, err := db.LogOf(k, id).ReadHead(ctx)
 		finished := err == nil && !h.Deleted && k.Final[h.Phase]
-		if records := stored.Seq - h.Base; finished && p.isRunning(h.Version) && records > 0 && records <= room {
-			room -= records
+		if finished && p.isRunning(h.Version) && stored.Seq > h.Base {
 			m := &sampled{id: id, stored: stored, head: h}
-			if m.spans, err = p.spansOfFinished(ctx, m); err == nil {
+			var cost int
+			if cost, err = p.addFinished(ctx, m); err == nil && cost <= room {
+				room -= cost
 				err = parallel.Contain(func() error { return fn(m) })
 			}
 		}

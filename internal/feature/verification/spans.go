@@ -10,7 +10,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
-	"github.com/liap-tui/savepoint/internal/text/distinct"
 )
 
 // A Span selects the records of a log with After < seq <= To. Unless the state after record After
@@ -66,9 +65,6 @@ func (v *Verifier) compareSpan(ctx context.Context, log core.StoredLog, s Span) 
 	snaps, err := v.statesOf(ctx, log, s)
 	if err != nil {
 		return err
-	}
-	for _, name := range snaps[0].Outcome.Events {
-		v.Trial.Outcomes = distinct.Append(v.Trial.Outcomes, name)
 	}
 	if err := v.startAt(ctx, &snaps[0]); err != nil {
 		return err
