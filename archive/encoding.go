@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -52,9 +53,14 @@ type (
 // segmentForm is the first value in each file. It identifies the file's type and format.
 const segmentForm = "chapter 1"
 
+// compressors holds idle writers, because a new one allocates almost 1 MB.
+var compressors = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
+
 func writeSegment(w io.Writer, s *Segment) error {
 	buffered := bufio.NewWriter(w)
-	z := gzip.NewWriter(buffered)
+	z := compressors.Get().(*gzip.Writer)
+	defer compressors.Put(z)
+	z.Reset(buffered)
 	lines := json.NewEncoder(z)
 	first := segmentLine{Savepoint: segmentForm, Kind: s.Kind, ID: s.ID, After: s.After, To: s.To, Digest: s.Digest, State: encrypted, BaseSealed: s.Base}
 	if !record.Encrypted(s.Base) && !record.Sealed(s.Base) {
