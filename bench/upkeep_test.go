@@ -184,14 +184,6 @@ var removing = []upkeep{
 			}
 		},
 	},
-	{name: "Redact", run: func(w *world) {
-		w.each(func(id string) error {
-			return w.Redact(w.b.Context(), id, []uint64{letterSeq}, func(r *savepoint.Record[profile]) error {
-				r.Event = mailed{"(erased)"}
-				return nil
-			})
-		})
-	}},
 }
 
 var inspecting = []upkeep{
@@ -209,11 +201,19 @@ var smallFile = []upkeep{
 	{name: "file/Close", prepare: playADay, run: (*world).stop},
 }
 
-// entire lists the operations that return, copy or check a profile's entire history.
+// entire lists the operations that return, copy, search or check a profile's entire history.
 var entire = []upkeep{
 	{name: "entire/backup", run: func(w *world) {
 		_, err := w.DB().Backup(w.b.Context(), io.Discard)
 		require.NoError(w.b, err)
+	}},
+	{name: "entire/Redact", run: func(w *world) {
+		w.each(func(id string) error {
+			return w.Redact(w.b.Context(), id, []uint64{letterSeq}, func(r *savepoint.Record[profile]) error {
+				r.Event = mailed{"(erased)"}
+				return nil
+			})
+		})
 	}},
 	{name: "entire/inspector_timeline", run: visit("timeline?kind=profile&id={id}")},
 	{name: "entire/weekly_verification", run: func(w *world) {
