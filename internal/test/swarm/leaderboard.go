@@ -68,6 +68,9 @@ func (w *world) checkLeaderboards(ops []op) {
 	if w.mayBeUnreadable() {
 		warnings = append(warnings, "cannot count a game")
 	}
+	if w.Imported > 0 || w.on("fork") { // The index keeps no marker for the first record of such a log.
+		warnings = append(warnings, "has passed these archived records")
+	}
 	w.open(warnings...)
 	running, stop := context.WithCancel(ctx)
 	defer stop()
