@@ -17,7 +17,8 @@ import (
 )
 
 // redactDuring redacts the guest, and calls meanwhile when the redaction has reached roll n. That
-// waits for the game's lock if the redaction holds it. The callback must run exactly once.
+// needs the game's lock, so four more rolls must follow: the redaction may leave those to its commit.
+// The callback must run exactly once.
 func (s *studio) redactDuring(n int, meanwhile func()) error {
 	s.t.Helper()
 	var reached atomic.Bool
@@ -54,7 +55,7 @@ func TestRedact_WhileTheGameGoesOn(t *testing.T) {
 		for _, recorded := range []bool{true, false} {
 			t.Run(fmt.Sprint(title, "/recorded=", recorded), func(t *testing.T) {
 				changes := []change{snapshotsEvery(4), func(r *release) { r.kind.Recorded = recorded }}
-				s := newStudio(t).deploy(0, changes...).join().roll(11)
+				s := newStudio(t).deploy(0, changes...).join().roll(15)
 				require.NoError(t, s.redactDuring(8, func() { meanwhile(s) }))
 				s.redactSeen(guest, "gone").requireReplay(1).requireVerified()
 				s.deploy(0, changes...).roll(1).requireReplay(1).requireVerified()
