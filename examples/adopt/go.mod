@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../../
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20270103032219-4492069997ff
+	github.com/liap-tui/savepoint v0.0.0-20270103104027-8e9a6d16d469
 	github.com/stretchr/testify v1.12.1
 )
 

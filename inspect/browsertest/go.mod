@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.24.0
-	github.com/liap-tui/savepoint v0.0.0-20270103032219-4492069997ff
+	github.com/liap-tui/savepoint v0.0.0-20270103104027-8e9a6d16d469
 	github.com/stretchr/testify v1.12.1
 )
 
