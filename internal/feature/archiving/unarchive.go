@@ -65,8 +65,8 @@ func (u *Unarchiver) Run(ctx context.Context) error {
 	return nil
 }
 
-// logForReaders reports that the feed has lost the marker at the last restored record. An engine need
-// keep no other, and nothing tells where the readers without a name are.
+// logForReaders reports that the feed has lost the marker at the last restored record. That may have been
+// the only marker for these records, and the positions of unnamed readers are unknown.
 func (u *Unarchiver) logForReaders() {
 	if u.lastPos > 0 {
 		u.DB.Log.Info("archived records were restored: a reader of DB.Feed that had not reached their last position may have skipped earlier ones without ErrCompacted",

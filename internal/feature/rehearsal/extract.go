@@ -146,7 +146,7 @@ func (x *extractor) kind(ctx context.Context, k *core.Kind) error {
 		ids = ids[1:]
 	}
 	err = x.sample(ctx, k, p)
-	p.addUnsteady(k.NondeterministicEvents()) // Play has continued meanwhile.
+	p.addUnsteady(k.NondeterministicEvents()) // Moves during the copy may have added some.
 	x.manifest.Unsteady[k.StoredName] = slices.Sorted(maps.Keys(p.unsteady))
 	return err
 }

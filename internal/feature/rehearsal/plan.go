@@ -36,7 +36,7 @@ const fewestMoves = 10
 //  2. An event type that is rare among those gets earlier moves; see addEventTypes.
 //
 // The unrecorded moves that a load replays are not part of the plan, because they are always
-// checked. A plan depends on the logs, so that of an extract selects what was copied for it.
+// checked. A plan depends on the logs, so an extract's plan selects what was copied for it.
 type plan struct {
 	db       *core.DB
 	kind     *core.Kind
@@ -227,7 +227,7 @@ func (p *plan) addLatest(ctx context.Context, m *planned, n int) (cost int, err 
 }
 
 // snapshotsAround returns the seq of the snapshot from which the state after record seq is
-// computed, and that of the next snapshot after seq, or engine.All.
+// computed, and the seq of the first snapshot after seq, or engine.All.
 func (m *planned) snapshotsAround(ctx context.Context, seq uint64) (start, next uint64, err error) {
 	next = engine.All
 	span := verification.Span{After: seq, To: engine.All}

@@ -53,7 +53,8 @@ func (k *Kind) renewWeekly(ctx context.Context) error {
 	return nil
 }
 
-// repeatAfterStart makes the next process begin a sweep. After a failure, it waits for the weekly one.
+// repeatAfterStart makes the next process begin a sweep. If the note cannot be written, that process
+// waits for the weekly sweep.
 func (k *Kind) repeatAfterStart(ctx context.Context) {
 	_ = sweptNote.Of(k.Stored).Update(ctx, k.of.env.Catalog.Notes, func(s *lastSweep) error {
 		s.Repeat = true
