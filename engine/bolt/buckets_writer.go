@@ -33,8 +33,13 @@ func (w *bucketWriter) end() {
 	w.tx = nil
 	w.keys = w.keys[:0]
 	w.values = w.values[:0]
+	w.dropBuffers(maxKept)
+}
+
+// dropBuffers drops the buffers that are larger than limit.
+func (w *bucketWriter) dropBuffers(limit int) {
 	for _, b := range []*[]byte{&w.values, &w.payload, &w.scratch} {
-		if cap(*b) > maxKept {
+		if cap(*b) > limit {
 			*b = nil
 		}
 	}

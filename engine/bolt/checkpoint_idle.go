@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
+	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
 // idleAfter is how long the checkpointer must be idle before it releases the memory and disk space
@@ -30,10 +31,10 @@ func (c *checkpointer) idle(j *journalWriter) {
 	}
 }
 
-// releaseIdleResources checkpoints the journal to free the memtable's memory, and releases the disk
-// space that was reserved for that checkpoint. The next group allocates both again. It returns
-// false if a group is being committed, or after an error. It leaves reporting the error to the next
-// checkpoint.
+// releaseIdleResources checkpoints the journal to free the memtable's memory. It then releases the
+// checkpoint's buffers, and the disk space that was reserved for it. The next group allocates them
+// again. It returns false if a group is being committed, or after an error. It leaves reporting the
+// error to the next checkpoint.
 func releaseIdleResources(j *journalWriter) bool {
 	e := j.e
 	if e.writableErr() != nil {
@@ -48,6 +49,8 @@ func releaseIdleResources(j *journalWriter) bool {
 	defer e.writing.Unlock()
 	j.checkpointing.Lock()
 	defer j.checkpointing.Unlock()
+	e.batch.index.pages = format.PageBuilder{}
+	e.batch.buckets.dropBuffers(0)
 	e.reserve.releaseSpace(e.memtable.Unstored()) // groups may have arrived since the checkpoint
 	return true
 }
