@@ -19,6 +19,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/remote/sealing"
 	"github.com/liap-tui/savepoint/internal/run/async"
 	"github.com/liap-tui/savepoint/internal/run/callback"
+	"github.com/liap-tui/savepoint/internal/run/logonce"
 	"github.com/liap-tui/savepoint/internal/run/queue"
 	"github.com/liap-tui/savepoint/internal/run/task"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -97,6 +98,7 @@ type DB struct {
 	dir         string       // for temporary files
 	seed        fixedSeed
 	lastTxAlone atomic.Bool // the latest DB.Update wrote to only one machine; see guessJoint
+	clockBehind logonce.Set // see warnClockBehind
 
 	attachments
 }

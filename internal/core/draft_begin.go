@@ -7,11 +7,19 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // NewDraft returns an empty draft for a locked machine. read is a recent reading of the clock,
 // or zero; see timeOfRecords.
 func NewDraft(db *DB, m *Machine, opt *savepoint.WriteOptions, read time.Time) *Draft {
+	d := untimedDraft(db, m, opt)
+	d.Now, d.badNow = db.timeOfRecords(m, read)
+	return d
+}
+
+// untimedDraft is like NewDraft, but leaves it to the caller to set the draft's time.
+func untimedDraft(db *DB, m *Machine, opt *savepoint.WriteOptions) *Draft {
 	m.rescue()
 	m.trim(db)
 	d := draftPool.Get().(*Draft)
@@ -22,7 +30,6 @@ func NewDraft(db *DB, m *Machine, opt *savepoint.WriteOptions, read time.Time) *
 	d.Head = m.Head
 	d.Newer = m.Newer
 	d.recorded = m.recorded
-	d.Now, d.badNow = db.timeOfRecords(m, read)
 	d.snaps.before = m.snaps
 	d.back = m.Kind.Rollback()
 	d.made.step = stepPool.Get().(*step)
@@ -35,13 +42,17 @@ func NewDraft(db *DB, m *Machine, opt *savepoint.WriteOptions, read time.Time) *
 // normally calls Options.Now. If Options.Now is time.Now, it saves that call by using read, a
 // recent clock reading. It does not use read if the machine already has a record with a later time,
 // because the machine's timestamps would go backward.
+//
+// If the clock was set back to before the machine's latest transaction, the result is the time of
+// that transaction; see record.TimeBounds.
 func (db *DB) timeOfRecords(m *Machine, read time.Time) (int64, error) {
 	if db.Options.WallClock && !read.IsZero() {
 		if now, err := storedNow(read); err == nil && now >= m.Head.Updated {
 			return now, nil
 		}
 	}
-	return storedNow(db.Options.Now())
+	now, err := storedNow(db.Options.Now())
+	return record.NotBefore(now, m.Head.Bounds.Joint), err
 }
 
 // storedNow converts a result of Options.Now to its stored form. It returns an error if the time is

@@ -23,7 +23,9 @@ type Tx struct {
 	who    *callback.Waiter
 	known  []*Machine // machines used by earlier runs, sorted by key; they may be evicted
 	locked []*Machine
-	drafts []*Draft // for the locked machines that fn uses, in the order of the In calls
+	drafts []*Draft            // for the locked machines that fn uses, in the order of the In calls
+	held   map[txKey]txMachine // the same by kind and ID
+	time   txTime
 	ended  bool     // the callback has returned
 	failed error    // the first error, which fails the Update
 	wanted *Machine // the machine that was not locked because the Update backed off; or nil
@@ -31,6 +33,18 @@ type Tx struct {
 	keyed  *Machine // the machine that remembers that Key
 
 	callback any // the application's function, for messages
+}
+
+// A txKey identifies a machine.
+type txKey struct {
+	kind *Kind
+	id   string
+}
+
+// A txMachine is a machine that a Tx has locked.
+type txMachine struct {
+	machine *Machine
+	draft   *Draft // nil until fn uses the machine
 }
 
 // Update implements DB.Update of the root package: it runs fn as a transaction over any number of
@@ -51,7 +65,8 @@ func (db *DB) Update(
 }
 
 // updateAcross runs fn as a transaction and queues its step. Each time the transaction backs off,
-// it waits until the machine that it could not lock is free, and runs fn again.
+// it waits until the machine that it could not lock is free, and runs fn again. It also runs fn
+// again if the transaction's time was too early; see txTime.
 func (db *DB) updateAcross(
 	ctx context.Context, given any, fn func(*Tx) error, opts []savepoint.WriteOption,
 ) (*Ack, error) {
@@ -63,10 +78,13 @@ func (db *DB) updateAcross(
 			savepoint.ErrUnsupported)
 	}
 	tx := &Tx{db: db, ctx: ctx, opt: *o, who: db.Callbacks.NewWaiter(), callback: given}
-	for {
+	for ; ; tx = tx.next() {
 		ack, err := tx.run(start, fn)
-		if tx.wanted == nil {
+		if !tx.runsAgain() {
 			return ack, err
+		}
+		if tx.wanted == nil {
+			continue
 		}
 		// This may wait indefinitely, since no other lock is held.
 		m, err := db.lockMachine(ctx, tx.wanted.Kind.At(tx.wanted.ID), callback.Call)
@@ -74,8 +92,12 @@ func (db *DB) updateAcross(
 			return nil, err
 		}
 		db.Release(m)
-		tx = tx.next()
 	}
+}
+
+// runsAgain reports whether this run of the callback is discarded, whatever its result.
+func (tx *Tx) runsAgain() bool {
+	return tx.wanted != nil || (tx.time.late != 0 && tx.before == nil)
 }
 
 // run calls fn once and queues the step. It returns with no lock held.
@@ -87,6 +109,7 @@ func (tx *Tx) run(start time.Time, fn func(*Tx) error) (result *Ack, failure err
 		}
 	}()
 	db := tx.db
+	tx.held = map[txKey]txMachine{}
 	if err := db.reserveAcross(tx.ctx, tx.opt.NoWait); err != nil {
 		return nil, err
 	}
@@ -123,7 +146,7 @@ func (tx *Tx) run(start time.Time, fn func(*Tx) error) (result *Ack, failure err
 		}
 		return tx.before, nil
 	}
-	runsAgain := tx.wanted != nil
+	runsAgain := tx.runsAgain()
 	if ack == nil && !runsAgain && !errors.Is(err, savepoint.ErrUnavailable) {
 		// No step checks what fn has seen.
 		if err := db.recheckAll(tx.ctx, tx.locked); err != nil {
@@ -181,8 +204,14 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 	if err == nil {
 		err = tx.failed
 	}
+	if err == nil && tx.time.late != 0 {
+		err = errTxLate
+	}
 	if err != nil {
 		return nil, err
+	}
+	for _, d := range tx.drafts { // A machine that was only read may need a snapshot.
+		tx.stamp(d)
 	}
 	if err := tx.db.correctJoint(tx.drafts); err != nil {
 		return nil, err
@@ -256,14 +285,20 @@ func (tx *Tx) call(fn func(*Tx) error) (err error) {
 	return nil
 }
 
-// next returns the Tx with which an Update starts over after it has backed off, that is, released
-// all its machines; see "A write" in docs/internals/DESIGN.md.
+// next returns the Tx with which an Update starts over after it has released all its machines; see
+// "A write" in docs/internals/DESIGN.md.
 func (tx *Tx) next() *Tx {
 	known := append(tx.known, tx.locked...)
-	known = append(known, tx.wanted)
+	if tx.wanted != nil {
+		known = append(known, tx.wanted)
+	}
 	slices.SortFunc(known, func(a, b *Machine) int { return strings.Compare(a.Key, b.Key) })
 	known = slices.CompactFunc(known, func(a, b *Machine) bool { return a.Key == b.Key })
-	return &Tx{db: tx.db, ctx: tx.ctx, opt: tx.opt, who: tx.who, known: known, callback: tx.callback}
+	return &Tx{
+		db: tx.db, ctx: tx.ctx, opt: tx.opt, who: tx.who, callback: tx.callback,
+		known: known,
+		time:  tx.time.next(),
+	}
 }
 
 // In implements Store.In: it locks a machine of db until the transaction ends, and lends it to the
@@ -294,16 +329,14 @@ func (tx *Tx) machine(db *DB, k *Kind, id string, opts []savepoint.WriteOption) 
 		return nil, err
 	}
 	o := tx.opt
-	held := slices.IndexFunc(tx.drafts, func(d *Draft) bool {
-		return d.Machine.Kind == k && d.Machine.ID == id
-	})
-	if held >= 0 {
-		o = *tx.drafts[held].Options
+	d := tx.held[txKey{k, id}].draft
+	if d != nil {
+		o = *d.Options
 	}
 	tags := o.Tags
 	o.Tags = nil
 	o.Add(opts)
-	if held >= 0 {
+	if d != nil {
 		o.Tags = slices.DeleteFunc(o.Tags, func(tag string) bool { return slices.Contains(tags, tag) })
 	}
 	o.Tags = append(slices.Clip(tags), o.Tags...)
@@ -311,8 +344,7 @@ func (tx *Tx) machine(db *DB, k *Kind, id string, opts []savepoint.WriteOption) 
 		return nil, fmt.Errorf("%w: a Key applies to everything that the Update writes: pass it to DB.Update",
 			savepoint.ErrUnsupported)
 	}
-	if held >= 0 {
-		d := tx.drafts[held]
+	if d != nil {
 		d.Options = &o
 		return d, d.Machine.checkConditions(&d.Options.Conditions)
 	}
@@ -334,26 +366,26 @@ func (tx *Tx) machine(db *DB, k *Kind, id string, opts []savepoint.WriteOption) 
 	if err != nil {
 		return nil, err
 	}
-	d := NewDraft(db, m, &o, time.Time{})
+	d = untimedDraft(db, m, &o)
 	d.key.actor = actor
 	d.state.callback = tx.callback
 	d.joint = savepoint.KeepsEvents(k.Strategy) && db.guessJoint()
 	tx.drafts = append(tx.drafts, d)
+	tx.held[txKey{k, id}] = txMachine{m, d}
 	return d, m.checkConditions(&d.Options.Conditions)
 }
 
 var (
 	errTxEnded    = errors.New("the Tx was used after its callback returned")
+	errTxLate     = errors.New("the time of the transaction is earlier than a record of one of its machines")
 	errTxRepeated = errors.New("an Update with this Key has already been committed: return from the callback, and DB.Update returns the earlier result")
 )
 
 // lock locks a machine for the Tx, unless the Tx already holds it, and returns the machine. Tx.run
 // releases the lock.
 func (tx *Tx) lock(k *Kind, id string) (*Machine, error) {
-	for _, m := range tx.locked {
-		if m.Kind == k && m.ID == id {
-			return m, nil
-		}
+	if held, ok := tx.held[txKey{k, id}]; ok {
+		return held.machine, nil
 	}
 	m, err := tx.db.Acquire(tx.ctx, k.At(id), tx.who)
 	if err != nil {
@@ -364,5 +396,7 @@ func (tx *Tx) lock(k *Kind, id string) (*Machine, error) {
 	}
 	tx.who.Hold(&m.lock)
 	tx.locked = append(tx.locked, m)
+	tx.held[txKey{k, id}] = txMachine{machine: m}
+	tx.checkTime(m)
 	return m, nil
 }

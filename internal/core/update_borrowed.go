@@ -125,12 +125,14 @@ func (b *Borrowed) Delete() error {
 	return nil
 }
 
-// Usable returns the reason why nothing more can be appended, or nil.
+// Usable returns the reason why nothing more can be appended, or nil. It must be called before the
+// draft is changed, because a draft in a DB.Update gets its time here.
 func (b *Borrowed) Usable() error {
 	switch {
 	case b.callbackReturned():
 		return errMachineEnded
 	case b.tx != nil:
+		b.tx.stamp(b.Draft)
 		return b.tx.failed
 	}
 	return b.failed

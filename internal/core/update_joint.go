@@ -26,8 +26,11 @@ func (db *DB) correctJoint(drafts []*Draft) error {
 		db.lastTxAlone.Store(!joint)
 	}
 	for _, d := range drafts {
-		storesRecords := d.Seq != d.Machine.Seq && savepoint.KeepsEvents(d.Machine.Kind.Strategy)
-		if !storesRecords || d.joint == joint {
+		if d.Seq == d.Machine.Seq {
+			continue
+		}
+		boundTime(d, joint)
+		if !savepoint.KeepsEvents(d.Machine.Kind.Strategy) || d.joint == joint {
 			continue
 		}
 		if err := d.setJoint(joint); err != nil {
@@ -35,4 +38,17 @@ func (db *DB) correctJoint(drafts []*Draft) error {
 		}
 	}
 	return nil
+}
+
+// boundTime sets the earliest time for the records after a transaction's draft, whose own records
+// may have had a wrong guess or, under SnapshotOnly, no Meta.Joint.
+func boundTime(d *Draft, joint bool) {
+	switch before := d.Machine.Head.Bounds.Joint; {
+	case joint:
+		d.Head.Bounds.Joint = d.Now
+	case before <= d.Now:
+		d.Head.Bounds.Joint = before
+	default:
+		d.Head.Bounds.Joint = 0
+	}
 }

@@ -491,7 +491,8 @@ func TestDB_Update_BesideAHungCallback(t *testing.T) {
 
 // TestDB_Update_TransfersInEveryOrder transfers amounts between a few machines from many
 // goroutines, which lock them in any order. Nothing may deadlock, each transfer is stored once, and
-// the callbacks always see the correct total. If all use the same order, each callback runs once.
+// the callbacks always see the correct total. If all acquire their machines in the same order and
+// before they write, each callback runs once.
 func TestDB_Update_TransfersInEveryOrder(t *testing.T) {
 	t.Parallel()
 	const workers, transfers, machines = 12, 60, 5
@@ -512,6 +513,9 @@ func TestDB_Update_TransfersInEveryOrder(t *testing.T) {
 						amount, pause := 2*int64(rng.IntN(100)), rng.IntN(3)
 						assert.NoError(t, db.Update(ctx, func(tx *savepoint.Tx) error {
 							runs.Add(1)
+							for i := 0; ordered && i < len(ids); i++ {
+								dbtest.Must(t)(s.In(tx, fmt.Sprint(ids[i])))
+							}
 							sum := int64(0)
 							for i, id := range ids {
 								m, err := s.In(tx, fmt.Sprint(id))

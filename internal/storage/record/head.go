@@ -42,6 +42,7 @@ type Head struct {
 	StateSeq      uint64
 	Labels        []string // labels for lookup; nil if the application that wrote the head defined none
 	Timing        Timing
+	Bounds        TimeBounds
 	Derived       *Derived // nil unless another version has cached its phase and labels
 }
 
@@ -129,6 +130,7 @@ func (h *Head) Append(dst []byte, owner string) []byte {
 	if h.DoubtfulSums {
 		list = list.add(fieldDoubtfulSums, nil)
 	}
+	list = h.Bounds.appendFields(list, h.Updated)
 	return seal(list.b, from, owner)
 }
 
@@ -181,6 +183,10 @@ func (h *Head) Parse(b []byte, owner string) error {
 				h.RecordedShape, _ = parseRecorded(value)
 			case fieldDoubtfulSums:
 				h.DoubtfulSums = true
+			case fieldJointTime:
+				h.Bounds.Joint = parseBound(value, h.Updated)
+			case fieldPeakTime:
+				h.Bounds.Peak = parseBound(value, h.Updated)
 			case fieldOrigins:
 				h.Origins = parseOrigins(value)
 			}

@@ -24,7 +24,7 @@ type Timing struct {
 // migrations; see Envelope.IsActivity.
 func (h *Head) Active() int64 { return h.Updated - h.Timing.Idle }
 
-// FollowTime updates Updated and Timing to account for e, the machine's next record.
+// FollowTime updates Updated, Timing and Bounds to account for e, the machine's next record.
 func (h *Head) FollowTime(e *Envelope) {
 	switch {
 	case e.Name == "" || e.Name[0] != '_' || (h.Updated == 0 && e.Postponed == 0):
@@ -38,6 +38,7 @@ func (h *Head) FollowTime(e *Envelope) {
 	default:
 		h.Timing.Idle = 0
 	}
+	h.Bounds.follow(h.Updated, e)
 	h.Updated = e.Time
 }
 

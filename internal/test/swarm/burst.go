@@ -49,6 +49,9 @@ type call struct {
 }
 
 func (w *world) opBurst(n name) {
+	if w.on("across") {
+		w.catchUp()
+	}
 	w.flush()
 	b := &burst{
 		w: w, games: []name{n}, before: maps.Clone(w.Model),

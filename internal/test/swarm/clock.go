@@ -32,9 +32,41 @@ func (w *world) opWait(n name) {
 	w.moveClock(delta)
 }
 
-// opClockBack sets the clock back, either into the last few operations or beyond all timers.
+// opClockBack sets the clock back, either into the last few operations or beyond all timers. It
+// stops at the latest transaction; see acrossBehind for a clock that is behind one.
 func (w *world) opClockBack(name) {
 	delta := 2 + w.rng.Int64N(pick(w.rng, []int64{30, 2 * timerSpan}))
+	for _, m := range w.Model {
+		for i := range m.Records {
+			if r := &m.Records[i]; r.Joint {
+				delta = min(delta, w.Clock-r.Time)
+			}
+		}
+	}
 	w.log("the clock goes back by %d", delta)
 	w.moveClock(-delta)
+}
+
+// catchUp moves a clock that was set back beyond all of its earlier times, so that a transaction
+// gets the time of the clock.
+func (w *world) catchUp() {
+	latest := w.Clock
+	for t := range w.Times {
+		latest = max(latest, t)
+	}
+	if latest > w.Clock {
+		w.log("the clock catches up by %d", latest-w.Clock)
+		w.moveClock(latest - w.Clock)
+		w.awaitBackground()
+	}
+}
+
+// behind calls fn while the database's clock is behind the model's.
+func (w *world) behind(fn func()) {
+	delta := 1 + w.rng.Int64N(timerSpan)
+	w.log("the database's clock is behind by %d", delta)
+	w.now.Store(w.Clock - delta)
+	fn()
+	w.now.Store(w.Clock)
+	w.awaitBackground()
 }
