@@ -60,6 +60,7 @@ func writeSegment(w io.Writer, s *Segment) error {
 	buffered := bufio.NewWriter(w)
 	z := compressors.Get().(*gzip.Writer)
 	defer compressors.Put(z)
+	defer z.Reset(io.Discard) // An idle writer must not keep w alive.
 	z.Reset(buffered)
 	lines := json.NewEncoder(z)
 	first := segmentLine{Savepoint: segmentForm, Kind: s.Kind, ID: s.ID, After: s.After, To: s.To, Digest: s.Digest, State: encrypted, BaseSealed: s.Base}

@@ -98,7 +98,7 @@ type DB struct {
 	dir         string       // for temporary files
 	seed        fixedSeed
 	lastTxAlone atomic.Bool // the latest DB.Update wrote to only one machine; see guessJoint
-	clockBehind logonce.Set // see warnClockBehind
+	clockBehind logonce.Set // see notBefore
 
 	attachments
 }

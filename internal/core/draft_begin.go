@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/savepoint"
-	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // NewDraft returns an empty draft for a locked machine. read is a recent reading of the clock,
@@ -52,7 +51,7 @@ func (db *DB) timeOfRecords(m *Machine, read time.Time) (int64, error) {
 		}
 	}
 	now, err := storedNow(db.Options.Now())
-	return record.NotBefore(now, m.Head.Bounds.Joint), err
+	return db.notBefore(m, now, m.Head.Bounds.Joint), err
 }
 
 // storedNow converts a result of Options.Now to its stored form. It returns an error if the time is

@@ -168,9 +168,6 @@ func (d *Draft) EncodeRecord(env *record.Envelope) error {
 	d.snaps.current = false // These two belonged to the previous record.
 	d.snaps.encoded = nil
 	d.Head.Digest = d.Head.Digest.Next(b)
-	if joint := d.Machine.Head.Bounds.Joint; joint != 0 && env.Time < joint {
-		d.DB.warnClockBehind(d.Machine, env.Time)
-	}
 	d.Head.FollowTime(env)
 	d.Head.Phase = env.To
 	d.Head.Version = env.Version

@@ -78,12 +78,15 @@ func (db *DB) updateAcross(
 			savepoint.ErrUnsupported)
 	}
 	tx := &Tx{db: db, ctx: ctx, opt: *o, who: db.Callbacks.NewWaiter(), callback: given}
-	for ; ; tx = tx.next() {
+	for lateRuns := 0; ; tx = tx.next() {
 		ack, err := tx.run(start, fn)
 		if !tx.runsAgain() {
 			return ack, err
 		}
 		if tx.wanted == nil {
+			if lateRuns++; lateRuns == maxLateRuns {
+				return nil, errTxLate
+			}
 			continue
 		}
 		// This may wait indefinitely, since no other lock is held.
@@ -97,7 +100,7 @@ func (db *DB) updateAcross(
 
 // runsAgain reports whether this run of the callback is discarded, whatever its result.
 func (tx *Tx) runsAgain() bool {
-	return tx.wanted != nil || (tx.time.late != 0 && tx.before == nil)
+	return tx.wanted != nil || (tx.time.late && tx.before == nil)
 }
 
 // run calls fn once and queues the step. It returns with no lock held.
@@ -204,7 +207,7 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 	if err == nil {
 		err = tx.failed
 	}
-	if err == nil && tx.time.late != 0 {
+	if err == nil && tx.time.late {
 		err = errTxLate
 	}
 	if err != nil {
@@ -294,11 +297,7 @@ func (tx *Tx) next() *Tx {
 	}
 	slices.SortFunc(known, func(a, b *Machine) int { return strings.Compare(a.Key, b.Key) })
 	known = slices.CompactFunc(known, func(a, b *Machine) bool { return a.Key == b.Key })
-	return &Tx{
-		db: tx.db, ctx: tx.ctx, opt: tx.opt, who: tx.who, callback: tx.callback,
-		known: known,
-		time:  tx.time.next(),
-	}
+	return &Tx{db: tx.db, ctx: tx.ctx, opt: tx.opt, who: tx.who, known: known, callback: tx.callback}
 }
 
 // In implements Store.In: it locks a machine of db until the transaction ends, and lends it to the
@@ -377,7 +376,7 @@ func (tx *Tx) machine(db *DB, k *Kind, id string, opts []savepoint.WriteOption) 
 
 var (
 	errTxEnded    = errors.New("the Tx was used after its callback returned")
-	errTxLate     = errors.New("the time of the transaction is earlier than a record of one of its machines")
+	errTxLate     = fmt.Errorf("%w: in each of %d runs, the callback acquired another machine that had been written after its own first write: call In for all machines before you write to any", savepoint.ErrBusy, maxLateRuns)
 	errTxRepeated = errors.New("an Update with this Key has already been committed: return from the callback, and DB.Update returns the earlier result")
 )
 

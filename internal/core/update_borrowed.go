@@ -83,7 +83,7 @@ func (b *Borrowed) lendAgain() {
 // With sets options for the records that are appended after it. Its tags replace all earlier tags.
 // A change to the write's conditions fails the entire Update with ErrUnsupported.
 func (b *Borrowed) With(opts []savepoint.WriteOption) error {
-	if err := b.Usable(); err != nil {
+	if err := b.failure(); err != nil {
 		return err
 	}
 	o := *b.Draft.Options
@@ -128,11 +128,19 @@ func (b *Borrowed) Delete() error {
 // Usable returns the reason why nothing more can be appended, or nil. It must be called before the
 // draft is changed, because a draft in a DB.Update gets its time here.
 func (b *Borrowed) Usable() error {
+	err := b.failure()
+	if err == nil && b.tx != nil {
+		b.tx.stamp(b.Draft)
+	}
+	return err
+}
+
+// failure is like Usable, but does not choose a time.
+func (b *Borrowed) failure() error {
 	switch {
 	case b.callbackReturned():
 		return errMachineEnded
 	case b.tx != nil:
-		b.tx.stamp(b.Draft)
 		return b.tx.failed
 	}
 	return b.failed

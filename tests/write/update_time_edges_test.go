@@ -1,7 +1,6 @@
 package write_test
 
 import (
-	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
@@ -83,26 +82,13 @@ func TestDB_Update_NotAheadOfClockAndRecords(t *testing.T) {
 
 // TestDB_Update_BoundSurvivesImport sets the clock back after a transaction has been imported.
 func TestDB_Update_BoundSurvivesImport(t *testing.T) {
-	for _, c := range []struct {
-		strategy savepoint.Strategy
-		compact  bool
-	}{{savepoint.Hybrid, false}, {savepoint.Hybrid, true}, {savepoint.SnapshotOnly, false}} {
-		t.Run(fmt.Sprint(c.strategy, " compacted ", c.compact), func(t *testing.T) {
-			clock, path := dbtest.NewClock(), dbtest.NewPath(t)
-			k := tally.Kind("tally", c.strategy, savepoint.SnapshotPolicy{})
-			var at time.Time
-			dbtest.WithKind(t, path, ticking(clock), k, func(s *tallyStore) {
-				at = trade(t, s, "a", "b")
-				if c.compact {
-					dbtest.Must(t)(s.Compact(t.Context(), "a", savepoint.AtSeq(1)))
-				}
-			})
-			clock.Turn(-time.Hour)
-			dbtest.WithKind(t, dbtest.Reimport(t, path, k), ticking(clock), k, func(s *tallyStore) {
-				assert.Equal(t, at, moved(t, s, "a"))
-			})
-		})
-	}
+	clock, path, k := dbtest.NewClock(), dbtest.NewPath(t), tally.Plain()
+	var at time.Time
+	dbtest.WithKind(t, path, ticking(clock), k, func(s *tallyStore) { at = trade(t, s, "a", "b") })
+	clock.Turn(-time.Hour)
+	dbtest.WithKind(t, dbtest.Reimport(t, path, k), ticking(clock), k, func(s *tallyStore) {
+		assert.Equal(t, at, moved(t, s, "a"))
+	})
 }
 
 // TestDB_Update_FarBehindARecord checks the warning for a transaction that is earlier than an

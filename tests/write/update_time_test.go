@@ -94,7 +94,9 @@ func TestDB_Update_MachineWithALaterRecord(t *testing.T) {
 	}
 
 	assert.Equal(t, 1, update(func(tx *savepoint.Tx, _ int) error {
-		dbtest.Must(t)(s.In(tx, "a"))
+		a, err := s.In(tx, "a")
+		require.NoError(t, err)
+		require.NoError(t, a.With(savepoint.By("seller")))
 		play("b")
 		dbtest.Must(t)(s.In(tx, "b"))
 		return addIn(s, tx, "a", "b")
@@ -112,11 +114,15 @@ func TestDB_Update_MachineWithALaterRecord(t *testing.T) {
 	assert.Equal(t, 2, dbtest.Load(t, s, "d").Value.Count)
 	assert.Equal(t, dbtest.Load(t, s, "a").Updated, dbtest.Load(t, s, "d").Updated)
 
-	assert.Equal(t, 3, update(func(tx *savepoint.Tx, run int) error {
+	before, runs := dbtest.Load(t, s, "a"), 0
+	err := s.DB().Update(t.Context(), func(tx *savepoint.Tx) error {
+		runs++
 		require.NoError(t, addIn(s, tx, "a"))
-		play(fmt.Sprint("other", run))
-		return addIn(s, tx, fmt.Sprint("other", run))
-	}), "each run chooses another busy machine")
+		play(fmt.Sprint("other", runs))
+		return addIn(s, tx, fmt.Sprint("other", runs))
+	})
+	dbtest.AssertError(t, err, savepoint.ErrBusy, "call In for all machines")
+	assert.Equal(t, before.Value, dbtest.Load(t, s, "a").Value)
 }
 
 func TestDB_Update_ClockSetBack(t *testing.T) {

@@ -32,17 +32,6 @@ func NotBefore(now, bound int64) int64 {
 	return now
 }
 
-// LatestTime returns the latest time of the machine's records, or 0 if it has none. It ignores times
-// that are more than [MaxHold] ahead of now.
-func (h *Head) LatestTime(now int64) (latest int64) {
-	for _, t := range [...]int64{h.Updated, h.Bounds.Peak, h.Bounds.Joint} {
-		counts := t != 0 && NotBefore(now, t) >= t
-		if counts && (latest == 0 || t > latest) {
-			latest = t
-		}
-	}
-	return latest
-}
 
 // follow updates b to account for e, the record after one with the time previous.
 func (b *TimeBounds) follow(previous int64, e *Envelope) {
