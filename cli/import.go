@@ -40,9 +40,12 @@ in part. The import works on a copy of the file, which needs that much disk
 space. An export that lacks lines is rejected; pass -partial for one that you
 have filtered or split. Check is not called, because the records were accepted
 before. Several exports may be concatenated. With -partial, it is up to you to
-keep the machines of a transaction together. The exported states are kept, even
-if this binary's rules would lead to others. Unless a new minor version declares
-those rules, that is possible only if the file has no machines of the kind yet.
+keep the machines of a transaction together. A warning counts the records of
+transactions of which the import has evidently stored only one side.
+
+The exported states are kept, even if this binary's rules would lead to others.
+Unless a new minor version declares those rules, that is possible only if the
+file has no machines of the kind yet.
 An event with a recorded_state is stored with that state, and is not applied.
 So is one with recorded_changes, which needs the machine's earlier lines, in
 order and unchanged, even with -partial.
@@ -181,6 +184,7 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 		i.warnUnchecked()
 		if err == nil {
 			i.warnOfRules()
+			i.warnOfSides()
 		}
 		if err == nil && exports.Unmarked && !partial {
 			c.note("the export's first and last lines are not marked, so missing lines cannot be detected: was it filtered, or written by release 0.2.0 or earlier?")
@@ -234,6 +238,8 @@ type importer struct {
 	drawn   int // records whose random seed is missing from the input
 	unread  int // records that already existed, but are no longer in the database
 	inexact int // records that already existed, but without a null or the partial time of their line
+
+	joint []jointRecord // see warnOfSides
 
 	unchecked []*importedMachine // see warnUnchecked
 	compared  []byte             // the latest recorded state that was compared with a line
@@ -515,6 +521,9 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *jsonl.Line) e
 	}
 	if !drew && l.Seed != nil {
 		i.drawn++
+	}
+	if l.Joint {
+		i.joint = append(i.joint, jointRecord{m, l.Time})
 	}
 	m.latest = m.at
 	m.unknown = l.Unknown

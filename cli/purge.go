@@ -7,6 +7,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/service/repair"
+	"github.com/liap-tui/savepoint/internal/text/sides"
 )
 
 func purgeCommand() *command {
@@ -15,11 +16,22 @@ func purgeCommand() *command {
 Permanently delete a machine and its entire history from the file, the mirrors
 and the archive. It can then be restored only from a backup, and a machine of an
 erasable kind becomes unreadable in backups too. To keep a copy, run "export"
-first. The deleted bytes remain in the file's free space until you run "vacuum".` + repairHelp,
+first. The deleted bytes remain in the file's free space until you run "vacuum".
+
+If you purge a machine in order to import an older copy, the transactions since
+that copy are taken back on this side only. The confirmation counts the records
+of transactions, because "import" can no longer see them.` + repairHelp,
 		run: func(ctx context.Context, c *call) error {
 			q := repair.Request{Op: repair.Purge}
-			return c.repair(ctx, &q, func(_ *database, head savepoint.Head) (string, error) {
-				return fmt.Sprintf("%s/%s and its %s will be permanently deleted.", q.Kind, q.ID, term.Count(head.Seq, "record")), nil
+			return c.repair(ctx, &q, func(d *database, head savepoint.Head) (string, error) {
+				what := fmt.Sprintf("%s/%s and its %s will be permanently deleted.", q.Kind, q.ID, term.Count(head.Seq, "record"))
+				// An error must not prevent an erasure. An older server rejects the request.
+				r, _ := d.repairer().Repair(ctx, repair.Request{Op: repair.Sides, Kind: q.Kind, ID: q.ID, IfSeq: head.Seq})
+				if r.Joint > 0 {
+					what += "\nThat includes " + sides.Records(r.Joint, r.Others) + "."
+					what += "\nTheir side is not changed: if you import an older copy, what was traded since may exist twice or not at all."
+				}
+				return what, nil
 			}, func(_ repair.Result, err error) error {
 				if err != nil {
 					return err

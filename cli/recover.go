@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/service/repair"
+	"github.com/liap-tui/savepoint/internal/text/sides"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -22,6 +23,10 @@ Rebuild a corrupt machine, or roll a machine back to an earlier point in time.
 The resulting state is stored as a new record. Earlier records are kept, so a
 later recovery can roll forward again. If no machine is given, rebuild all
 machines and report those that fail.
+
+A recovery changes one machine. If it takes back records of transactions that
+also wrote to other machines, it counts them, and names the machines that it
+can find. Correct those too, or what was traded may exist twice.
 
 The recovery fails if a move is made while the command waits for your answer.
 With -yes, a running server also rolls back the moves up to that instant.` + repairHelp,
@@ -101,6 +106,9 @@ func (f *recoverFlags) one(ctx context.Context, c *call) error {
 			what += fmt.Sprintf("\nThat takes back record %d.", rep.Head)
 		} else if rep.Seq < rep.Head {
 			what += fmt.Sprintf("\nThat takes back records %d to %d, including any repairs among them.", rep.Seq+1, rep.Head)
+		}
+		if rep.Joint > 0 {
+			what += "\n" + sides.Warning(rep.Joint, rep.Others)
 		}
 		for _, rule := range rep.Violations {
 			what += "\nThat state violates the rule that " + rule + "."
@@ -203,7 +211,7 @@ func (f *recoverFlags) all(ctx context.Context, c *call) error {
 	}); err != nil || q.DryRun {
 		return err
 	}
-	if err := c.confirm(ctx, "Machines that cannot be rebuilt will be rolled back to their last state before the corruption. All later records will be discarded."); err != nil {
+	if err := c.confirm(ctx, "Machines that cannot be rebuilt will be rolled back to their last state before the corruption. All later records will be discarded. To count those of transactions with other machines, add -dry-run."); err != nil {
 		return err
 	}
 	if server != nil {
@@ -249,6 +257,9 @@ func printRecoverAll(c *call, rep *report.RecoverAll) error {
 		}
 		fmt.Fprintf(c.out, "%s rebuilt in %v: %s healthy, %s recovered, %s failed\n", term.Count(rep.Machines, "machine"), term.Round(rep.Took),
 			term.Thousands(rep.Healthy), term.Thousands(rep.Recovered), term.Thousands(len(rep.Failed)))
+		if rep.Joint > 0 {
+			fmt.Fprintln(c.out, sides.Warning(rep.Joint, nil))
+		}
 	}
 	if len(rep.Failed) > 0 {
 		return problemsf("%s cannot be rebuilt: use -partial to roll back to the last intact record", term.Count(len(rep.Failed), "machine"))

@@ -23,6 +23,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/sys/beside"
 	"github.com/liap-tui/savepoint/internal/text/plural"
+	"github.com/liap-tui/savepoint/internal/text/sides"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -62,6 +63,7 @@ type action struct {
 // An outcome describes what an action did, or would do.
 type outcome struct {
 	Text        string   `json:"text"`
+	Warning     string   `json:"warning,omitempty"`     // what the action leaves inconsistent
 	Differences []string `json:"differences,omitempty"` // the first differences from the latest state
 	Head        uint64   `json:"head,omitempty"`        // the latest record before the action
 }
@@ -233,7 +235,17 @@ func (a *action) revert(ctx context.Context) (outcome, error) {
 	} else if err == nil && !a.keepsRecords(ctx) {
 		err = a.note(ctx, a.ID, "taken back")
 	}
-	return outcomef("The game is back at the state after move %d, stored as move %d.", a.At, r.Restored), err
+	out := outcomef("The game is back at the state after move %d, stored as move %d.", a.At, r.Restored)
+	out.Warning = warningOf(r)
+	return out, err
+}
+
+// warningOf returns the warning about the transactions that a recovery splits, or "".
+func warningOf(r *report.Recover) string {
+	if r.Joint == 0 {
+		return ""
+	}
+	return sides.Warning(r.Joint, r.Others)
 }
 
 func (a *action) wouldRevert(ctx context.Context) (outcome, error) {
@@ -254,6 +266,7 @@ func (a *action) wouldRevert(ctx context.Context) (outcome, error) {
 	if err != nil {
 		return outcome{}, err
 	}
+	out.Warning = warningOf(r)
 	for _, rule := range r.Violations {
 		out.Text += " That state breaks the rule that " + rule + "."
 	}

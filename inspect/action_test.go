@@ -36,6 +36,7 @@ func post(h http.Handler, fields string, headers ...string) *httptest.ResponseRe
 
 type outcome struct {
 	Text        string
+	Warning     string
 	Differences []string
 	Head        uint64
 }
@@ -51,6 +52,23 @@ func program(t testing.TB, path string, event savepoint.Event[Table]) (*savepoin
 	db := must(savepoint.Open(path, &savepoint.Options{Strategy: savepoint.EventSourced}))
 	t.Cleanup(func() { _ = db.Close() })
 	return must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": event}})), inspect.Handler(db, inspect.Options{Actions: operator})
+}
+
+func TestAction_RevertWarnsOfATransaction(t *testing.T) {
+	db, s := tables(t)
+	bet(t, s, "a", 1)
+	require.NoError(t, db.Update(t.Context(), func(tx *savepoint.Tx) error {
+		return errors.Join(must(s.In(tx, "a")).Append(Bet{1}), must(s.In(tx, "b")).Append(Bet{1}))
+	}))
+	bet(t, s, "a", 1)
+	h := inspect.Handler(db, inspect.Options{Actions: operator})
+	warning := func(fields string) string {
+		return decodeResponse[outcome](t, post(h, `"action":"revert",`+fields)).Warning
+	}
+	const want = "1 record of a transaction with other machines, including tables/b"
+	assert.Empty(t, warning(`"at":2,"dry_run":true`))
+	assert.Contains(t, warning(`"at":1,"dry_run":true`), want)
+	assert.Contains(t, warning(`"at":1,"head":3,"reason":"why"`), want)
 }
 
 func TestAction_Each(t *testing.T) {

@@ -9,6 +9,12 @@ const names = { snapshot: 'Snapshot', fork: 'Fork from here', revert: 'Take back
 // arrow rewrites "a != b" as "a → b", unless one of the values also contains " != ".
 const arrow = line => (line.split(' != ').length === 2 ? line.replace(' != ', ' → ') : line);
 
+/**
+ * Returns the paragraph with the warning of an action or its preview, if it has one.
+ * @param {{warning?: string}} outcome
+ */
+const warning = outcome => outcome.warning && el('p', { class: 'problem' }, outcome.warning);
+
 // act offers the actions for a move of a game, or a backup if no move is given. It calls then with
 // the result once the dialog is closed. It calls go if the user picks another move instead.
 export function act(move, then, go) {
@@ -39,7 +45,7 @@ export function act(move, then, go) {
 			const states = action === 'revert' && a.differences && (await Promise.all([a.head, move.at].map(at => ask('machine', { ...move, at, bytes: 'list' }))));
 			if (mine !== asked) return;
 			head = a.head;
-			put(would, el('p', {}, a.text), states ? [el('h3', {}, 'What would change'), changeList(changes(states[0].state, states[1].state), 8)]
+			put(would, el('p', {}, a.text), warning(a), states ? [el('h3', {}, 'What would change'), changeList(changes(states[0].state, states[1].state), 8)]
 				: a.differences && [el('h3', {}, a.differences.length < 10 ? 'What would change' : 'The first changes'), el('ul', {}, a.differences.map(d => el('li', {}, arrow(d))))]);
 			confirm.disabled = false;
 		} catch (e) {
@@ -67,7 +73,7 @@ export function act(move, then, go) {
 			const a = await post({ ...request(), reason: reason.value, head });
 			done = request();
 			lock(false);
-			put(would, el('p', { class: 'done' }, a.text));
+			put(would, el('p', { class: 'done' }, a.text), warning(a));
 			for (const part of [choices, forked, why, confirm]) part.remove();
 			put(close, action === 'fork' ? 'Open it' : 'Close').focus();
 		} catch (error) {

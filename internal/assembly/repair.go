@@ -74,6 +74,10 @@ func repairMachine(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Req
 	switch q.Op {
 	case repair.Check:
 		r.Game = erasure.StoredGame(ctx, db, k, q.ID)
+	case repair.Sides:
+		var split history.Split
+		split, err = history.SplitBy(ctx, db, k, q.ID, q.IfSeq, 0)
+		r.Joint, r.Others = split.Records, split.Others
 	case repair.Set:
 		if q.DryRun {
 			return recovery.PreviewSet(ctx, db, k, q)

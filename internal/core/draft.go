@@ -53,6 +53,8 @@ type Draft struct {
 	byKeep   bool   // see bridge.KeepWrite
 	restored uint64 // the seq of its first restored record, or 0
 
+	whenQueued func() // see WhenQueued
+
 	key   draftKey
 	made  draftRecords
 	state draftState

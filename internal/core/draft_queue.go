@@ -146,6 +146,9 @@ func (d *Draft) publishQueued(ack *Ack, w *engine.Write, reported bool) {
 	m.queued = m.Seq
 	m.token.Set(w.Token, m.Head.Digest)
 	m.latest.Store(ack)
+	if d.whenQueued != nil {
+		d.whenQueued()
+	}
 }
 
 // publish makes the draft's result the machine's latest state. ack is the write's Ack, which is

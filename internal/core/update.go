@@ -31,6 +31,8 @@ type Tx struct {
 	keyed  *Machine // the machine that remembers that Key
 
 	callback any // the application's function, for messages
+
+	written map[string]bool // see Borrowed.Written
 }
 
 // Update implements DB.Update of the root package: it runs fn as a transaction over any number of

@@ -6,6 +6,7 @@
 //   - [ReadAt] and [ReadStates] read the states at and after a point.
 //   - [Revisions] and [LivesFrom] list what a log contains, and [Outcome] looks for one write.
 //   - [RevertTo] and [Preview] implement undo and redo.
+//   - [SplitBy] finds the transactions of which going back changes only one side.
 //   - [Fork] starts a new machine from a past state.
 //
 // Other features also use [CheckPast], which rejects a replayed state that is not what was played,

@@ -19,7 +19,7 @@ func RevertTo(b *core.Borrowed, p Point) error {
 	if err := b.Usable(); err != nil {
 		return err
 	}
-	if err := revert(b.Ctx, b.Draft, p); err != nil {
+	if err := revert(b, p); err != nil {
 		return b.Fail(revertError(b.Draft, p, err))
 	}
 	return nil
@@ -50,11 +50,15 @@ var nothingTo = map[Point]error{
 }
 
 // revert adds a record with the state that the machine had at a point.
-func revert(ctx context.Context, d *core.Draft, p Point) error {
+func revert(b *core.Borrowed, p Point) error {
+	ctx, d := b.Ctx, b.Draft
 	start := time.Now()
 	m := d.Machine
 	k := d.Machine.Kind
 	s, seq, err := revertTarget(ctx, d, p)
+	if err == nil {
+		err = warnOfSplit(b, s.Seq)
+	}
 	if err == nil {
 		err = d.Migrate()
 	}
@@ -76,6 +80,23 @@ func revert(ctx context.Context, d *core.Draft, p Point) error {
 		Reason:   d.Options.Because,
 		Took:     time.Since(start),
 	})
+}
+
+// warnOfSplit arranges a warning if a return to the state after the stored record seq splits a
+// transaction, unless the same Update also writes to the other sides.
+func warnOfSplit(b *core.Borrowed, seq uint64) error {
+	d, m := b.Draft, b.Draft.Machine
+	split, err := SplitBy(b.Ctx, d.DB, m.Kind, m.ID, m.Seq, seq)
+	if err != nil || split.Records == 0 {
+		d.WhenQueued(nil) // The Update may have reverted its own undo.
+		return err
+	}
+	d.WhenQueued(func() {
+		if !split.settledBy(b.Written()) {
+			split.Warn(d.DB, m.Kind, m.ID, "RevertTo")
+		}
+	})
+	return nil
 }
 
 // revertTarget returns the state that RevertTo restores for p, and the seq of the record after

@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/core/compare"
 	"github.com/liap-tui/savepoint/internal/feature/archiving"
+	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/timers"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
@@ -129,6 +130,9 @@ func (m *Migrator) migrateBack(ctx context.Context, d *core.Draft) (*savepoint.M
 	if err != nil {
 		return c, err
 	}
+	if err := m.warnOfSplit(ctx, d, c); err != nil {
+		return nil, err
+	}
 	if c.Deleted {
 		d.SetOptions(m.writeOptions(fmt.Sprintf("back to version %s, which has no state of it", to)))
 		return c, m.removeCreated(ctx, d, now)
@@ -174,6 +178,19 @@ func (m *Migrator) migrateBack(ctx context.Context, d *core.Draft) (*savepoint.M
 		return nil, nil
 	}
 	return c, nil
+}
+
+// warnOfSplit arranges a warning if c takes back a transaction that may have written to another
+// kind. The machines of this kind go back together.
+func (m *Migrator) warnOfSplit(ctx context.Context, d *core.Draft, c *savepoint.MachineChange) error {
+	if c.TakenBack == 0 && !c.Deleted {
+		return nil
+	}
+	split, err := history.SplitBy(ctx, m.DB, m.Kind, c.ID, d.Machine.Seq, c.Restored)
+	if err == nil && !split.WithinKind(m.DB, m.Kind) {
+		d.WhenQueued(func() { split.Warn(m.DB, m.Kind, c.ID, "rollback") })
+	}
+	return err
 }
 
 // removeCreated deletes a machine that a rollback cannot keep because a newer version created it.

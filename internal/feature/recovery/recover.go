@@ -59,6 +59,8 @@ func Recover(ctx context.Context, db *core.DB, k *core.Kind, id string, o Option
 		db.Hooks.Recovered(r.rep)
 		return r.rep, savepoint.Outwardf("recover %s %.60q to %s: %w", k.Name, id, o.To, err)
 	}
+	// Only now, so that the stored report lacks them: it would keep the IDs after a purge.
+	r.rep.Joint, r.rep.Others = r.split.Records, r.split.Others
 	db.Hooks.Recovered(r.rep)
 	return r.rep, nil
 }
@@ -80,6 +82,7 @@ type recoverer struct {
 	opt   Options
 	rep   *report.Recover
 	start time.Time
+	split history.Split
 
 	unloadable bool // the latest state cannot be computed
 	lostResult bool // a partial recovery discards the last records of a finished machine
@@ -100,6 +103,7 @@ func (r *recoverer) finish(m *core.Machine) {
 	m.CountRecovery()
 	r.db.Unquarantine(r.kind, r.id)
 	r.db.Log.Info("machine recovered", "kind", r.kind.Name, "id", r.id, "report", r.rep.String())
+	r.split.Warn(r.db, r.kind, r.id, "recovery")
 	if r.lostResult {
 		r.db.Log.Warn("a finished machine may have lost its result in a partial recovery: check whether it is in play again, and play it to its end or restore it from a backup",
 			"kind", r.kind.Name, "id", r.id, "seq", r.rep.Seq)
@@ -136,6 +140,9 @@ func (r *recoverer) recoverHeld(ctx context.Context, m *core.Machine) (ack *core
 		m.SetLoaded(r.db, found)
 		r.db.Metrics.CountSucceeded(core.OpRecover, r.rep.Took)
 		return nil, nil
+	}
+	if r.split, err = history.SplitBy(ctx, r.db, r.kind, r.id, r.rep.Head, r.rep.Seq); err != nil {
+		return nil, err
 	}
 	if r.opt.DryRun {
 		return nil, nil

@@ -117,6 +117,7 @@ func (r *AllRecoverer) Rebuild(ctx context.Context, machines []MachineID, rep *r
 			rep.Failed = append(rep.Failed, one)
 		default:
 			rep.Recovered++
+			rep.Joint += one.Joint
 		}
 		return savepoint.ReportProgress(o.Progress, rep.Machines, len(machines))
 	}

@@ -175,6 +175,7 @@ func copyOfReport[T any](arg T) T {
 		r.Events = slices.Clone(r.Events)
 	case *report.Recover:
 		r.Tried = slices.Clone(r.Tried)
+		r.Others = slices.Clone(r.Others)
 		r.Violations = slices.Clone(r.Violations)
 	}
 	return arg

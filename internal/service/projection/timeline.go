@@ -30,6 +30,17 @@ func (r *Registry) RecordRestore(ctx context.Context) { r.recordTimeline(ctx, fa
 // RecordImport stores that the database is receiving an import.
 func (r *Registry) RecordImport(ctx context.Context) { r.recordTimeline(ctx, true) }
 
+// LastImport returns when the database last received an import, in microseconds since 1970.
+func (r *Registry) LastImport(ctx context.Context) (at int64, ok bool, err error) {
+	starts, err := timelineNote.Read(ctx, r.env.Notes)
+	for _, s := range starts {
+		if s.Imported {
+			return s.Time, true, err
+		}
+	}
+	return 0, false, err
+}
+
 func (r *Registry) recordTimeline(ctx context.Context, imported bool) {
 	start := timelineStart{imported, time.Now().UnixMicro()}
 	if err := timelineNote.Update(ctx, r.env.Notes, func(all *[]timelineStart) error {

@@ -37,6 +37,7 @@ const (
 	Unarchive  Op = "unarchive"
 	RollBack   Op = "roll back"
 	NextNotes  Op = "next notes" // changes nothing
+	Sides      Op = "sides"      // changes nothing, and finds the transactions that a purge would split
 	Check      Op = "check"      // changes nothing, and fails if the machine cannot be repaired now
 )
 
@@ -51,7 +52,7 @@ type Request struct {
 
 	Point             Point // for Recover and Fork
 	Partial, TakeBack bool
-	IfSeq             uint64
+	IfSeq             uint64 // for Sides, the latest record
 	NewID             string
 
 	Seqs      []uint64
@@ -70,7 +71,7 @@ type Request struct {
 
 // Writes reports whether q may change the database.
 func (q *Request) Writes() bool {
-	reads := q.Op == Check || q.Op == NextNotes || q.IsLookup()
+	reads := q.Op == Check || q.Op == Sides || q.Op == NextNotes || q.IsLookup()
 	previews := q.DryRun && (q.Op == Set || q.Op == Recover || q.Op == RecoverAll || q.Op == RollBack)
 	return !reads && !previews
 }
@@ -112,6 +113,9 @@ type Result struct {
 	Seq      uint64 // of the record that Set has appended; 0 if none
 	UndoIf   string // the Request.If for undoing Changes, in reverse order
 	OneWay   bool   // Kind.Legal does not allow the way back to From
+
+	Joint  int      // for Sides, as in report.Recover
+	Others []string // likewise
 
 	Unchecked bool // a redaction has left recorded values that today's Apply does not explain
 

@@ -87,6 +87,7 @@ type record struct {
 	Repair     bool   // the command set stored its state, with a new padding and stage
 	Timer      bool   // a timer appended it
 	Joint      bool   // its DB.Update also wrote to another game
+	Sides      []name // with Joint, the games that it wrote to
 	From       uint64 // of a restored record or a rollback with Restore: the seq whose state it has
 	WentBack   bool   // From is set
 	Unlogged   bool   // the database never had it as a record: see SnapshotOnly and opExport

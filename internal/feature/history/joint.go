@@ -1,0 +1,153 @@
+package history
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+)
+
+// A Split describes the transactions of which a machine changes only its own side when it returns
+// to another state.
+type Split struct {
+	Records int      // the machine's records of such transactions
+	Others  []string // the other machines that were found, as kind/id, sorted
+
+	keys       []string // their keys, in any order
+	incomplete bool     // there may be more of them
+}
+
+// SplitBy returns the transactions that a machine splits if it goes from its state after record now
+// to its state after record then. Those are:
+//
+//   - the transactions that it takes back;
+//   - those that were taken back earlier and that it reinstates, unless all of their other sides
+//     are known to be in effect.
+//
+// Records that are corrupt or no longer in the log do not count, and cause no error.
+func SplitBy(ctx context.Context, db *core.DB, k *core.Kind, id string, now, then uint64) (Split, error) {
+	var split Split
+	if !savepoint.KeepsEvents(k.Strategy) {
+		return split, nil
+	}
+	changed, err := jointChanges(ctx, db.LogOf(k, id).Log, now, then)
+	if err = core.WrapEngineError(k, id, err); err != nil && !core.IsUnreadable(err) {
+		return split, err
+	}
+	if len(changed) == 0 {
+		return split, nil
+	}
+	search := newSideSearch(ctx, db)
+	found := map[string]bool{}
+	var tx transaction
+	var heals bool
+	for _, c := range changed {
+		if !tx.own.has(c.pos) {
+			tx = search.transactionAt(ctx, c.pos)
+			heals = !c.undone && tx.complete && allInEffect(ctx, db, tx.others)
+		}
+		if heals {
+			continue
+		}
+		split.Records++
+		split.incomplete = split.incomplete || !tx.complete
+		for _, w := range tx.others {
+			found[w.key] = true
+		}
+	}
+	split.keys = slices.Collect(maps.Keys(found))
+	for _, key := range split.keys {
+		kind, id, _ := db.Kinds.MachineOf(key)
+		split.Others = append(split.Others, kind+"/"+id)
+	}
+	slices.Sort(split.Others)
+	return split, ctx.Err()
+}
+
+// Warn logs the split, unless it is empty. by names the operation.
+func (s Split) Warn(db *core.DB, k *core.Kind, id, by string) {
+	if s.Records == 0 {
+		return
+	}
+	const maxLogged = 20
+	db.Log.Warn("only one side of a transaction was taken back or reinstated: what was traded may exist twice or not at all, so correct the other machines too",
+		"kind", k.Name, "id", id, "by", by, "records", s.Records, "others", s.Others[:min(len(s.Others), maxLogged)])
+}
+
+// WithinKind reports whether all other sides are known to be machines of kind k.
+func (s Split) WithinKind(db *core.DB, k *core.Kind) bool {
+	return !s.incomplete && !slices.ContainsFunc(s.keys, func(key string) bool {
+		kind, _, _ := db.Kinds.MachineOf(key)
+		return kind != k.Name
+	})
+}
+
+// settledBy reports whether a transaction that writes to the given keys changes the other sides
+// too, as far as they were found.
+func (s Split) settledBy(written map[string]bool) bool {
+	return len(written) > 1 && !slices.ContainsFunc(s.keys, func(key string) bool { return !written[key] })
+}
+
+// A jointChange is a record of a transaction that is in effect in only one of two states.
+type jointChange struct {
+	seq, pos uint64
+	undone   bool // it is in effect in the state that the machine leaves
+}
+
+// jointChanges compares the states after the records now and then. Undos and recoveries make the
+// history a tree, so it follows both branches back to where they meet. After an error, it returns
+// what it has found so far.
+func jointChanges(ctx context.Context, log machinelog.Log, now, then uint64) (changed []jointChange, err error) {
+	for now != then && err == nil {
+		later := &now
+		if then > now {
+			later = &then
+		}
+		next := min(now, then)
+		branch := machinelog.Records(next, *later).Backward(true).DespiteHead()
+		_, err = log.Walk(ctx, branch, func(e *machinelog.Entry) error {
+			if e.Record == nil {
+				return nil
+			}
+			if e.Record.Joint && e.Record.IsActivity() {
+				changed = append(changed, jointChange{e.Seq, e.Pos, later == &now})
+			}
+			if seq, ok := returnsTo(e); ok {
+				next = min(seq, e.Seq-1)
+				return engine.Stop
+			}
+			return nil
+		})
+		*later = next
+	}
+	return changed, err
+}
+
+// returnsTo returns the seq of the earlier state that a record has restored, if it has.
+func returnsTo(e *machinelog.Entry) (seq uint64, ok bool) {
+	if rep, ok := RestoredBy(e); ok {
+		return rep.Seq, true
+	}
+	return core.RestoredSeq(e.Record)
+}
+
+// allInEffect reports whether the writes are known to count in the latest states of their machines.
+func allInEffect(ctx context.Context, db *core.DB, writes []write) bool {
+	for _, w := range writes {
+		log := db.LogAt(w.key)
+		head, err := log.Head(ctx)
+		if err != nil {
+			return false
+		}
+		changed, err := jointChanges(ctx, log, head.Seq, w.seq)
+		takenBack := slices.ContainsFunc(changed, func(c jointChange) bool { return c.seq == w.seq })
+		if err != nil || takenBack {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,46 @@
+package swarm
+
+import (
+	"slices"
+
+	"github.com/liap-tui/savepoint/report"
+)
+
+// warnSplit is part of the warning that one side of a transaction was taken back. Any undo,
+// recovery or rollback may log it.
+const warnSplit = "only one side of a transaction"
+
+// checkSplit checks what the report of a recovery of game m to seq says about transactions:
+//
+//  1. It counts every joint record that is taken back, and otherwise only reinstated ones.
+//  2. It names only games that those transactions wrote to.
+func (w *world) checkSplit(n name, m *machine, seq uint64, rep *report.Recover) {
+	now, then := m.ancestors(m.seq()), m.ancestors(seq)
+	var least, most int
+	var sides []string
+	for _, at := range slices.Concat(now, then) {
+		r := m.record(at)
+		undone := !slices.Contains(then, at)
+		redone := !slices.Contains(now, at)
+		if !r.Joint || (!undone && !redone) {
+			continue
+		}
+		most++
+		if undone && at > m.MaxBase && !r.Unlogged && !w.snapshotOnly(n) {
+			least++
+		}
+		for _, side := range r.Sides {
+			if side != n {
+				sides = append(sides, w.kindName(side.Kind)+"/"+side.ID)
+			}
+		}
+	}
+	if rep.Joint < least || rep.Joint > most {
+		w.fail("Recover: records of transactions", "%v: want %d to %d, got %d", n, least, most, rep.Joint)
+	}
+	for _, other := range rep.Others {
+		if !slices.Contains(sides, other) {
+			w.fail("Recover: names a game of another transaction", "%v: %s is not among %v", n, other, sides)
+		}
+	}
+}

@@ -1,0 +1,281 @@
+package read_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/report"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
+)
+
+//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
+
+// A market is a database whose machines trade. Its clock moves only when a test turns it.
+type market struct {
+	*savepoint.Store[trail]
+	t     *testing.T
+	clock *dbtest.Clock
+	log   bytes.Buffer
+}
+
+// inMemory returns a place whose engine has a feed.
+func inMemory() dbtest.Place { return dbtest.OnEngine(faulty.NewMemory(faulty.KeepOpen())) }
+
+func openMarket(t *testing.T, at dbtest.Place, major uint16) *market {
+	m := &market{t: t, clock: dbtest.NewClock()}
+	logger := slog.New(slog.NewTextHandler(&m.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	path, o := at(savepoint.Options{Now: m.clock.Now, Logger: logger, NoVerify: true})
+	m.Store = dbtest.OpenKind(t, path, *o, trailKind(major))
+	return m
+}
+
+// play runs the words of a script. A word is a write with one record for each of its letters, to
+// the machine of that name. "+" turns the clock, and "-a" purges a.
+func (m *market) play(script string) {
+	for word := range strings.FieldsSeq(script) {
+		switch word[0] {
+		case '+':
+			m.clock.Turn(time.Millisecond)
+		case '-':
+			require.NoError(m.t, m.Purge(m.t.Context(), word[1:]))
+		default:
+			require.NoError(m.t, m.each(word, func(g *savepoint.Machine[trail]) error { return g.Append(trodden{}) }))
+		}
+	}
+}
+
+// each calls fn in one transaction for the machine of each letter.
+func (m *market) each(letters string, fn func(*savepoint.Machine[trail]) error) error {
+	return m.DB().Update(m.t.Context(), func(tx *savepoint.Tx) error {
+		for _, id := range letters {
+			g, err := m.In(tx, string(id))
+			if err == nil {
+				err = fn(g)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// recover returns the report's count and names, as in "2 bc". The dry run must agree.
+func (m *market) recover(id string, seq uint64) string {
+	var texts []string
+	for _, dry := range []bool{true, false} {
+		rep, err := m.Recover(m.t.Context(), id, savepoint.RecoverOptions{To: savepoint.AtSeq(seq), DryRun: dry})
+		require.NoError(m.t, err)
+		assert.Equal(m.t, rep.Joint > 0, strings.Contains(rep.String(), "transaction"), rep)
+		names := strings.ReplaceAll(strings.Join(rep.Others, ""), "trail/", "")
+		texts = append(texts, strings.TrimSpace(fmt.Sprint(rep.Joint, " ", names)))
+	}
+	assert.Equal(m.t, texts[0], texts[1])
+	return texts[1]
+}
+
+// warnings closes the database, and returns the attributes of its warnings about transactions.
+func (m *market) warnings() (all []string) {
+	require.NoError(m.t, m.DB().Close())
+	for line := range strings.Lines(m.log.String()) {
+		if strings.Contains(line, "one side of a transaction") {
+			_, attrs, _ := strings.Cut(strings.TrimSpace(line), " id=")
+			all = append(all, attrs)
+		}
+	}
+	return all
+}
+
+func TestRecover_NamesOnlyTheOtherSides(t *testing.T) {
+	paged := "a " + strings.Repeat("b", 40) + "a"
+	for script, want := range map[string]string{ // Machine a returns to its first record.
+		"a a bc a":          "0",
+		"a ab":              "1 b",
+		"a bbaa x":          "2 b",
+		"a abc x":           "1 bc",
+		"a bac x":           "1 bc",
+		"a ab x ca":         "2 bc",
+		"a + xy + ab + yz":  "1 b",
+		"a + xy + bca + yz": "1 bc",
+		"a xy ab":           "1 b",
+		"a ba xy":           "1 b",
+		"a xy ab vw":        "1", // This may as well be xya and bvw.
+		"a xya bvw":         "1",
+		"a abcd":            "1 b",
+		"a ba ac":           "2 bc",
+		"a ba xy -b -y":     "1",
+		"a xy ab -b":        "1",
+		paged:               "1 b",
+	} {
+		for _, at := range []dbtest.Place{inMemory(), dbtest.Places["file"](t), dbtest.Places["journal"](t)} {
+			m := openMarket(t, at, 1)
+			m.play(script)
+			assert.Equal(t, want, m.recover("a", 1), script)
+		}
+	}
+}
+
+func TestRecover_CountsTransactionsWithoutAFeed(t *testing.T) {
+	m := openMarket(t, dbtest.OnEngine(faulty.New()), 1)
+	m.play("a aab")
+	assert.Equal(t, "2", m.recover("a", 1))
+}
+
+// Up to 0.8.0, each side of a transaction had its own time.
+func TestRecover_SidesWithDifferentTimes(t *testing.T) {
+	skews := map[string]int64{"a": 2, "b": 2, "c": 1, "d": 3, "e": 5e6, "x": 4, "y": 5}
+	skewed := faulty.Fault{Feed: func(c faulty.Feed) (uint64, error) {
+		yield := c.Yield
+		c.Yield = func(r engine.Record) error {
+			var env record.Envelope
+			require.NoError(t, env.Parse(r.Bytes, nil))
+			env.Time += skews[r.Machine[len(r.Machine)-1:]]
+			r.Bytes = env.Append(nil)
+			return yield(r)
+		}
+		return c.Run()
+	}}
+	for script, want := range map[string]string{
+		"a ac":       "1 c",
+		"a cad":      "1 cd",
+		"a ca bd":    "1 c", // a and b have the same time.
+		"a xy ca bd": "1",
+		"a ae":       "1",
+	} {
+		m := openMarket(t, dbtest.OnEngine(faulty.NewMemory(skewed)), 1)
+		m.play(script)
+		assert.Equal(t, want, m.recover("a", 1), script)
+	}
+}
+
+// An import stores one machine after another, so the last record of a precedes the first of b.
+func TestRecover_CountsImportedTransactions(t *testing.T) {
+	path := dbtest.NewPath(t)
+	m := openMarket(t, dbtest.FileAt(path), 1)
+	m.play("a ax by b")
+	require.NoError(t, m.DB().Close())
+	m = openMarket(t, dbtest.FileAt(dbtest.Reimport(t, path, trailKind(1))), 1)
+	assert.Equal(t, "1", m.recover("a", 1))
+}
+
+func TestRecover_OfARecovery(t *testing.T) {
+	m := openMarket(t, inMemory(), 1)
+	m.play("a b ab")
+	assert.Equal(t, "1 b", m.recover("a", 1))
+	assert.Equal(t, "0", m.recover("a", 1), "the trade is already taken back")
+	assert.Equal(t, "0", m.recover("a", 2), "both sides are in effect again")
+	assert.Equal(t, "1 b", m.recover("a", 3), "record 3 has the state from before the trade")
+	assert.Equal(t, "1 a", m.recover("b", 1))
+	assert.Equal(t, "1 b", m.recover("a", 2), "only this side is in effect again")
+
+	for _, r := range dbtest.Records(t, m.Store, "a") {
+		assert.NotRegexp(t, "Joint|Others", r.Report)
+	}
+	ofA := "a by=recovery records=1 others=[trail/b]"
+	assert.Equal(t, []string{ofA, ofA, "b by=recovery records=1 others=[trail/a]", ofA}, m.warnings())
+}
+
+func TestRecoverAll_CountsTransactions(t *testing.T) {
+	var corrupt atomic.Bool
+	eng := faulty.NewMemory(faulty.KeepOpen(), faulty.Fault{Load: func(c faulty.Load) (engine.Head, error) {
+		yield := c.Yield
+		c.Yield = func(it engine.Item) error {
+			lost := it.Seq == 2 || (it.Part == engine.PartSnapshot && it.Seq == 3)
+			if corrupt.Load() && lost {
+				it.Bytes = []byte{0xff}
+			}
+			return yield(it)
+		}
+		return c.Run()
+	}})
+	m := openMarket(t, dbtest.OnEngine(eng), 1)
+	m.play("a a ab")
+	require.NoError(t, m.DB().Close())
+	corrupt.Store(true)
+	m = openMarket(t, dbtest.OnEngine(eng), 1)
+	for _, dry := range []bool{true, false} {
+		rep, err := m.DB().RecoverAll(t.Context(), savepoint.RecoverAllOptions{Partial: true, DryRun: dry})
+		require.NoError(t, err)
+		assert.Equal(t, &report.RecoverAll{Machines: 2, Healthy: 1, Recovered: 1, Joint: 1, Took: rep.Took}, rep)
+	}
+	assert.Equal(t, []string{"a by=recovery records=1 others=[trail/b]"}, m.warnings())
+}
+
+func TestRecover_ReadsOnlyAroundTheTransaction(t *testing.T) {
+	var read atomic.Int64
+	counted := faulty.Fault{Feed: func(c faulty.Feed) (uint64, error) {
+		yield := c.Yield
+		c.Yield = func(r engine.Record) error {
+			read.Add(1)
+			return yield(r)
+		}
+		return c.Run()
+	}}
+	m := openMarket(t, dbtest.OnEngine(faulty.NewMemory(counted)), 1)
+	busy := strings.Repeat(" + xy", 200)
+	m.play("a c c" + busy + " + ab" + busy)
+	assert.Equal(t, "0", m.recover("c", 1))
+	assert.Zero(t, read.Load())
+	assert.Equal(t, "1 b", m.recover("a", 1))
+	assert.LessOrEqual(t, read.Load(), int64(2*2*16), "two pages, also for the dry run")
+}
+
+func TestRevertTo_WarnsOfOneSide(t *testing.T) {
+	undo := func(g *savepoint.Machine[trail]) error { return g.RevertTo(savepoint.BeforeLast()) }
+	failure := errors.New("no")
+	m := openMarket(t, inMemory(), 1)
+	m.play("a b c d e ab x cd x ey e")
+	require.NoError(t, m.each("ab", undo), "both sides")
+	require.NoError(t, m.each("e", undo), "a move after the trade")
+	require.ErrorIs(t, m.each("c", func(g *savepoint.Machine[trail]) error { return errors.Join(undo(g), failure) }), failure)
+	require.NoError(t, m.each("c", func(g *savepoint.Machine[trail]) error {
+		return errors.Join(undo(g), g.RevertTo(savepoint.BeforeUndo()))
+	}))
+	_, err := m.Rebuild(t.Context(), "c", savepoint.RebuildOptions{})
+	require.NoError(t, err)
+
+	_, err = m.Update(t.Context(), "d", undo)
+	require.NoError(t, err)
+	require.NoError(t, m.each("ex", undo), "x is not the other side")
+	assert.Equal(t, []string{
+		"d by=RevertTo records=1 others=[trail/c]",
+		"e by=RevertTo records=1 others=[trail/y]",
+	}, m.warnings())
+}
+
+func TestMigrate_RestoreWarnsOfAnotherKind(t *testing.T) {
+	at := inMemory()
+	m := openMarket(t, at, 1)
+	m.play("a b c")
+	require.NoError(t, m.DB().Close())
+	m = openMarket(t, at, 2)
+	k := trailKind(1)
+	k.Name = "bank"
+	banks, err := savepoint.Register(m.DB(), k)
+	require.NoError(t, err)
+	m.play("a b c ab c")
+	require.NoError(t, m.DB().Update(t.Context(), func(tx *savepoint.Tx) error {
+		g, err := m.In(tx, "c")
+		require.NoError(t, err)
+		bank, err := banks.In(tx, "z")
+		require.NoError(t, err)
+		return errors.Join(g.Append(trodden{}), bank.Append(trodden{}))
+	}))
+	dbtest.AppendAll(t, banks, "z", trodden{})
+	_, err = m.Migrate(t.Context(), savepoint.MigrateOptions{To: savepoint.V(1, 0, 0), Restore: true, TakeBack: true})
+	require.NoError(t, err)
+	assert.Equal(t, []string{"c by=rollback records=1 others=[bank/z]"}, m.warnings())
+}
