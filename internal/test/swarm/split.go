@@ -10,6 +10,17 @@ import (
 // recovery or rollback may log it.
 const warnSplit = "only one side of a transaction"
 
+// trade tries a few random transactions until one has written to game n and to another. Most fail
+// or write to one game only, so a recovery would seldom meet one.
+func (w *world) trade(n name) {
+	for range 10 {
+		w.opAcross(n)
+		if m := w.Model[n]; m != nil && m.last().Joint {
+			return
+		}
+	}
+}
+
 // checkSplit checks what the report of a recovery of game m to seq says about transactions:
 //
 //  1. It counts every joint record that is taken back, and otherwise only reinstated ones.
