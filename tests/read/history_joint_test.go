@@ -115,6 +115,8 @@ func TestRecover_NamesOnlyTheOtherSides(t *testing.T) {
 		"a xy ab vw":        "1", // This may as well be xya and bvw.
 		"a xya bvw":         "1",
 		"a abcd":            "1 b",
+		"a + bcade + xy":    "1 bcde",
+		"a + ba ac + x":     "2 bc",
 		"a ba ac":           "2 bc",
 		"a ba xy -b -y":     "1",
 		"a xy ab -b":        "1",

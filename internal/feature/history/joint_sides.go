@@ -19,10 +19,11 @@ import (
 //  2. No other record has a position between those writes. An import does not keep that order.
 //  3. Its records have one time, unless savepoint 0.8.0 or earlier wrote them.
 //
-// So if a transaction is known to end on one side of a write, the write on the other side belongs
-// to it. Equal times alone prove nothing, because two transactions can share a microsecond. The
-// search therefore finds at most two other machines. It gives up at a position that it cannot read,
-// such as that of a purged machine or a kind under SnapshotOnly.
+// Usually the adjacent writes with the same time are therefore the transaction. That does not hold
+// for older transactions, or while the clock stands still. The search then accepts a write only if
+// the transaction is known to end on its other side, which finds at most two other machines. It
+// gives up at a position that it cannot read, such as that of a purged machine or a kind under
+// SnapshotOnly.
 type sideSearch struct {
 	feed     engine.Feeder // nil if nothing can be found
 	last     uint64        // the last position
@@ -34,6 +35,9 @@ const neverImported = math.MinInt64
 
 // maxSkew is how far the times of a transaction's sides may be apart.
 const maxSkew = int64(time.Second / time.Microsecond)
+
+// maxSides is the number of other machines after which the search of a large transaction stops.
+const maxSides = 100
 
 // sidePage is the number of positions that a sideSearch reads at a time.
 var sidePage = threshold.New("savepoint.sidePage", 16, 1)
@@ -103,6 +107,9 @@ func (s *sideSearch) transactionAt(ctx context.Context, pos uint64) transaction 
 	if !tx.own.joint || tx.own.time <= s.imported {
 		return tx
 	}
+	if found, ok := s.atOneTime(ctx, tx.own); ok {
+		return found
+	}
 	ends := 0
 	for _, dir := range []direction{backward, forward} {
 		w := tx.own
@@ -116,6 +123,29 @@ func (s *sideSearch) transactionAt(ctx context.Context, pos uint64) transaction 
 	}
 	tx.complete = ends == 2 && len(tx.others) > 0
 	return tx
+}
+
+// atOneTime returns own with the adjacent writes of the same time. It reports false if there are
+// none, or if the clock has evidently stood still for more than one transaction.
+func (s *sideSearch) atOneTime(ctx context.Context, own write) (tx transaction, ok bool) {
+	tx = transaction{own: own, complete: true}
+	seen := map[string]bool{own.key: true}
+	for _, dir := range []direction{backward, forward} {
+		w := own
+		for next := s.next(ctx, w, dir); next.key != "" && next.time == own.time; next = s.next(ctx, w, dir) {
+			if !next.joint || seen[next.key] {
+				return tx, false
+			}
+			if len(tx.others) == maxSides {
+				break
+			}
+			seen[next.key] = true
+			tx.others = append(tx.others, next)
+			w = next
+		}
+		tx.complete = tx.complete && s.ends(ctx, w, dir)
+	}
+	return tx, len(tx.others) > 0
 }
 
 // continues reports whether the write next to the joint write w is known to belong to the same
