@@ -126,24 +126,29 @@ func (s *sideSearch) transactionAt(ctx context.Context, pos uint64) transaction 
 }
 
 // atOneTime returns own with the adjacent writes of the same time. It reports false if there are
-// none, or if the clock has evidently stood still for more than one transaction.
+// none, if the clock has evidently stood still for more than one transaction, or if they lie next to
+// an older transaction.
 func (s *sideSearch) atOneTime(ctx context.Context, own write) (tx transaction, ok bool) {
 	tx = transaction{own: own, complete: true}
 	seen := map[string]bool{own.key: true}
 	for _, dir := range []direction{backward, forward} {
-		w := own
-		for next := s.next(ctx, w, dir); next.key != "" && next.time == own.time; next = s.next(ctx, w, dir) {
+		w, next := own, s.next(ctx, own, dir)
+		for ; next.key != "" && next.time == own.time; w, next = next, s.next(ctx, next, dir) {
 			if !next.joint || seen[next.key] {
 				return tx, false
 			}
 			if len(tx.others) == maxSides {
-				break
+				tx.complete = false
+				return tx, true
 			}
 			seen[next.key] = true
 			tx.others = append(tx.others, next)
-			w = next
 		}
-		tx.complete = tx.complete && s.ends(ctx, w, dir)
+		ends := s.ends(ctx, w, dir)
+		if !ends && next.joint {
+			return tx, false
+		}
+		tx.complete = tx.complete && ends
 	}
 	return tx, len(tx.others) > 0
 }
