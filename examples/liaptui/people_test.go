@@ -263,16 +263,17 @@ func TestPeople_Seats(t *testing.T) {
 // afterwards.
 func TestPeople_TimeUp(t *testing.T) {
 	t.Parallel()
-	// The clock stops after the first declarations, or it would play further rounds meanwhile.
-	address, games := tablesUntil(t, web.Clock{Turn: 30 * time.Millisecond}, func(g *game.Game) bool { return g.Phase == game.Turn })
+	// The clock stops after its first move for Ann, or it would play further rounds meanwhile.
+	address, games := tablesUntil(t, web.Clock{Turn: 30 * time.Millisecond}, func(g *game.Game) bool { return g.People != nil && g.People[0].Missed > 0 })
 	ann := newVisitor(t, address)
 	ann.must("new", map[string]any{"Name": "Ann", "Bots": true})
-	m := ann.watch(func(m *seen) bool { return m.Phase == game.Turn && m.Seats[0].Missed > 0 })
+	ann.declare()
+	m := ann.watch(func(m *seen) bool { return m.Seats[0].Missed > 0 })
 	assert.Equal(t, "Ann", m.Seats[0].Name)
 	late := 0
 	for r, err := range games.Events(t.Context(), ann.table, savepoint.EventRange{}) {
 		require.NoError(t, err)
-		if r.Name == "declared" && strings.Contains(fmt.Sprintf("%+v", r.Event), "Seat:0") {
+		if r.Name == "played" && strings.Contains(fmt.Sprintf("%+v", r.Event), "Seat:0") {
 			late++
 			assert.Equal(t, savepoint.OriginTimeout, r.Origin)
 			assert.Equal(t, "Ann", r.Actor)

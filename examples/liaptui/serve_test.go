@@ -70,6 +70,7 @@ func TestServe_TakesOver(t *testing.T) {
 	first := startServing(t, append(args, "-pace", "50ms", "-turn", "1h")...)
 	ann := newVisitor(t, "http://"+address+"/")
 	ann.must("new", map[string]any{"Name": "Ann", "Bots": true})
+	ann.declare()
 	ann.watch(func(m *seen) bool { return m.ToMove == m.You })
 
 	second := startServing(t, append(args, "-pace", "0", "-turn", "1s")...)

@@ -120,6 +120,14 @@ func (v *visitor) play(until func(*seen) bool, move func(m *seen, what string, h
 	})
 }
 
+// declare plays against bots up to the visitor's first declaration, for which no clock runs.
+func (v *visitor) declare() {
+	v.play(func(m *seen) bool { return m.Seats[m.You].Declared != game.Undeclared }, func(m *seen, what string, how map[string]any) {
+		assert.Zero(v.t, m.Time, "the page shows a clock")
+		v.must(what, how)
+	})
+}
+
 // choose returns a move that the rules allow.
 func choose(m *seen) (what string, how map[string]any) {
 	how = map[string]any{"Step": m.Step, "Nonce": rand.Text()}

@@ -231,6 +231,9 @@ func TestTable_TimeUp(t *testing.T) {
 	b := newTab(t)
 	address, _ := start(t, "liaptui", "-db", newPath(t), "-http", "localhost:0", "-tables", "1", "-turn", "1s", "-pace", "50ms")
 	b.host(address, "Maple", "Play with three bots")
+	// The clock waits for the first declaration. A weak hand is first offered a redeal.
+	b.until(`probe.all('#do-keep:enabled').forEach(keep => keep.click()) || probe.all('.numbers :enabled').length > 0`)
+	assert.Empty(t, value[[]string](b, `probe.texts('#seconds')`))
+	b.click(".numbers :enabled", "")
 	b.sees(".south .plate", "away")
-	b.sees(".south .piles", "") // declared by a bot
 }

@@ -40,12 +40,15 @@ func (c Clock) next(db *savepoint.DB, s *savepoint.State[game.Game]) (time.Time,
 	}
 	table := see(g, "")
 	from, wait := c.wait(db, s.Updated, &table)
+	if wait == 0 {
+		return time.Time{}, nil
+	}
 	return from.Add(wait), stored.Event(e)
 }
 
-// wait returns how long a table waits for its next move, and from when. A player's clock is paused
-// while the server is down. Each missed turn halves the time until that player moves again, so that
-// the others do not wait long for someone who has left.
+// wait returns how long a table waits for its next move, and from when, or zero if there is no
+// limit. A player's clock is paused while the server is down. Each missed turn halves the time until
+// that player moves again, so that the others do not wait long for someone who has left.
 func (c Clock) wait(db *savepoint.DB, lastMove time.Time, t *Table) (from time.Time, wait time.Duration) {
 	bot := max(3*c.Pace, time.Millisecond)
 	switch {
@@ -53,8 +56,21 @@ func (c Clock) wait(db *savepoint.DB, lastMove time.Time, t *Table) (from time.T
 		return lastMove, max(pauses[t.Phase]*c.Pace, time.Millisecond)
 	case t.Seats[t.ToMove].Bot:
 		return lastMove, bot
+	case mayReadRules(t):
+		return lastMove, 0
 	}
 	return lastMove.Add(db.Downtime(lastMove)), max(c.Turn>>t.Seats[t.ToMove].Missed, bot)
+}
+
+// mayReadRules reports whether the person to move has yet to make their first declaration, and keeps
+// no other person waiting. Among friends, one who has left must not block the table.
+func mayReadRules(t *Table) bool {
+	for seat, s := range t.Seats {
+		if seat != t.ToMove && !s.Bot {
+			return false
+		}
+	}
+	return t.Round == 1 && t.Seats[t.ToMove].Declared == game.Undeclared
 }
 
 // chance is a source of unpredictable random numbers.

@@ -1,10 +1,13 @@
 package web
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -93,6 +96,35 @@ func restarted(t *testing.T, down, up time.Time) *savepoint.DB {
 	require.NoError(t, err)
 	require.NoError(t, games.DB().Close())
 	return open(up).DB()
+}
+
+// A person who plays against bots has no clock until their first declaration. Among people, the
+// clock runs from the start.
+func TestClock_FirstMove(t *testing.T) {
+	now := time.Now()
+	timer := Clock{Turn: time.Minute}.Timer(restarted(t, now, now))
+	// untimed returns the round and the phase of each move that has no clock, in two rounds.
+	untimed := func(seed uint64, people ...string) (moves []string) {
+		s := savepoint.State[game.Game]{Head: savepoint.Head{Updated: now}, Value: game.New()}
+		g, r := &s.Value, rand.New(rand.NewPCG(seed, 1))
+		for seat, name := range people {
+			require.NoError(t, g.Do(game.Joined{Seat: seat, Name: name, Key: name}))
+		}
+		for g.Round < 3 && g.Phase != game.GameOver {
+			if at, _ := timer(&s); at.IsZero() && g.Phase != game.Waiting {
+				assert.Zero(t, g.ToMove, "only Ann may keep the table waiting")
+				moves = append(moves, fmt.Sprint(g.Round, " ", g.Phase))
+			}
+			require.NoError(t, g.Do(game.Next(g, r)))
+		}
+		return slices.Compact(moves)
+	}
+	openings := map[string]bool{}
+	for seed := range uint64(50) {
+		openings[strings.Join(untimed(seed, "Ann"), ", ")] = true
+		assert.Empty(t, untimed(seed, "Ann", "Bob"))
+	}
+	assert.Equal(t, map[string]bool{"1 declaration": true, "1 preparation, 1 declaration": true}, openings)
 }
 
 // TestClock_Timer checks when a game's automatic moves are due.

@@ -12,7 +12,7 @@ import (
 // message is what a table's page receives after each change.
 type message struct {
 	Table
-	Time int64 // milliseconds from the latest move until the next automatic move, if people play
+	Time int64 // milliseconds from the latest move until the next automatic move; 0 if no clock runs
 	Left int64 // milliseconds from now until that move
 
 	Move    uint64 // the seq of the latest move
