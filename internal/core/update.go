@@ -33,6 +33,8 @@ type Tx struct {
 	keyed  *Machine // the machine that remembers that Key
 
 	callback any // the application's function, for messages
+
+	written map[string]bool // see Borrowed.Written
 }
 
 // A txKey identifies a machine.
