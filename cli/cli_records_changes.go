@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
-// firstBatch is the number of records that log -newest reads before it prints any.
+// firstBatch is the number of records that log -newest and -field read before they print any.
 var firstBatch = threshold.New("cli.firstBatch", 1024, 2)
 
 // A historyPrinter prints the records of one machine, and each save as the changes that it made.
@@ -31,6 +31,8 @@ type logRow struct {
 	savepoint.AnyRecord
 	err     error
 	changes []display.Change
+
+	compared bool // see fieldPrinter.compare
 }
 
 func (p *historyPrinter) add(ctx context.Context, r *savepoint.AnyRecord, err error) {

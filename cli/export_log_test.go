@@ -20,11 +20,16 @@ import (
 // salvaged returns a file whose purse "a" has 150 records except for those in gaps, as a salvage
 // leaves it, and the purse's state. Only the first state and the listed records have a snapshot.
 func salvaged(t *testing.T, gaps record.Gaps, snapshots []uint64) (path string, want purse) {
+	return salvagedAs(t, purses, gaps, snapshots, func(*engine.Item) {})
+}
+
+// salvagedAs is like salvaged for a variant of the kind, and lets edit change what is stored.
+func salvagedAs(t *testing.T, kind savepoint.Kind[purse], gaps record.Gaps, snapshots []uint64, edit func(*engine.Item)) (path string, want purse) {
 	const last = 150
 	ctx, dir, key := t.Context(), t.TempDir(), record.MachineKey("purse", "a")
 	var items []engine.Item
 	var stored engine.Head
-	within(t, filepath.Join(dir, "whole.db"), purses, func(s *savepoint.Store[purse]) {
+	within(t, filepath.Join(dir, "whole.db"), kind, func(s *savepoint.Store[purse]) {
 		for seq := uint64(1); seq <= last; seq++ {
 			must(s.Append(ctx, "a", []savepoint.Event[purse]{paid{Coins: 3}, rolled{}}[seq%2]))
 			if slices.Contains(snapshots, seq) {
@@ -35,6 +40,7 @@ func salvaged(t *testing.T, gaps record.Gaps, snapshots []uint64) (path string, 
 		all := engine.LoadRange{Snapshot: engine.EverySnapshot, SnapshotTo: engine.All, Events: true, To: engine.All}
 		stored = must(bridge.Of(s.DB()).Engine().Load(ctx, key, all, func(it engine.Item) error {
 			it.Bytes = slices.Clone(it.Bytes)
+			edit(&it)
 			items = append(items, it)
 			return nil
 		}))
@@ -53,11 +59,14 @@ func salvaged(t *testing.T, gaps record.Gaps, snapshots []uint64) (path string, 
 		}
 	}
 	path = filepath.Join(dir, "salvaged.db")
-	within(t, path, purses, func(s *savepoint.Store[purse]) {
+	within(t, path, kind, func(s *savepoint.Store[purse]) {
 		var before engine.Write
 		for n, w := range append(writes, end) {
 			w.Machine, w.Schema, w.Head = key, head.Version, head.Append(nil, key)
 			w.Expect, w.Was, w.Token = before.Seq, before.Token, [16]byte{1, byte(n)}
+			if n == len(writes) {
+				w.Token = stored.Token // It belongs to the head.
+			}
 			var out [1]engine.Result
 			require.NoError(t, bridge.Of(s.DB()).Engine().Commit(ctx, []engine.Step{{Writes: []engine.Write{w}}}, out[:]))
 			require.NoError(t, out[0].Err)

@@ -31,8 +31,8 @@ record that holds the full state. -json prints the stored record instead.
 part of it, with the old and new values. -n counts these records, and -json adds
 "changes" to each. The path follows pointers and interfaces, but a pointer field
 within the selected value changes only when it leads elsewhere; a note names the
-first such pointer. Rebuilding the states from events requires a running server
-or your kind's Go types.`,
+first such pointer. For events that were stored without Kind.Recorded, it needs
+a running server or your kind's Go types. "query -field" covers all machines.`,
 		remedies: []remedy{typesFromServer},
 		flags: func(f *flag.FlagSet) {
 			f.Uint64Var(&r.After, "after", 0, "show only records after this `seq`")
@@ -76,7 +76,9 @@ or your kind's Go types.`,
 				case base > r.After && (base >= head.Seq || (r.To > 0 && base >= r.To)):
 					err = errors.New("-field has no states to compare: " + gone)
 				default:
-					err = p.printField(ctx, records, &field, most)
+					f := newFieldPrinter(p.recordPrinter, d, &field, most)
+					err = f.printField(ctx, records)
+					p.printed = f.printed
 				}
 				if cutShort := r.Newest && most > 0 && p.printed >= most; err != nil || cutShort {
 					return err

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -16,15 +17,26 @@ func queryCommand() *command {
 	var q savepoint.Query
 	since, until := timeFlag{}, timeFlag{ahead: true}
 	var wide, archived bool
+	var field pathFlag
 	return &command{name: "query", args: "<file.db>", group: groupInspect, summary: "search the records of all machines", opens: true,
 		text: `
 Search the records of all machines, and print those that match all of the given
 flags, in the order in which they were written. With -json, the output is an
 array of records.
 
+-field Gold prints only the records that changed that value or a part of it,
+with the old and new values, as "log -field" does for one machine. -json adds
+"changes" to each record: an array of objects with "path", "old" and "new",
+which omit a value that is absent. A record that cannot be compared is printed
+as a problem, and the command fails. -n counts both. For events that were stored
+without Kind.Recorded, -field is slower, and needs a running server or your
+kind's Go types. With either, old states are migrated before they are compared.
+
 -archived also searches the archive, and prints one machine after another. It
 reads every machine and every archived record, so it can take long; -kind limits
-that. Without a running server, it needs the server's settings.`,
+that. Without a running server, it needs the server's settings. It cannot be
+combined with -field or -newest.`,
+		remedies: []remedy{typesFromServer},
 		flags: func(f *flag.FlagSet) {
 			f.StringVar(&q.Kind, "kind", "", "match machines of this `kind`")
 			f.StringVar(&q.Name, "event", "", "match events with this `name`")
@@ -44,6 +56,7 @@ that. Without a running server, it needs the server's settings.`,
 			})
 			f.Var(&since, "since", "match records since this `time` or age (such as 10m)")
 			f.Var(&until, "until", "match records up to this `time` or age (such as 10m)")
+			f.Var(&field, "field", "match records that changed the value at this `path`")
 			f.BoolVar(&archived, "archived", false, "also search archived records")
 			f.BoolVar(&q.Newest, "newest", false, "show the latest records first")
 			f.IntVar(&q.Limit, "n", 100, "show at most `n` records, or all if 0")
@@ -54,6 +67,10 @@ that. Without a running server, it needs the server's settings.`,
 			if archived && q.Newest {
 				return usageErrorf("query: -archived prints one machine after another, so it cannot be combined with -newest")
 			}
+			byField := field.text != ""
+			if archived && byField {
+				return usageErrorf(`query: -field reads states only from the file, so it cannot be combined with -archived: run "compact -undo" first`)
+			}
 			return c.read(ctx, func(d *database) error {
 				if err := checkKind(ctx, d, q.Kind); err != nil {
 					return err
@@ -62,24 +79,34 @@ that. Without a running server, it needs the server's settings.`,
 				if err != nil {
 					return err
 				}
-				search := p.query
-				if archived {
-					search = p.queryWithArchived
+				var more bool
+				advice := "use -archived to include them"
+				switch {
+				case byField:
+					more, err = p.queryField(ctx, d, q, &field)
+					advice = undoHelp
+				case archived:
+					more, err = p.queryWithArchived(ctx, d, q)
+					err = p.endSearch(err)
+				default:
+					more, err = p.query(ctx, d, q)
+					err = p.endSearch(err)
 				}
-				more, err := search(ctx, d, q)
-				p.failed = err != nil
-				if ended := p.end(); err == nil {
-					err = ended
-				}
-				if more && (archived || !c.json) {
+				if more && (archived || byField || !c.json) {
 					c.note("more records may match; use -n 0 to show all")
 				}
 				if !archived {
-					c.noteArchivedQuickly(ctx, d, q.Kind, "searched", "use -archived to include them")
+					c.noteArchivedQuickly(ctx, d, q.Kind, "searched", advice)
 				}
 				return err
 			})
 		}}
+}
+
+// endSearch ends the output of a search that has returned err, and returns the command's error.
+func (p *recordPrinter) endSearch(err error) error {
+	p.failed = err != nil
+	return cmp.Or(err, p.end())
 }
 
 // queryPage is the number of records requested per page.

@@ -70,8 +70,12 @@ func newComparer(s schema) *comparer {
 func (c *comparer) start(a, b Document) {
 	clear(c.moved)
 	c.old.root, c.now.root, c.found = a.Stored, b.Stored, nil
-	if !c.kept { // Package keep already stores text where a value has one.
+	switch {
+	case c.kept: // Package keep already stores text where a value has one.
+	case hasBytes(a.Stored):
 		c.old.root, c.now.root = distinguish(a, b)
+	default: // distinguish would only copy them.
+		c.old.root, c.now.root = a.Text, b.Text
 	}
 }
 

@@ -51,6 +51,32 @@ func distinguish(a, b Document) (x, y any) {
 	return a.Text, b.Text
 }
 
+// hasBytes reports whether a document contains a byte string.
+func hasBytes(v any) bool {
+	switch v := v.(type) {
+	case []byte:
+		return true
+	case []any:
+		return slices.ContainsFunc(v, hasBytes)
+	case map[string]any:
+		return entryHasBytes(v)
+	case map[int64]any:
+		return entryHasBytes(v)
+	case map[uint64]any:
+		return entryHasBytes(v)
+	}
+	return false
+}
+
+func entryHasBytes[K comparable](m map[K]any) bool {
+	for _, v := range m {
+		if hasBytes(v) {
+			return true
+		}
+	}
+	return false
+}
+
 // isMostlyEqual reports whether a and b have the same length and differ in some of their bytes, but
 // in fewer than half.
 func isMostlyEqual(a, b []byte) bool {

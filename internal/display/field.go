@@ -1,6 +1,7 @@
 package display
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,14 +10,20 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 )
 
-// A Field follows the value at one path through the history of a machine.
+// A Field follows the value at one path through the histories of the machines of a kind.
 type Field struct {
-	history *History
+	history *History // of the machine of the latest call of Changes
 	path    fieldpath.Path
+
+	storedAs string            // the kind's name in the keys of its machines
+	chain    chain             // of the same machine as history
+	readings map[form]*reading // of the forms whose values are read as they are stored
 
 	found   bool  // some state had the path
 	reached []any // the longest start of the path that a state had
@@ -25,14 +32,56 @@ type Field struct {
 	unfollowed string // see Unfollowed
 }
 
-// Field returns the Field for a path.
-func (h *History) Field(p fieldpath.Path) *Field {
-	return &Field{history: h, path: p, nearest: absent{}}
+// Field returns the Field for a path in the states of a kind. The caller must call Release.
+func (r *Reader) Field(ctx context.Context, kind string, p fieldpath.Path) *Field {
+	note, _, _ := kindnote.Read(ctx, r.eng, kind) // Without it, the replay reports what is wrong.
+	return &Field{
+		history:  r.History(ctx, kind, ""),
+		path:     p,
+		storedAs: cmp.Or(note.StoredAs, kind),
+		readings: map[form]*reading{},
+		nearest:  absent{},
+	}
 }
 
-// Changes returns what a record of any type changed at or below the path. Records in ascending
-// order all cost one replay.
-func (f *Field) Changes(ctx context.Context, r *savepoint.AnyRecord) (_ []Change, err error) {
+// Release ends the replay, and forgets how states are read. Call it also before you register the
+// kind.
+func (f *Field) Release() {
+	f.history.Release()
+	clear(f.readings)
+}
+
+// Changes returns what a record of any type changed at or below the path. Consecutive records of
+// one machine all cost one replay, and recorded ones need none.
+func (f *Field) Changes(ctx context.Context, r *savepoint.AnyRecord) ([]Change, error) {
+	h := f.history
+	if h.id != r.ID {
+		h.Release()
+		h.id = r.ID
+		log := machinelog.Log{Source: h.texts.eng, Key: record.MachineKey(f.storedAs, r.ID)}
+		f.chain = chain{log: log, deltas: f.chain.deltas}
+	}
+	if h.comparer.kept { // Its records are patches.
+		return f.replayedChanges(ctx, r)
+	}
+	before, after, ok := f.recordedStates(ctx, r.Seq)
+	if c := &f.chain; c.started && c.pos != 0 && c.pos != r.Pos {
+		return nil, errReplaced
+	}
+	if isCreation := r.Seq == 1 && r.Name == record.Replaced; ok && !isCreation {
+		return f.compare(before, after), nil
+	}
+	changes, err := f.replayedChanges(ctx, r)
+	if errors.Is(err, ErrNeedsTypes) && f.chain.broken != nil { // They would not help.
+		err = f.chain.broken
+	}
+	return changes, err
+}
+
+var errReplaced = errors.New("the machine was purged and created again after the record was read")
+
+// replayedChanges is like Changes, but compares entire states.
+func (f *Field) replayedChanges(ctx context.Context, r *savepoint.AnyRecord) (_ []Change, err error) {
 	h, before := f.history, noState
 	if r.Seq > 1 || (!h.comparer.kept && r.Name != record.Replaced) { // A first event changes the initial state.
 		if before, err = h.stateAfter(ctx, r.Seq-1); err != nil {
@@ -142,6 +191,9 @@ func (f *Field) valueIn(s *side) (place, []any) {
 	}
 	return place{v: absent{}}, nil
 }
+
+// Found reports whether Changes has seen a state that has the path.
+func (f *Field) Found() bool { return f.found }
 
 // Missing describes where the path ends, if Changes has seen states and none of them had the path.
 // Otherwise it returns "".

@@ -25,6 +25,8 @@ type History struct {
 
 	head  savepoint.Head // of state; Seq is 0 if there is none
 	state Document
+	// migrated reports that the replay has converted state from another version.
+	migrated bool
 
 	// next yields the states that follow state, and fills in stored. It may be nil.
 	next   func() (savepoint.State[savepoint.Doc], error, bool)
@@ -122,6 +124,7 @@ func (h *History) read(ctx context.Context, seq uint64) error {
 	}
 	doc, err := codec.Document(h.stored.State)
 	h.head, h.state = st.Head, Document{doc, h.texts.State(ctx, &st.Head, h.stored.Typed, doc)}
+	h.migrated = st.Upcast
 	if h.stored.Typed != nil && h.stored.Type == reflect.TypeOf(h.stored.Typed) {
 		h.head.Upcast = false // Without the game's own type, package keep migrates nothing.
 	}

@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -53,7 +53,14 @@ func (r *Reader) FieldNames(ctx context.Context, kind string) []string {
 	return slices.Sorted(maps.Keys(r.schema(ctx, kind).fields))
 }
 
-var identifier = regexp.MustCompile(`^[\pL_][\pL\p{Nd}_]*$`)
+func isIdentifier(name string) bool {
+	for i, r := range name {
+		if r != '_' && !unicode.IsLetter(r) && (i == 0 || !unicode.IsDigit(r)) {
+			return false
+		}
+	}
+	return name != ""
+}
 
 // path formats keys and indexes in the syntax of the set command.
 func (s schema) path(steps []any) string {
@@ -64,7 +71,7 @@ func (s schema) path(steps []any) string {
 			fmt.Fprintf(&b, "[%v]", step)
 		case s.kept && name == codec.ValueKey:
 		case s.kept && name == objectsKey,
-			identifier.MatchString(name) && (s.fields[name] || len(s.fields) == 0 || b.Len() == 0):
+			(s.fields[name] || len(s.fields) == 0 || b.Len() == 0) && isIdentifier(name):
 			b.WriteString("." + name)
 		default:
 			fmt.Fprintf(&b, "[%q]", s.unescape(name))

@@ -268,6 +268,9 @@ func (c *pageCollector) add(r engine.Record) error {
 	if c.q.Action != "" && c.q.Action != c.actionOf(&rec) {
 		return nil
 	}
+	if n := len(c.page.Records); n >= 16 && n == cap(c.page.Records) { // append would copy a full page four times.
+		c.page.Records = slices.Grow(c.page.Records, min(c.q.Limit-n, 7*n))
+	}
 	c.page.Records = append(c.page.Records, rec)
 	c.found = append(c.found, foundRecord{r.Machine, r.Seq, env.Time})
 	c.last.pos, c.last.seq = r.Pos, r.Seq

@@ -63,6 +63,9 @@
 // a Rebuild under changed rules (correction.go). The background verification, which reads only the
 // latest records of such a kind, must find nothing (verification.go).
 //
+// With or without it, "query -field" must show what each record did to a value (ledger.go). It runs
+// through the server with "live", and on the closed file with "export".
+//
 // # Size
 //
 // The library treats large states, kinds and files differently from small ones. The feature

@@ -25,12 +25,14 @@ func (w *world) opExport(name) {
 		}
 	}
 	renamed := w.storedName(w.KeepKind) != w.kindName(w.KeepKind)
+	kinds := w.storedNames()
 	w.close()
 	typedExport, typedImport := !w.sometimes("stock", 2), !w.sometimes("stock", 2)
 	if renamed { // Only the application knows the new name.
 		typedExport, typedImport = true, true
 	}
 	w.log("export and import; with the types of package keep: %t and %t", typedExport, typedImport)
+	w.checkLedger(false, kinds)
 	exported := w.export(typedExport)
 	input := exported
 	if w.chance(2) { // The later steps compare the imported states with those of the default export.
@@ -160,9 +162,14 @@ func (s setup) runCommand(o *sp.Options, stdin []byte, typed bool, args ...strin
 			options = append(options, s.build().kept.cliKind(s, k))
 		}
 	}
+	return runCLI(stdin, args, options...)
+}
+
+// runCLI runs the command-line tool, and returns its output even if it fails.
+func runCLI(stdin []byte, args []string, options ...cli.Option) ([]byte, error) {
 	var stdout, stderr bytes.Buffer
 	if code := cli.Run(ctx, args, bytes.NewReader(stdin), &stdout, &stderr, options...); code != 0 {
-		return nil, fmt.Errorf("exit status %d: %s", code, &stderr)
+		return stdout.Bytes(), fmt.Errorf("exit status %d: %s", code, &stderr)
 	}
 	return stdout.Bytes(), nil
 }
