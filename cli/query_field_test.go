@@ -205,6 +205,9 @@ func TestQueryField_Lost(t *testing.T) {
 		"delta": {nil, corruptDelta},
 	} {
 		path, _ := salvagedAs(t, kind, c.gaps, []uint64{30}, c.edit)
+		within(t, path, kind, func(s *savepoint.Store[purse]) { // The file learns the kind's events.
+			must(s.Append(t.Context(), "b", rolled{}))
+		})
 		var want []string
 		for seq := 2; seq <= 150; seq += 2 {
 			if seq < 12 || seq > 30 {

@@ -35,7 +35,7 @@ func TestPath_Printed(t *testing.T) {
 			selected := func(text string) []Change {
 				p, err := fieldpath.Parse(text)
 				require.NoError(t, err, text)
-				return (&History{comparer: newComparer(s)}).Field(p).compare(a, b)
+				return (&Field{history: &History{comparer: newComparer(s)}, path: p, nearest: absent{}}).compare(a, b)
 			}
 			changes := newComparer(s).changes(a, b)
 			require.NotEmpty(t, changes)

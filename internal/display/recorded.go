@@ -22,6 +22,7 @@ var chainPage = threshold.New[uint64]("display.chainPage", 256, 1)
 type chain struct {
 	log   machinelog.Log
 	head  record.Head // as of the latest read
+	top   uint64      // the machine's seq as of then
 	seeks uint64      // so far; a chain reads that many records ahead, so it wastes at most half
 
 	started  bool
@@ -31,7 +32,7 @@ type chain struct {
 	broken   error         // why there is no base, if a delta is corrupt
 	brokenAt uint64        // the seq of that delta
 	deltas   delta.Follower
-	pending  []link // the records after seq that have been read
+	pending  []chainRecord // the records after seq that have been read
 }
 
 // An encodedState is a state as a record or a snapshot stores it.
@@ -47,8 +48,8 @@ type form struct {
 	shape   uint32 // its number in the kind's note, or 0 if unknown
 }
 
-// A link is what a chain needs of a record. It is zero for a record that cannot be read.
-type link struct {
+// A chainRecord is what a chain needs of a record. It is zero for a record that cannot be read.
+type chainRecord struct {
 	pos        uint64
 	form       form
 	delta      []byte // of a recorded event
@@ -108,28 +109,32 @@ func (c *chain) skipToSnapshot(ctx context.Context, seq uint64) {
 
 // read fills c.pending with the records up to seq to. If there are none, it ends the chain.
 func (c *chain) read(ctx context.Context, to uint64) {
-	c.pending = make([]link, 0, to-c.seq)
-	ok := c.walk(ctx, machinelog.Records(c.seq, to).Consecutive(), func(e *machinelog.Entry) error {
+	c.pending = make([]chainRecord, 0, to-c.seq)
+	ok := c.walk(ctx, machinelog.Records(c.seq, to).Complete(), func(e *machinelog.Entry) error {
 		for c.seq+uint64(len(c.pending)) < min(e.Last, to) {
-			c.pending = append(c.pending, linkOf(e))
+			c.pending = append(c.pending, chainRecordOf(e))
 		}
 		return nil
 	})
-	c.started = ok && len(c.pending) > 0
+	c.started = ok && c.top > c.seq
+	if c.started { // Later records are not missing, but yet to be written.
+		c.pending = c.pending[:min(to, c.top)-c.seq]
+	}
 }
 
 // walk reads a range of the log and its head, and reports whether it has succeeded.
 func (c *chain) walk(ctx context.Context, r machinelog.Range, fn func(*machinelog.Entry) error) bool {
 	head, err := c.log.Walk(ctx, r, fn)
+	c.top = head.Seq
 	return err == nil && c.head.Parse(head.Bytes, c.log.Key) == nil
 }
 
-func linkOf(e *machinelog.Entry) link {
+func chainRecordOf(e *machinelog.Entry) chainRecord {
 	if e.Err != nil {
-		return link{}
+		return chainRecord{}
 	}
 	env := e.Record
-	l := link{pos: e.Pos, keepsState: env.KeepsState(), deletes: env.Name == record.Deleted}
+	l := chainRecord{pos: e.Pos, keepsState: env.KeepsState(), deletes: env.Name == record.Deleted}
 	switch {
 	case env.Recorded():
 		l.form, l.delta = form{env.Version, env.RecordedShape}, bytes.Clone(env.Delta)
@@ -160,7 +165,7 @@ func (c *chain) follow() {
 	}
 }
 
-func (c *chain) followDelta(l *link) {
+func (c *chain) followDelta(l *chainRecord) {
 	var err error
 	c.recorded, err = c.deltas.Next(c.recorded, l.delta)
 	if err == nil {
