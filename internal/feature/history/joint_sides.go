@@ -126,11 +126,12 @@ func (s *sideSearch) transactionAt(ctx context.Context, pos uint64) transaction 
 }
 
 // atOneTime returns own with the adjacent writes of the same time. It reports false if there are
-// none, if the clock has evidently stood still for more than one transaction, or if they lie next to
-// an older transaction.
+// none, if the clock may have stood still for more than one transaction, or if they lie next to an
+// older transaction.
 func (s *sideSearch) atOneTime(ctx context.Context, own write) (tx transaction, ok bool) {
 	tx = transaction{own: own, complete: true}
 	seen := map[string]bool{own.key: true}
+	clockRuns := false
 	for _, dir := range []direction{backward, forward} {
 		w, next := own, s.next(ctx, own, dir)
 		for ; next.key != "" && next.time == own.time; w, next = next, s.next(ctx, next, dir) {
@@ -149,8 +150,9 @@ func (s *sideSearch) atOneTime(ctx context.Context, own write) (tx transaction, 
 			return tx, false
 		}
 		tx.complete = tx.complete && ends
+		clockRuns = clockRuns || next.key != ""
 	}
-	return tx, len(tx.others) > 0
+	return tx, len(tx.others) > 0 && (clockRuns || tx.complete)
 }
 
 // continues reports whether the write next to the joint write w is known to belong to the same
