@@ -35,6 +35,7 @@ type invalidKind struct {
 }
 
 func (k invalidKind) register(*savepoint.DB) (machines, error)            { return nil, k.err }
+func (k invalidKind) firstNamed(string) registrar                         { return k }
 func (k invalidKind) importing() registrar                                { return k }
 func (k invalidKind) keepingRecords(savepoint.Strategy) (registrar, bool) { return k, false }
 

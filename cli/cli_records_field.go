@@ -13,7 +13,6 @@ import (
 	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/display"
-	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/text/fieldpath"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -237,17 +236,6 @@ func (p *fieldPrinter) register(ctx context.Context, kind string) bool {
 		return false
 	}
 	p.fields[kind].Release()
-	_, p.noTypes[kind] = p.d.program.machines(ctx, p.d.DB, p.d.currentName(ctx, kind))
+	_, p.noTypes[kind] = p.d.program.machines(ctx, p.d.DB, kind)
 	return p.noTypes[kind] == nil
-}
-
-// currentName returns the application's name for a stored kind. After a rename, the application may
-// have dropped the stored name from Kind.FormerNames.
-func (d *database) currentName(ctx context.Context, kind string) string {
-	for _, k := range d.program.kinds {
-		if name := k.names()[0]; d.keyOf(ctx, name, "") == record.MachineKey(kind, "") {
-			return name
-		}
-	}
-	return kind
 }
