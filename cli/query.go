@@ -31,6 +31,9 @@ which omit a value that is absent. A record that cannot be compared is printed
 as a problem, and the command fails. -n counts both. For events that were stored
 without Kind.Recorded, -field is slower, and needs a running server or your
 kind's Go types. With either, old states are migrated before they are compared.
+Such events are replayed, so after a changed rule they can show other values
+than the players saw. Only records are listed: not the value that a machine has
+from Kind.New or a fork, nor what compaction or a purge has removed.
 
 -archived also searches the archive, and prints one machine after another. It
 reads every machine and every archived record, so it can take long; -kind limits
