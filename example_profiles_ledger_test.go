@@ -45,11 +45,9 @@ func TestProfiles_Ledger(t *testing.T) {
 	assert.Equal(t, []string{
 		"2026-09-01|looted|100",
 		"2026-09-02|_deleted|-7",
-		"2026-09-02|bought|-1200",
 		"2026-09-02|looted|1507",
-		"2026-09-02|sold|1200",
-		"p1|looted|1600",
-		"p2|sold|1200",
-		"p3|looted|7",
+		"2026-09-02|trade|0",
+		"p1|1600",
+		"p3|0",
 	}, strings.Fields(string(out)))
 }

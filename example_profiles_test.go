@@ -21,6 +21,13 @@ type Profile struct {
 	Grants []string // the gifts and corrections that were booked
 }
 
+// remove removes one copy of an item, so that a duplicate does not vanish unnoticed.
+func (p *Profile) remove(item string) {
+	if i := slices.Index(p.Items, item); i >= 0 {
+		p.Items = slices.Delete(p.Items, i, i+1)
+	}
+}
+
 // Named gives a player a name.
 type Named struct{ Name string }
 
@@ -60,7 +67,7 @@ func (e Sold) Check(p *Profile, _ savepoint.Meta) error {
 
 func (e Sold) Apply(p *Profile, _ savepoint.Meta) error {
 	p.Gold += e.Price
-	p.Items = slices.DeleteFunc(p.Items, func(item string) bool { return item == e.Item })
+	p.remove(e.Item)
 	return nil
 }
 
@@ -79,8 +86,9 @@ func (e Bought) Apply(p *Profile, _ savepoint.Meta) error {
 
 // Granted books a gift or a correction, once for each ID.
 type Granted struct {
-	ID   string
-	Gold int // may be negative, and leave a debt
+	ID         string
+	Gold       int    // may be negative, and leave a debt
+	Give, Take string // items, if any
 }
 
 var errGranted = errors.New("already granted")
@@ -89,11 +97,18 @@ func (e Granted) Check(p *Profile, _ savepoint.Meta) error {
 	if slices.Contains(p.Grants, e.ID) {
 		return errGranted
 	}
+	if e.Take != "" && !slices.Contains(p.Items, e.Take) {
+		return errors.New("the player no longer owns the item")
+	}
 	return nil
 }
 
 func (e Granted) Apply(p *Profile, _ savepoint.Meta) error {
 	p.Gold += e.Gold
+	p.remove(e.Take)
+	if e.Give != "" {
+		p.Items = append(p.Items, e.Give)
+	}
 	p.Grants = append(p.Grants, e.ID)
 	return nil
 }
@@ -261,8 +276,8 @@ func Example_compensateAnExploit() {
 			return err
 		}
 		return errors.Join(
-			cheat.Append(Sold{"sword-1", "p2", 1200}, Granted{"ticket-4711", -1000}),
-			seller.Append(Bought{"sword-1", "p1", 1200}),
+			cheat.Append(Granted{ID: "ticket-4711", Gold: 1200 - 1000, Take: "sword-1"}),
+			seller.Append(Granted{ID: "ticket-4711", Gold: -1200, Give: "sword-1"}),
 		)
 	}, savepoint.By("support"), savepoint.Because("ticket 4711"))
 	must(err)
@@ -352,7 +367,7 @@ func (w *world) restore(ctx context.Context, id string, t time.Time) error {
 		return err
 	}
 	if rep.Joint > 0 {
-		return fmt.Errorf("%s has traded with %v", id, rep.Others)
+		return fmt.Errorf("%s has had transactions with %v", id, rep.Others)
 	}
 	o.DryRun = false
 	_, err = w.profiles.Recover(ctx, id, o)
@@ -372,7 +387,7 @@ func Example_restoreOnePlayer() {
 	must(w.restore(ctx, "p3", yesterday))
 	w.print(ctx)
 	// Output:
-	// p2 has traded with [profile/p1]
+	// p2 has had transactions with [profile/p1]
 	// p1 400 [sword-1]
 	// p2 1200 []
 	// p3 1 []
