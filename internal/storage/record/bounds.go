@@ -32,7 +32,6 @@ func NotBefore(now, bound int64) int64 {
 	return now
 }
 
-
 // follow updates b to account for e, the record after one with the time previous.
 func (b *TimeBounds) follow(previous int64, e *Envelope) {
 	b.Peak = max(NotBefore(e.Time, b.Peak), NotBefore(e.Time, previous))
