@@ -281,3 +281,14 @@ func TestMigrate_RestoreWarnsOfAnotherKind(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, []string{"c by=rollback records=1 others=[bank/z]"}, m.warnings())
 }
+
+func undoLast(g *savepoint.Machine[trail]) error { return g.RevertTo(savepoint.BeforeLast()) }
+
+func TestRevertTo_PastAJointUndoDoesNotWarn(t *testing.T) {
+	m := openMarket(t, inMemory(), 1)
+	m.play("a a b + ab +")
+	require.NoError(t, m.each("ab", undoLast))
+	m.play("+")
+	require.NoError(t, m.each("a", undoLast))
+	assert.Empty(t, m.warnings())
+}

@@ -113,10 +113,12 @@ func jointChanges(ctx context.Context, log machinelog.Log, now, then uint64) (ch
 			if e.Record == nil {
 				return nil
 			}
-			if e.Record.Joint && e.Record.IsActivity() {
+			seq, returns := returnsTo(e)
+			stands := returns && next <= seq // The other state also lacks what e has taken back.
+			if e.Record.Joint && e.Record.IsActivity() && !stands {
 				changed = append(changed, jointChange{e.Seq, e.Pos, later == &now})
 			}
-			if seq, ok := returnsTo(e); ok {
+			if returns {
 				next = min(seq, e.Seq-1)
 				return engine.Stop
 			}
