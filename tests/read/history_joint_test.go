@@ -292,3 +292,21 @@ func TestRevertTo_PastAJointUndoDoesNotWarn(t *testing.T) {
 	require.NoError(t, m.each("a", undoLast))
 	assert.Empty(t, m.warnings())
 }
+
+func TestRecover_ReadsTheLogOfAPartnerOnce(t *testing.T) {
+	var read atomic.Int64
+	counted := faulty.Fault{Load: func(c faulty.Load) (engine.Head, error) {
+		yield := c.Yield
+		c.Yield = func(it engine.Item) error {
+			read.Add(1)
+			return yield(it)
+		}
+		return c.Run()
+	}}
+	m := openMarket(t, dbtest.OnEngine(faulty.NewMemory(counted)), 1)
+	m.play("a" + strings.Repeat(" + as + ssssssssss", 50))
+	assert.Equal(t, "50 s", m.recover("a", 1))
+	read.Store(0)
+	assert.Equal(t, "0", m.recover("a", 51))
+	assert.Less(t, read.Load(), int64(3000))
+}

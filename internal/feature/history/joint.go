@@ -43,12 +43,13 @@ func SplitBy(ctx context.Context, db *core.DB, k *core.Kind, id string, now, the
 	}
 	search := newSideSearch(ctx, db)
 	found := map[string]bool{}
+	others := lineages{}
 	var tx transaction
 	var heals bool
 	for _, c := range changed {
 		if !tx.own.has(c.pos) {
 			tx = search.transactionAt(ctx, c.pos)
-			heals = !c.undone && tx.complete && allInEffect(ctx, db, tx.others)
+			heals = !c.undone && tx.complete && others.allInEffect(ctx, db, tx.others)
 		}
 		if heals {
 			continue
@@ -137,19 +138,49 @@ func returnsTo(e *machinelog.Entry) (seq uint64, ok bool) {
 	return core.RestoredSeq(e.Record)
 }
 
+// A lineage is what is known so far about the records that count in a machine's latest state.
+type lineage struct {
+	readTo    uint64      // the records after this one have been examined
+	takenBack [][2]uint64 // the first and last seqs of ranges among them
+	err       error
+}
+
+// lineages holds the lineage of each machine by key, so that no log is read twice.
+type lineages map[string]*lineage
+
 // allInEffect reports whether the writes are known to count in the latest states of their machines.
-func allInEffect(ctx context.Context, db *core.DB, writes []write) bool {
+func (ls lineages) allInEffect(ctx context.Context, db *core.DB, writes []write) bool {
 	for _, w := range writes {
-		log := db.LogAt(w.key)
-		head, err := log.Head(ctx)
-		if err != nil {
-			return false
+		log, l := db.LogAt(w.key), ls[w.key]
+		if l == nil {
+			head, err := log.Head(ctx)
+			l = &lineage{readTo: head.Seq, err: err}
+			ls[w.key] = l
 		}
-		changed, err := jointChanges(ctx, log, head.Seq, w.seq)
-		takenBack := slices.ContainsFunc(changed, func(c jointChange) bool { return c.seq == w.seq })
-		if err != nil || takenBack {
+		if !l.has(ctx, log, w.seq) {
 			return false
 		}
 	}
 	return true
+}
+
+// has reports whether the record seq is known to count.
+func (l *lineage) has(ctx context.Context, log machinelog.Log, seq uint64) bool {
+	for l.readTo > seq && l.err == nil {
+		unread := machinelog.Records(seq, l.readTo).Backward(true).DespiteHead()
+		l.readTo = seq
+		_, l.err = log.Walk(ctx, unread, func(e *machinelog.Entry) error {
+			if e.Record == nil {
+				return nil
+			}
+			to, ok := returnsTo(e)
+			if !ok {
+				return nil
+			}
+			l.readTo = min(to, e.Seq-1)
+			l.takenBack = append(l.takenBack, [2]uint64{l.readTo + 1, e.Seq - 1})
+			return engine.Stop
+		})
+	}
+	return l.err == nil && !slices.ContainsFunc(l.takenBack, func(r [2]uint64) bool { return r[0] <= seq && seq <= r[1] })
 }
