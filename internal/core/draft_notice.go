@@ -1,24 +1,38 @@
 package core
 
-// WhenQueued makes the draft call fn when its write is queued, with the machine still locked. fn is
-// never called if the write is rejected before that, or if its callback is run again. It replaces
-// the function of an earlier call, and may be nil.
+// WhenQueued makes the draft call fn just before its write is queued, with the machine still locked.
+// fn is never called if the write is rejected before that, or if its callback is run again. It
+// replaces the function of an earlier call.
 func (d *Draft) WhenQueued(fn func()) { d.whenQueued = fn }
 
-// Written returns the keys of the machines that b's transaction adds records to, or nil outside of
-// DB.Update. Only a function that was passed to [Draft.WhenQueued] may call it.
-func (b *Borrowed) Written() map[string]bool {
-	tx := b.tx
-	if tx == nil {
+// notifyQueued calls the function that was passed to WhenQueued, at most once.
+func (d *Draft) notifyQueued() {
+	if fn := d.whenQueued; fn != nil {
+		d.whenQueued = nil
+		fn()
+	}
+}
+
+// DraftsOfTx returns the drafts of b's transaction, or nil outside of DB.Update.
+func (b *Borrowed) DraftsOfTx() []*Draft {
+	if b.tx == nil {
 		return nil
 	}
-	if tx.written == nil {
-		tx.written = map[string]bool{}
-		for _, d := range tx.drafts {
-			if len(d.made.records) > 0 {
-				tx.written[d.Machine.Key] = true
-			}
+	return b.tx.drafts
+}
+
+// SharedInTx returns the T that all machines share in this run of b's transaction. Outside of
+// DB.Update, it returns a new T.
+func SharedInTx[T any](b *Borrowed) *T {
+	if b.tx == nil {
+		return new(T)
+	}
+	for _, v := range b.tx.shared {
+		if t, ok := v.(*T); ok {
+			return t
 		}
 	}
-	return tx.written
+	t := new(T)
+	b.tx.shared = append(b.tx.shared, t)
+	return t
 }

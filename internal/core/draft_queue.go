@@ -134,6 +134,7 @@ func (db *DB) wakeViews(m *Machine) {
 // publishQueued publishes a draft whose write w is about to be queued in a step with the given Ack.
 // The hooks learn of it if reported is set.
 func (d *Draft) publishQueued(ack *Ack, w *engine.Write, reported bool) {
+	d.notifyQueued()
 	m := d.Machine
 	d.publish(ack)
 	if reported {
@@ -146,9 +147,6 @@ func (d *Draft) publishQueued(ack *Ack, w *engine.Write, reported bool) {
 	m.queued = m.Seq
 	m.token.Set(w.Token, m.Head.Digest)
 	m.latest.Store(ack)
-	if d.whenQueued != nil {
-		d.whenQueued()
-	}
 }
 
 // publish makes the draft's result the machine's latest state. ack is the write's Ack, which is

@@ -34,7 +34,7 @@ type Tx struct {
 
 	callback any // the application's function, for messages
 
-	written map[string]bool // see Borrowed.Written
+	shared []any // see SharedInTx
 }
 
 // A txKey identifies a machine.
@@ -250,6 +250,9 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 		return nil, nil
 	}
 	s.writes = append(s.writes, absent...)
+	for _, d := range drafts { // before any of them is published
+		d.notifyQueued()
+	}
 	for i, d := range drafts {
 		d.publishQueued(s.ack, &s.writes[i], !d.Empty())
 		d.addMigrationTo(s)

@@ -310,3 +310,49 @@ func TestRecover_ReadsTheLogOfAPartnerOnce(t *testing.T) {
 	assert.Equal(t, "0", m.recover("a", 51))
 	assert.Less(t, read.Load(), int64(3000))
 }
+
+func TestRevertTo_SearchesOnceForAllMachines(t *testing.T) {
+	var feeds atomic.Int64
+	counted := faulty.Fault{Feed: func(c faulty.Feed) (uint64, error) {
+		feeds.Add(1)
+		return c.Run()
+	}}
+	var letters []rune
+	for r := range rune(320) {
+		letters = append(letters, 'Ā'+r)
+	}
+	all := string(letters)
+	m := openMarket(t, dbtest.OnEngine(faulty.NewMemory(counted)), 1)
+	m.play(all + " + " + all + " +")
+	require.NoError(t, m.each(all, undoLast))
+	assert.LessOrEqual(t, feeds.Load(), int64(len(letters)))
+	assert.Empty(t, m.warnings())
+}
+
+func TestRevertTo_WarnsOfAnUnknownSideDespiteAnotherWrite(t *testing.T) {
+	m := openMarket(t, inMemory(), 1)
+	m.play("a xy ab vw") // b cannot be found.
+	require.NoError(t, m.each("az", func(g *savepoint.Machine[trail]) error {
+		if g.Head().ID == "z" {
+			return g.Append(trodden{})
+		}
+		return undoLast(g)
+	}))
+	assert.Equal(t, []string{"a by=RevertTo records=1 others=[]"}, m.warnings())
+}
+
+// This is what taking everyone back does with a name that was claimed and given up since.
+func TestRevertTo_NeedsNoWriteToAMachineThatCameAndWent(t *testing.T) {
+	for script, warnings := range map[string]int{"a + an +": 0, "n + a + an +": 1} {
+		m := openMarket(t, inMemory(), 1)
+		m.play(script)
+		require.NoError(t, m.each("n", (*savepoint.Machine[trail]).Delete))
+		require.NoError(t, m.each("an", func(g *savepoint.Machine[trail]) error {
+			if g.Head().Deleted {
+				return nil
+			}
+			return undoLast(g)
+		}))
+		assert.Len(t, m.warnings(), warnings, script)
+	}
+}

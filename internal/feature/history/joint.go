@@ -2,7 +2,6 @@ package history
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -30,43 +29,79 @@ type Split struct {
 //
 // Records that are corrupt or no longer in the log do not count, and cause no error.
 func SplitBy(ctx context.Context, db *core.DB, k *core.Kind, id string, now, then uint64) (Split, error) {
+	changed, err := changesOf(ctx, db, k, id, now, then)
+	if err != nil || len(changed) == 0 {
+		return Split{}, err
+	}
 	var split Split
+	s := newSplitter(ctx, db)
+	for _, c := range changed {
+		s.add(ctx, &split, c)
+	}
+	split.name(db)
+	return split, ctx.Err()
+}
+
+// changesOf is like jointChanges, but ignores the errors that concern only this machine.
+func changesOf(ctx context.Context, db *core.DB, k *core.Kind, id string, now, then uint64) ([]jointChange, error) {
 	if !savepoint.KeepsEvents(k.Strategy) {
-		return split, nil
+		return nil, nil
 	}
 	changed, err := jointChanges(ctx, db.LogOf(k, id).Log, now, then)
 	if err = core.WrapEngineError(k, id, err); err != nil && !core.IsUnreadable(err) {
-		return split, err
+		return nil, err
 	}
-	if len(changed) == 0 {
-		return split, nil
+	return changed, nil
+}
+
+// maxSearched is the number of a Split's records after which further ones are only counted.
+const maxSearched = 1000
+
+// A splitter adds changes to Splits. It reads least if they come in the order of their positions.
+type splitter struct {
+	db      *core.DB
+	search  *sideSearch
+	others  lineages
+	settled func(transaction) bool // reports whether the other sides are changed too; may be nil
+
+	tx    transaction // of the previous change
+	whole bool        // tx is not split
+}
+
+func newSplitter(ctx context.Context, db *core.DB) *splitter {
+	return &splitter{db: db, search: newSideSearch(ctx, db), others: lineages{}}
+}
+
+// add adds c to split if c splits its transaction.
+func (s *splitter) add(ctx context.Context, split *Split, c jointChange) {
+	switch {
+	case s.tx.own.has(c.pos) && s.tx.own.joint:
+	case c.undone && split.Records >= maxSearched:
+		s.tx, s.whole = transaction{}, false
+	default:
+		s.tx = s.search.transactionAt(ctx, c.pos)
+		s.whole = (s.settled != nil && s.settled(s.tx)) ||
+			(!c.undone && s.tx.complete && s.others.allInEffect(ctx, s.db, s.tx.others))
 	}
-	search := newSideSearch(ctx, db)
-	found := map[string]bool{}
-	others := lineages{}
-	var tx transaction
-	var heals bool
-	for _, c := range changed {
-		if !tx.own.has(c.pos) {
-			tx = search.transactionAt(ctx, c.pos)
-			heals = !c.undone && tx.complete && others.allInEffect(ctx, db, tx.others)
-		}
-		if heals {
-			continue
-		}
-		split.Records++
-		split.incomplete = split.incomplete || !tx.complete
-		for _, w := range tx.others {
-			found[w.key] = true
-		}
+	if s.whole {
+		return
 	}
-	split.keys = slices.Collect(maps.Keys(found))
-	for _, key := range split.keys {
+	split.Records++
+	split.incomplete = split.incomplete || !s.tx.complete
+	for _, w := range s.tx.others {
+		split.keys = append(split.keys, w.key)
+	}
+}
+
+// name fills in Others.
+func (s *Split) name(db *core.DB) {
+	slices.Sort(s.keys)
+	s.keys = slices.Compact(s.keys)
+	for _, key := range s.keys {
 		kind, id, _ := db.Kinds.MachineOf(key)
-		split.Others = append(split.Others, kind+"/"+id)
+		s.Others = append(s.Others, kind+"/"+id)
 	}
-	slices.Sort(split.Others)
-	return split, ctx.Err()
+	slices.Sort(s.Others)
 }
 
 // Warn logs the split, unless it is empty. by names the operation.
@@ -87,16 +122,11 @@ func (s Split) WithinKind(db *core.DB, k *core.Kind) bool {
 	})
 }
 
-// settledBy reports whether a transaction that writes to the given keys changes the other sides
-// too, as far as they were found.
-func (s Split) settledBy(written map[string]bool) bool {
-	return len(written) > 1 && !slices.ContainsFunc(s.keys, func(key string) bool { return !written[key] })
-}
-
 // A jointChange is a record of a transaction that is in effect in only one of two states.
 type jointChange struct {
-	seq, pos uint64
-	undone   bool // it is in effect in the state that the machine leaves
+	pos    uint64
+	time   int64
+	undone bool // it is in effect in the state that the machine leaves
 }
 
 // jointChanges compares the states after the records now and then. Undos and recoveries make the
@@ -117,7 +147,7 @@ func jointChanges(ctx context.Context, log machinelog.Log, now, then uint64) (ch
 			seq, returns := returnsTo(e)
 			stands := returns && next <= seq // The other state also lacks what e has taken back.
 			if e.Record.Joint && e.Record.IsActivity() && !stands {
-				changed = append(changed, jointChange{e.Seq, e.Pos, later == &now})
+				changed = append(changed, jointChange{e.Pos, e.Record.Time, later == &now})
 			}
 			if returns {
 				next = min(seq, e.Seq-1)

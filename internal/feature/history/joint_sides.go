@@ -29,6 +29,7 @@ type sideSearch struct {
 	last     uint64        // the last position
 	imported int64         // the time of the last import, or neverImported
 	records  map[uint64]write
+	pages    int // read for the current transaction
 }
 
 const neverImported = math.MinInt64
@@ -39,7 +40,10 @@ const maxSkew = int64(time.Second / time.Microsecond)
 // maxSides is the number of other machines after which the search of a large transaction stops.
 const maxSides = 100
 
-// sidePage is the number of positions that a sideSearch reads at a time.
+// maxCached is the number of records that a sideSearch keeps for further transactions.
+const maxCached = 4096
+
+// sidePage is the number of positions that a sideSearch reads at a time, at first.
 var sidePage = threshold.New("savepoint.sidePage", 16, 1)
 
 // A write is a run of records that one call has added to one machine. The zero write stands for a
@@ -102,7 +106,10 @@ func (s *sideSearch) transactionAt(ctx context.Context, pos uint64) transaction 
 	if s.feed == nil {
 		return transaction{}
 	}
-	clear(s.records)
+	if len(s.records) > maxCached {
+		clear(s.records)
+	}
+	s.pages = 0
 	tx := transaction{own: s.writeAt(ctx, pos)}
 	if !tx.own.joint || tx.own.time <= s.imported {
 		return tx
@@ -220,6 +227,9 @@ func (s *sideSearch) recordAt(ctx context.Context, pos uint64) write {
 // readPage reads the records around pos. What it cannot read stays unknown.
 func (s *sideSearch) readPage(ctx context.Context, pos uint64) {
 	size := uint64(sidePage)
+	if s.pages++; s.pages > 2 { // The transaction is large.
+		size *= 8
+	}
 	after := (pos - 1) / size * size
 	for p := after + 1; p <= after+size; p++ {
 		s.records[p] = write{}

@@ -82,23 +82,6 @@ func revert(b *core.Borrowed, p Point) error {
 	})
 }
 
-// warnOfSplit arranges a warning if a return to the state after the stored record seq splits a
-// transaction, unless the same Update also writes to the other sides.
-func warnOfSplit(b *core.Borrowed, seq uint64) error {
-	d, m := b.Draft, b.Draft.Machine
-	split, err := SplitBy(b.Ctx, d.DB, m.Kind, m.ID, m.Seq, seq)
-	if err != nil || split.Records == 0 {
-		d.WhenQueued(nil) // The Update may have reverted its own undo.
-		return err
-	}
-	d.WhenQueued(func() {
-		if !split.settledBy(b.Written()) {
-			split.Warn(d.DB, m.Kind, m.ID, "RevertTo")
-		}
-	})
-	return nil
-}
-
 // revertTarget returns the state that RevertTo restores for p, and the seq of the record after
 // which the machine had that state. For an undo or a redo, that may be a record that the draft has
 // added and that is not stored yet. The state is then read at a stored record that has the same
