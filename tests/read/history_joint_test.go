@@ -118,7 +118,8 @@ func TestRecover_NamesOnlyTheOtherSides(t *testing.T) {
 		"a + bcade + xy":    "1 bcde",
 		"a + ba ac + x":     "2 bc",
 		"a ba ac":           "2 bc",
-		"a ba xy -b -y":     "1",
+		"a ba + xy -b -y":   "1",
+		"a ba xy -b -y":     "1 x", // While the clock stands still, this looks like baxy.
 		"a xy ab -b":        "1",
 		paged:               "1 b",
 	} {
@@ -280,4 +281,79 @@ func TestMigrate_RestoreWarnsOfAnotherKind(t *testing.T) {
 	_, err = m.Migrate(t.Context(), savepoint.MigrateOptions{To: savepoint.V(1, 0, 0), Restore: true, TakeBack: true})
 	require.NoError(t, err)
 	assert.Equal(t, []string{"c by=rollback records=1 others=[bank/z]"}, m.warnings())
+}
+
+func undoLast(g *savepoint.Machine[trail]) error { return g.RevertTo(savepoint.BeforeLast()) }
+
+func TestRevertTo_PastAJointUndoDoesNotWarn(t *testing.T) {
+	m := openMarket(t, inMemory(), 1)
+	m.play("a a b + ab +")
+	require.NoError(t, m.each("ab", undoLast))
+	m.play("+")
+	require.NoError(t, m.each("a", undoLast))
+	assert.Empty(t, m.warnings())
+}
+
+func TestRecover_ReadsTheLogOfAPartnerOnce(t *testing.T) {
+	var read atomic.Int64
+	counted := faulty.Fault{Load: func(c faulty.Load) (engine.Head, error) {
+		yield := c.Yield
+		c.Yield = func(it engine.Item) error {
+			read.Add(1)
+			return yield(it)
+		}
+		return c.Run()
+	}}
+	m := openMarket(t, dbtest.OnEngine(faulty.NewMemory(counted)), 1)
+	m.play("a" + strings.Repeat(" + as + ssssssssss", 50))
+	assert.Equal(t, "50 s", m.recover("a", 1))
+	read.Store(0)
+	assert.Equal(t, "0", m.recover("a", 51))
+	assert.Less(t, read.Load(), int64(3000))
+}
+
+func TestRevertTo_SearchesOnceForAllMachines(t *testing.T) {
+	var feeds atomic.Int64
+	counted := faulty.Fault{Feed: func(c faulty.Feed) (uint64, error) {
+		feeds.Add(1)
+		return c.Run()
+	}}
+	var letters []rune
+	for r := range rune(320) {
+		letters = append(letters, 'Ā'+r)
+	}
+	all := string(letters)
+	m := openMarket(t, dbtest.OnEngine(faulty.NewMemory(counted)), 1)
+	m.play(all + " + " + all + " +")
+	require.NoError(t, m.each(all, undoLast))
+	assert.LessOrEqual(t, feeds.Load(), int64(len(letters)))
+	assert.Empty(t, m.warnings())
+}
+
+func TestRevertTo_WarnsOfAnUnknownSideDespiteAnotherWrite(t *testing.T) {
+	m := openMarket(t, inMemory(), 1)
+	m.play("a xy ab vw") // b cannot be found.
+	require.NoError(t, m.each("az", func(g *savepoint.Machine[trail]) error {
+		if g.Head().ID == "z" {
+			return g.Append(trodden{})
+		}
+		return undoLast(g)
+	}))
+	assert.Equal(t, []string{"a by=RevertTo records=1 others=[]"}, m.warnings())
+}
+
+// This is what taking everyone back does with a name that was claimed and given up since.
+func TestRevertTo_NeedsNoWriteToAMachineThatCameAndWent(t *testing.T) {
+	for script, warnings := range map[string]int{"a + an +": 0, "n + a + an +": 1} {
+		m := openMarket(t, inMemory(), 1)
+		m.play(script)
+		require.NoError(t, m.each("n", (*savepoint.Machine[trail]).Delete))
+		require.NoError(t, m.each("an", func(g *savepoint.Machine[trail]) error {
+			if g.Head().Deleted {
+				return nil
+			}
+			return undoLast(g)
+		}))
+		assert.Len(t, m.warnings(), warnings, script)
+	}
 }

@@ -2,7 +2,6 @@ package history
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -30,42 +29,79 @@ type Split struct {
 //
 // Records that are corrupt or no longer in the log do not count, and cause no error.
 func SplitBy(ctx context.Context, db *core.DB, k *core.Kind, id string, now, then uint64) (Split, error) {
+	changed, err := changesOf(ctx, db, k, id, now, then)
+	if err != nil || len(changed) == 0 {
+		return Split{}, err
+	}
 	var split Split
+	s := newSplitter(ctx, db)
+	for _, c := range changed {
+		s.add(ctx, &split, c)
+	}
+	split.name(db)
+	return split, ctx.Err()
+}
+
+// changesOf is like jointChanges, but ignores the errors that concern only this machine.
+func changesOf(ctx context.Context, db *core.DB, k *core.Kind, id string, now, then uint64) ([]jointChange, error) {
 	if !savepoint.KeepsEvents(k.Strategy) {
-		return split, nil
+		return nil, nil
 	}
 	changed, err := jointChanges(ctx, db.LogOf(k, id).Log, now, then)
 	if err = core.WrapEngineError(k, id, err); err != nil && !core.IsUnreadable(err) {
-		return split, err
+		return nil, err
 	}
-	if len(changed) == 0 {
-		return split, nil
+	return changed, nil
+}
+
+// maxSearched is the number of a Split's records after which further ones are only counted.
+const maxSearched = 1000
+
+// A splitter adds changes to Splits. It reads least if they come in the order of their positions.
+type splitter struct {
+	db      *core.DB
+	search  *sideSearch
+	others  lineages
+	settled func(transaction) bool // reports whether the other sides are changed too; may be nil
+
+	tx    transaction // of the previous change
+	whole bool        // tx is not split
+}
+
+func newSplitter(ctx context.Context, db *core.DB) *splitter {
+	return &splitter{db: db, search: newSideSearch(ctx, db), others: lineages{}}
+}
+
+// add adds c to split if c splits its transaction.
+func (s *splitter) add(ctx context.Context, split *Split, c jointChange) {
+	switch {
+	case s.tx.own.has(c.pos) && s.tx.own.joint:
+	case c.undone && split.Records >= maxSearched:
+		s.tx, s.whole = transaction{}, false
+	default:
+		s.tx = s.search.transactionAt(ctx, c.pos)
+		s.whole = (s.settled != nil && s.settled(s.tx)) ||
+			(!c.undone && s.tx.complete && s.others.allInEffect(ctx, s.db, s.tx.others))
 	}
-	search := newSideSearch(ctx, db)
-	found := map[string]bool{}
-	var tx transaction
-	var heals bool
-	for _, c := range changed {
-		if !tx.own.has(c.pos) {
-			tx = search.transactionAt(ctx, c.pos)
-			heals = !c.undone && tx.complete && allInEffect(ctx, db, tx.others)
-		}
-		if heals {
-			continue
-		}
-		split.Records++
-		split.incomplete = split.incomplete || !tx.complete
-		for _, w := range tx.others {
-			found[w.key] = true
-		}
+	if s.whole {
+		return
 	}
-	split.keys = slices.Collect(maps.Keys(found))
-	for _, key := range split.keys {
+	split.Records++
+	split.incomplete = split.incomplete || !s.tx.complete
+	for _, w := range s.tx.others {
+		split.keys = append(split.keys, w.key)
+	}
+}
+
+// name fills in Others.
+func (s *Split) name(db *core.DB) {
+	slices.Sort(s.keys)
+	s.keys = slices.Compact(s.keys)
+	for _, key := range s.keys {
 		kind, id, _ := db.Kinds.MachineOf(key)
-		split.Others = append(split.Others, kind+"/"+id)
+		s.Others = append(s.Others, kind+"/"+id)
 	}
-	slices.Sort(split.Others)
-	return split, ctx.Err()
+	slices.Sort(s.Others)
 }
 
 // Warn logs the split, unless it is empty. by names the operation.
@@ -86,16 +122,11 @@ func (s Split) WithinKind(db *core.DB, k *core.Kind) bool {
 	})
 }
 
-// settledBy reports whether a transaction that writes to the given keys changes the other sides
-// too, as far as they were found.
-func (s Split) settledBy(written map[string]bool) bool {
-	return len(written) > 1 && !slices.ContainsFunc(s.keys, func(key string) bool { return !written[key] })
-}
-
 // A jointChange is a record of a transaction that is in effect in only one of two states.
 type jointChange struct {
-	seq, pos uint64
-	undone   bool // it is in effect in the state that the machine leaves
+	pos    uint64
+	time   int64
+	undone bool // it is in effect in the state that the machine leaves
 }
 
 // jointChanges compares the states after the records now and then. Undos and recoveries make the
@@ -113,10 +144,12 @@ func jointChanges(ctx context.Context, log machinelog.Log, now, then uint64) (ch
 			if e.Record == nil {
 				return nil
 			}
-			if e.Record.Joint && e.Record.IsActivity() {
-				changed = append(changed, jointChange{e.Seq, e.Pos, later == &now})
+			seq, returns := returnsTo(e)
+			stands := returns && next <= seq // The other state also lacks what e has taken back.
+			if e.Record.Joint && e.Record.IsActivity() && !stands {
+				changed = append(changed, jointChange{e.Pos, e.Record.Time, later == &now})
 			}
-			if seq, ok := returnsTo(e); ok {
+			if returns {
 				next = min(seq, e.Seq-1)
 				return engine.Stop
 			}
@@ -135,19 +168,49 @@ func returnsTo(e *machinelog.Entry) (seq uint64, ok bool) {
 	return core.RestoredSeq(e.Record)
 }
 
+// A lineage is what is known so far about the records that count in a machine's latest state.
+type lineage struct {
+	readTo    uint64      // the records after this one have been examined
+	takenBack [][2]uint64 // the first and last seqs of ranges among them
+	err       error
+}
+
+// lineages holds the lineage of each machine by key, so that no log is read twice.
+type lineages map[string]*lineage
+
 // allInEffect reports whether the writes are known to count in the latest states of their machines.
-func allInEffect(ctx context.Context, db *core.DB, writes []write) bool {
+func (ls lineages) allInEffect(ctx context.Context, db *core.DB, writes []write) bool {
 	for _, w := range writes {
-		log := db.LogAt(w.key)
-		head, err := log.Head(ctx)
-		if err != nil {
-			return false
+		log, l := db.LogAt(w.key), ls[w.key]
+		if l == nil {
+			head, err := log.Head(ctx)
+			l = &lineage{readTo: head.Seq, err: err}
+			ls[w.key] = l
 		}
-		changed, err := jointChanges(ctx, log, head.Seq, w.seq)
-		takenBack := slices.ContainsFunc(changed, func(c jointChange) bool { return c.seq == w.seq })
-		if err != nil || takenBack {
+		if !l.has(ctx, log, w.seq) {
 			return false
 		}
 	}
 	return true
+}
+
+// has reports whether the record seq is known to count.
+func (l *lineage) has(ctx context.Context, log machinelog.Log, seq uint64) bool {
+	for l.readTo > seq && l.err == nil {
+		unread := machinelog.Records(seq, l.readTo).Backward(true).DespiteHead()
+		l.readTo = seq
+		_, l.err = log.Walk(ctx, unread, func(e *machinelog.Entry) error {
+			if e.Record == nil {
+				return nil
+			}
+			to, ok := returnsTo(e)
+			if !ok {
+				return nil
+			}
+			l.readTo = min(to, e.Seq-1)
+			l.takenBack = append(l.takenBack, [2]uint64{l.readTo + 1, e.Seq - 1})
+			return engine.Stop
+		})
+	}
+	return l.err == nil && !slices.ContainsFunc(l.takenBack, func(r [2]uint64) bool { return r[0] <= seq && seq <= r[1] })
 }
