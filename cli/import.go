@@ -239,7 +239,7 @@ type importer struct {
 	unread  int // records that already existed, but are no longer in the database
 	inexact int // records that already existed, but without a null or the partial time of their line
 
-	joint []jointRecord // see warnOfSides
+	joint sidesOfImport
 
 	unchecked []*importedMachine // see warnUnchecked
 	compared  []byte             // the latest recorded state that was compared with a line
@@ -522,9 +522,7 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *jsonl.Line) e
 	if !drew && l.Seed != nil {
 		i.drawn++
 	}
-	if l.Joint {
-		i.joint = append(i.joint, jointRecord{m, l.Time})
-	}
+	i.joint.add(m, l)
 	m.latest = m.at
 	m.unknown = l.Unknown
 	i.changed = true

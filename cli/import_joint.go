@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
 	"github.com/liap-tui/savepoint/internal/text/sides"
 )
 
@@ -13,12 +14,31 @@ type jointRecord struct {
 	time    int64
 }
 
+// sidesOfImport collects what an import shows of transactions across machines.
+type sidesOfImport struct {
+	records []jointRecord
+
+	// hidden is the time up to which some machine has only snapshots, which may contain the other
+	// side of any transaction. It is 0 if there is no such machine.
+	hidden int64
+}
+
+// add notes a line that has been stored. It must be called before m.latest is advanced.
+func (s *sidesOfImport) add(m *importedMachine, l *jsonl.Line) {
+	if l.Joint {
+		s.records = append(s.records, jointRecord{m, l.Time})
+	}
+	if l.Snapshot != nil && m.at > m.latest {
+		s.hidden = max(s.hidden, l.Time)
+	}
+}
+
 // maxSkew is how many microseconds the sides of a transaction of 0.8.0 or earlier may be apart.
 const maxSkew = 1e6
 
 // warnOfSides warns if the import has stored only one side of some transactions.
 func (i *importer) warnOfSides() {
-	if n := countOneSided(i.joint); n > 0 {
+	if n := i.joint.countOneSided(); n > 0 {
 		i.c.note("the import has stored only one side in %s: check that nothing that was traded exists twice or is missing",
 			sides.Records(n, nil))
 	}
@@ -26,7 +46,8 @@ func (i *importer) warnOfSides() {
 
 // countOneSided returns how many of the records have none of another machine at about the same
 // time. An export does not say more about their transactions. It sorts the records.
-func countOneSided(records []jointRecord) (n int) {
+func (s *sidesOfImport) countOneSided() (n int) {
+	records := s.records
 	slices.SortFunc(records, func(a, b jointRecord) int { return cmp.Compare(a.time, b.time) })
 	for start, end := 0, 0; start < len(records); start = end {
 		for end < len(records) && records[end].machine == records[start].machine {
@@ -35,7 +56,7 @@ func countOneSided(records []jointRecord) (n int) {
 		for _, r := range records[start:end] {
 			follows := start > 0 && r.time-records[start-1].time <= maxSkew
 			precedes := end < len(records) && records[end].time-r.time <= maxSkew
-			if !follows && !precedes {
+			if !follows && !precedes && r.time > s.hidden {
 				n++
 			}
 		}

@@ -1,8 +1,10 @@
 package cli_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -78,4 +80,21 @@ func TestImport_OfOneMachineWarnsOfATransaction(t *testing.T) {
 	assert.NotContains(t, repaired(t, "import", path, both), "transaction")
 	repaired(t, "purge", path, "red", "-yes")
 	assert.Contains(t, repaired(t, "import", path, all), warning, "only red is restored")
+}
+
+func TestImport_OfACompactedSideDoesNotWarn(t *testing.T) {
+	path, db := traded(t)
+	require.NoError(t, db.Close())
+	db, err := savepoint.Open(path, nil)
+	require.NoError(t, err)
+	s, err := savepoint.Register(db, document.Kind("hero"))
+	require.NoError(t, err)
+	_, err = s.Compact(t.Context(), "blue", savepoint.Latest())
+	require.NoError(t, errors.Join(err, db.Close()))
+	code, lines, errs := run(t, "export", path)
+	require.Zero(t, code, errs)
+	require.Equal(t, 1, strings.Count(lines, `"joint"`))
+	file := filepath.Join(t.TempDir(), "export.jsonl")
+	require.NoError(t, os.WriteFile(file, []byte(lines), 0o600))
+	assert.NotContains(t, repaired(t, "import", filepath.Join(t.TempDir(), "all.db"), file), "transaction")
 }

@@ -119,7 +119,7 @@ func TestRecover_NamesOnlyTheOtherSides(t *testing.T) {
 		"a + ba ac + x":     "2 bc",
 		"a ba ac":           "2 bc",
 		"a ba + xy -b -y":   "1",
-		"a ba xy -b -y":     "1 x", // While the clock stands still, this looks like baxy.
+		"a ba xy -b -y":     "1",
 		"a xy ab -b":        "1",
 		paged:               "1 b",
 	} {

@@ -33,4 +33,4 @@ func Warning(n int, others []string) string {
 }
 
 // Advice says what follows when one side of a transaction is taken back, and what to do.
-const Advice = "Their side is not changed, so what was traded may exist twice or not at all: correct them too."
+const Advice = "Their side is not changed, so what was traded may exist twice or not at all: correct them too, unless that is done."
