@@ -29,6 +29,8 @@ import (
 //     before it is stored.
 //   - The state before and after each function, in the first writes of each event type, the first
 //     Updates and Views, and a sample of later ones. These are the loans below.
+//   - With Kind.Recorded, the live state against the recorded one, before the first move after the
+//     callback of a View or an Update has seen it. That move would store a mutation for good.
 //   - The state about to be stored against a replay of the records, in a sample.
 //   - A loaded state before and after Validate, always, and before and after Phase, in a sample.
 //
@@ -115,7 +117,7 @@ func EncodeProven(db *DB, m *Machine, d *Draft, next *record.Envelope) ([]byte, 
 	if err != nil || k.Patched != nil {
 		return enc, err
 	}
-	suspect := !normalized || m.unproven
+	suspect := !normalized || m.unproven || m.exposed
 	if !suspect {
 		sampled := k.mutations.due(rate, &k.mutations.states)
 		if !sampled {
@@ -123,6 +125,7 @@ func EncodeProven(db *DB, m *Machine, d *Draft, next *record.Envelope) ([]byte, 
 		}
 	}
 	m.unproven = false
+	m.exposed = false
 	replayed := replayedState(db, m, d, next, enc)
 	if replayed == nil || !changed(k, replayed, enc) {
 		return enc, nil
@@ -295,8 +298,14 @@ func (db *DB) lendToView(m *Machine, timed bool) *loan {
 	if !compare && timed {
 		compare = sampling.Views.For(len(m.encoded.state)).Draw()
 	}
+	if !compare {
+		m.expose()
+	}
 	return db.lend(m.Kind, m.ID, &m.Live, compare)
 }
+
+// expose notes that a callback sees the live state, and that no loan compares it.
+func (m *Machine) expose() { m.exposed = m.Kind.Recorded && m.Kind.Patched == nil }
 
 // derivedCalls counts the calls of Timer, Labels or Phase for sampling.Derived. They may get a
 // state whose size is unknown until it is encoded.

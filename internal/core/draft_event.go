@@ -44,6 +44,9 @@ func (d *Draft) check(mv *move) (err error) {
 	}
 	t := mv.typ
 	d.reclaimFromCallback()
+	if m.exposed {
+		d.checkExposed()
+	}
 	if err := d.prepareForEvent(); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"bytes"
 	"context"
 
 	"github.com/liap-tui/savepoint/internal/run/sampling"
@@ -60,6 +61,9 @@ func (d *Draft) lendToCallback() {
 	}
 	s.loan = d.DB.lend(k, d.Machine.ID, &d.Machine.Live, s.watched)
 	s.lent = true
+	if !s.watched {
+		d.Machine.expose()
+	}
 }
 
 // reclaimFromCallback ends the loan that lendToCallback began, if there is one.
@@ -67,5 +71,29 @@ func (d *Draft) reclaimFromCallback() {
 	if s := &d.state; s.loan != nil {
 		s.loan.reclaim(borrower{function: "the callback of an Update", which: s.callback})
 		s.loan = nil
+	}
+}
+
+// checkExposed undoes any change that a callback has made to the live state since it was recorded.
+// Large states are compared only as often as the kind's budget for encoding allows.
+func (d *Draft) checkExposed() {
+	m := d.Machine
+	k := m.Kind
+	if size := d.stateSize(); size > sampling.SmallState {
+		now := m.slot.used.Load()
+		if m.exposed = k.digests.Allows(now); !m.exposed {
+			return
+		}
+		k.digests.Spend(now, int64(size))
+	}
+	if d.recorded != nil {
+		live, err := appendState(d.made.payload[:0], d.Value())
+		if err == nil {
+			d.made.payload = live
+			m.exposed = !bytes.Equal(live, d.recorded)
+		}
+	}
+	if m.exposed && !d.Head.Deleted { // The bytes also differ after a change of the Go types.
+		_, _ = EncodeProven(d.DB, m, d, nil) // If the state cannot be encoded, the move reports that.
 	}
 }

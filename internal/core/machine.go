@@ -80,6 +80,8 @@ type machineFlags struct {
 	// unproven is set if a rejected write passed the live state to an application function, and the
 	// state has not been checked for mutations since.
 	unproven bool
+	// exposed is like unproven, for the callback of a View or an Update if the kind records its states.
+	exposed bool
 
 	rescued uint8 // kindDeterminism.types when rescue last ran
 }
@@ -322,6 +324,7 @@ func (m *Machine) setLive(st any, unwalked bool) {
 	m.walked = false
 	m.unwalked = unwalked
 	m.unproven = false
+	m.exposed = false
 }
 
 // Replayed returns a replay of encoded, which ends at the machine's latest record.

@@ -75,7 +75,7 @@ func (b *Borrowed) Append(n int, event func(i int) any) error {
 // lendAgain resumes the check for direct modifications of the state after an event has changed it.
 // The callback may still hold the pointer that State returned.
 func (b *Borrowed) lendAgain() {
-	if b.Draft.state.watched {
+	if b.Draft.state.asked {
 		b.Draft.lendToCallback()
 	}
 }
