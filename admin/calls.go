@@ -18,13 +18,13 @@ func (s *Server) call(ctx context.Context, q *request, w *frameWriter) (any, err
 	switch q.Call {
 	case "load":
 		return e.Load(ctx, q.Machine, q.Load, func(it engine.Item) error {
-			sent := item{Item: it, Damage: toRemote(it.Err)}
+			sent := item{Item: it, Damage: w.sendsDamage(it.Err)}
 			sent.Err = nil
 			return w.send(&itemFrame{Items: []item{sent}}, false)
 		})
 	case "scan":
 		return nil, e.Scan(ctx, q.prefix(), q.After, q.Limit, func(machine string, h engine.Head) error {
-			sent := namedHead{Machine: machine, Head: h, Damage: toRemote(h.Err)}
+			sent := namedHead{Machine: machine, Head: h, Damage: w.sendsDamage(h.Err)}
 			sent.Err = nil
 			return w.send(&frame{Heads: []namedHead{sent}}, false)
 		})
@@ -131,7 +131,7 @@ func some[T any](list []T, err error) (any, error) { return append([]T{}, list..
 // It returns ErrUnsupported if the engine lacks that interface, or if the call is unknown.
 func (s *Server) ability(ctx context.Context, q *request, w *frameWriter) (any, error) {
 	send := func(r engine.Record) error {
-		sent := record{Record: r, Damage: toRemote(r.Err)}
+		sent := record{Record: r, Damage: w.sendsDamage(r.Err)}
 		sent.Err = nil
 		return w.send(&frame{Records: []record{sent}}, false)
 	}

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/gob"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/internal/sys/unixsocket"
 	"github.com/liap-tui/savepoint/report"
@@ -155,6 +157,14 @@ func (s *Server) serve(conn *net.UnixConn) {
 	}
 }
 
+// noticeCorrupt tells the database about err, in case a call has run into corruption.
+func (s *Server) noticeCorrupt(ctx context.Context, err error) {
+	type noticer interface{ NoticeCorrupt(context.Context, error) }
+	if db, ok := unexported.Get(s.db.repairSlot).(noticer); ok && err != nil {
+		db.NoticeCorrupt(ctx, err)
+	}
+}
+
 // serveCall handles one request, and frees its slot. It reports whether another may follow.
 func (s *Server) serveCall(ctx context.Context, disconnected func(), r *requestReader, w *frameWriter) bool {
 	free := sync.OnceFunc(func() { <-s.slots })
@@ -177,6 +187,8 @@ func (s *Server) serveCall(ctx context.Context, disconnected func(), r *requestR
 		stop := w.keepAlive()
 		value, err := s.call(ctx, q, w)
 		stop()
+		s.noticeCorrupt(ctx, cmp.Or(w.damage, err))
+		w.damage = nil
 		// On shutdown, just close the connection. Otherwise the client would mistake the server's
 		// canceled context for its own.
 		if err != nil && s.ctx.Err() != nil {
@@ -200,9 +212,19 @@ func (w timedWriter) Write(b []byte) (int, error) {
 
 // frameWriter sends frames, batching small ones.
 type frameWriter struct {
+	damage error // the first corruption that the current call has sent
+
 	mu  sync.Mutex // guards the fields below
 	buf *bufio.Writer
 	enc *gob.Encoder
+}
+
+// sendsDamage converts the error of a stored value, which may be nil, and remembers it.
+func (w *frameWriter) sendsDamage(err error) *remoteError {
+	if w.damage == nil && errors.Is(err, engine.ErrDamaged) {
+		w.damage = err
+	}
+	return toRemote(err)
 }
 
 // keepAlive sends empty keep-alive frames until stop is called, because a client abandons a call

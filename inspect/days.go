@@ -11,6 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/analysis"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -95,6 +96,7 @@ func (h *handler) days(w http.ResponseWriter, r *http.Request) error {
 func (h *handler) recordsOf(ctx context.Context, c *counts, since time.Time) iter.Seq2[savepoint.AnyRecord, error] {
 	return func(yield func(savepoint.AnyRecord, error) bool) {
 		pass := func(rec savepoint.AnyRecord, err error) bool {
+			bridge.Of(h.db).NoticeCorrupt(ctx, err)
 			switch {
 			case ctx.Err() != nil:
 				c.Partial = true

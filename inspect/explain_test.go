@@ -2,15 +2,18 @@ package inspect_test
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -76,7 +79,7 @@ func newPast(t *testing.T) *past {
 func (p *past) release(strategy savepoint.Strategy, minor uint16, event savepoint.Event[Table]) {
 	p.close()
 	var err error
-	p.options.Strategy, p.options.Logger = strategy, slog.New(slog.DiscardHandler)
+	p.options.Strategy, p.options.Logger = strategy, cmp.Or(p.options.Logger, slog.New(slog.DiscardHandler))
 	p.db, err = savepoint.Open(p.path, &p.options)
 	require.NoError(p.t, err)
 	if event == nil {
@@ -335,9 +338,10 @@ func TestExplain_Served(t *testing.T) {
 
 // TestHealth_Inspector checks that
 //
-//  1. looking at broken states leaves the health good, in the server and over its admin socket;
-//  2. the statistics count such a read as failed only if it finds corruption;
-//  3. the application's own reads of those states still make the health fail.
+//  1. looking at broken states does not count as failed reads in the health, in the server and over
+//     its admin socket;
+//  2. the statistics and the health report such a read only if it finds corruption;
+//  3. the application's own reads of those states count, but never make the health failing.
 func TestHealth_Inspector(t *testing.T) {
 	for corrupt, failures := range map[bool]int{false: 0, true: 12} {
 		for _, served := range []bool{false, true} {
@@ -368,6 +372,7 @@ func TestHealth_Inspector(t *testing.T) {
 				}
 				assert.EqualValues(t, failures, p.db.Stats().FailedReads)
 				assert.False(t, failedReads())
+				assert.Equal(t, corrupt, reportsDamage(p.db))
 
 				for range 12 {
 					for _, err := range p.db.States(t.Context(), "tables", "a", savepoint.AtSeq(6)) {
@@ -375,7 +380,41 @@ func TestHealth_Inspector(t *testing.T) {
 					}
 				}
 				assert.True(t, failedReads())
+				assert.Equal(t, report.Degraded, p.db.Health().Status)
 			})
+		}
+	}
+}
+
+func reportsDamage(db *savepoint.DB) bool {
+	return slices.ContainsFunc(db.Health().Reasons, func(r report.HealthReason) bool { return r.What == "damage" })
+}
+
+// TestHealth_CorruptRecordInAList lists records without asking for a state.
+func TestHealth_CorruptRecordInAList(t *testing.T) {
+	for _, address := range []string{"timeline?kind=tables&id=a", "records?kind=tables", "download?kind=tables"} {
+		for _, served := range []bool{false, true} {
+			if served {
+				long.SkipOnWindows(t, "the admin socket")
+			}
+			p := newPast(t)
+			p.play(savepoint.Hybrid)
+			p.corruptMove5()
+			var log strings.Builder
+			p.options = savepoint.Options{Admin: served, ScrubEvery: -1, NoVerify: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+			p.release(savepoint.Hybrid, 0, Bet{})
+			p.options.Logger = slog.New(slog.DiscardHandler) // for the client
+			db := p.db
+			if served {
+				db = p.dial()
+			}
+			h := inspect.Handler(db, inspect.Options{Allow: func(*http.Request) bool { return true }})
+			for range 3 {
+				h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/"+address, nil))
+			}
+			assert.True(t, reportsDamage(p.db), "%s, served: %t", address, served)
+			require.NoError(t, p.db.Close())
+			assert.Equal(t, 1, strings.Count(log.String(), "corruption found by a read"), log.String())
 		}
 	}
 }

@@ -3,6 +3,7 @@ package inspect
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"mime"
 	"net/http"
 	"net/url"
@@ -11,6 +12,7 @@ import (
 	"unicode"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/text/timeparse"
 )
@@ -78,6 +80,7 @@ func (h *handler) records(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	list, texts := make([]json.RawMessage, len(page.Records)), display.NewReader(h.db)
+	bridge.Of(h.db).NoticeCorrupt(r.Context(), errors.Join(page.Damaged...))
 	response := map[string]any{"records": list, "damaged": appendTexts([]any{}, page.Damaged)}
 	if q.Has("changes") {
 		response["changes"] = summaries(r.Context(), texts, page.Records)
@@ -155,6 +158,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 	for n, more := 0, true; more; b = b[:0] {
 		page, err := h.db.Query(ctx, query)
 		query.Cursor, more, damaged = page.Next, page.Next != "", appendTexts(damaged, page.Damaged)
+		bridge.Of(h.db).NoticeCorrupt(ctx, errors.Join(page.Damaged...))
 		for i := range page.Records {
 			rec := &page.Records[i]
 			if len(latest.Records) > 0 && rec.Pos > latest.Records[0].Pos {

@@ -239,7 +239,7 @@ func (d *Draft) repairSnapshots(ctx context.Context) {
 	damaged := m.damaged
 	m.damaged = nil
 	for _, seq := range damaged {
-		r, err := d.DB.ReadState(ctx, k.At(m.ID).After(seq))
+		r, err := d.DB.ReadState(ctx, k.At(m.ID).After(seq).Show())
 		if err != nil || k.Upcasts(r.Head.Version) || k.CheckDecodable(k.Value(r.State)) != nil {
 			continue
 		}

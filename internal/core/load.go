@@ -15,12 +15,19 @@ type StateQuery struct {
 	Mode  ReadMode
 
 	MustExist  bool   // a missing machine is ErrNotFound, instead of having the result of New
+	Shown      bool   // a past state is only looked at, so Kind.Validate is not asked
 	MaxReplay  int    // how many records may be replayed; 0 = no limit
 	AssumedSeq uint64 // the seq to assume if the head is corrupt; 0 = a corrupt head is an error
 }
 
 // After returns the query for the state right after record seq.
 func (a Address) After(seq uint64) StateQuery { return StateQuery{Address: a, To: seq} }
+
+// Show returns q for a state that does not become the machine's current state.
+func (q StateQuery) Show() StateQuery {
+	q.Shown = true
+	return q
+}
 
 // Latest returns the query for the latest state of a machine that has to exist.
 func (a Address) Latest() StateQuery { return StateQuery{Address: a, To: engine.All, MustExist: true} }

@@ -638,7 +638,10 @@ func (a *attempt) result() (*LoadedState, error) {
 		out.tail = Tail{}
 	}
 	upcast := a.Kind.Upcasts(out.Head.Version)
-	err := a.db.validLoaded(a.Kind, a.ID, &out.State)
+	var err error
+	if !a.Shown || end == a.stored.Seq {
+		err = a.db.validLoaded(a.Kind, a.ID, &out.State)
+	}
 	if err != nil {
 		err = fmt.Errorf("the state is not valid: %w", err)
 	} else if upcast && end == a.stored.Seq { // A past state may be in a phase that cannot be left.

@@ -178,6 +178,7 @@ func (db *DB) CheckHealth() report.Health {
 		}
 	}
 	c.FailedReads = db.Metrics.failedApplicationReads()
+	c.FailedPast = db.Metrics.failed[OpAt].Load()
 	c.RunsTimers = !db.Options.Shared && !db.Options.ReadOnly
 	c.StrictLease = db.Options.Backup.Strict
 	c.CommitFailed = db.committer.failedAt.Load()

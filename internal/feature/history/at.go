@@ -31,7 +31,7 @@ func At(ctx context.Context, db *core.DB, a core.Address, p Point) (h savepoint.
 	if _, err := db.AwaitDurable(ctx, a.Kind, a.ID); err != nil {
 		return h, nil, err
 	}
-	s, err := db.ReadState(ctx, Query(db, a, p, AsCorrected))
+	s, err := db.ReadState(ctx, Query(db, a, p, AsCorrected).Show())
 	if err == nil {
 		h, err = publicHead(ctx, db, a, s.LoadedState)
 	}
@@ -69,7 +69,7 @@ func publicHead(ctx context.Context, db *core.DB, a core.Address, s *core.Loaded
 // SnapshotState implements [bridge.Results.SnapshotState]: it returns the *State[S] in the snapshot
 // at record seq, even if the machine was deleted there.
 func SnapshotState(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64) (any, error) {
-	r, err := db.ReadState(ctx, Query(db, k.At(id), Point{What: PointSnapshot, Seq: seq}, AsReplayed))
+	r, err := db.ReadState(ctx, Query(db, k.At(id), Point{What: PointSnapshot, Seq: seq}, AsReplayed).Show())
 	if err != nil {
 		return nil, err
 	}

@@ -53,7 +53,7 @@ func Outcome(ctx context.Context, db *core.DB, token string) (stored bool, err e
 		return false, savepoint.Outwardf("outcome: record %d of %s %q: %w",
 			seq, kindName, id, archiving.CompactedError(ctx, db.LogOf(kinds[0], id), h.Base))
 	}
-	r, err := db.ReadState(ctx, kinds[0].At(id).After(seq))
+	r, err := db.ReadState(ctx, kinds[0].At(id).After(seq).Show())
 	if err != nil {
 		return false, savepoint.Outwardf("outcome: %w", err)
 	}

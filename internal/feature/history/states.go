@@ -33,6 +33,9 @@ func States(
 	ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, asked *bridge.Stored,
 	yield func(savepoint.State[savepoint.Doc], error) bool,
 ) (deleted savepoint.Head, err error) {
+	if bridge.IsInspection(ctx) {
+		defer func() { db.NoticeCorrupt(ctx, err) }()
+	}
 	shape := ""
 	if k.NewState != nil {
 		shape = kindnote.ShapeOf(k.StateType)
@@ -125,7 +128,7 @@ func StatesFrom(
 	number := from.Stored.Number
 	return core.RetryRewritten(ctx, func() (err error) {
 		if from == nil {
-			again, err := db.ReadState(ctx, Query(db, k.At(head.ID), AtSeq(head.Seq), AsCorrected))
+			again, err := db.ReadState(ctx, Query(db, k.At(head.ID), AtSeq(head.Seq), AsCorrected).Show())
 			if err != nil {
 				return err
 			}

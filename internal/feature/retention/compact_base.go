@@ -110,7 +110,7 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 			return nil
 		}
 	}
-	read, err := c.db.ReadState(ctx, k.At(c.id).After(c.to))
+	read, err := c.db.ReadState(ctx, k.At(c.id).After(c.to).Show())
 	r, tried := read.LoadedState, read.Tried
 	if err == nil {
 		err = history.CheckAndCorrect(ctx, c.db, k, c.id, r)

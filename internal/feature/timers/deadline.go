@@ -126,7 +126,7 @@ func PastDeadline(ctx context.Context, db *core.DB, at core.Address, seq uint64,
 	case k.Timer == nil || seq <= 1:
 		return none, errors.New("the game has no timer before this move")
 	}
-	s, err := db.ReadState(ctx, k.At(at.ID).After(seq-1))
+	s, err := db.ReadState(ctx, k.At(at.ID).After(seq-1).Show())
 	if err != nil {
 		return none, fmt.Errorf("the state before this move cannot be rebuilt: %w", err)
 	}

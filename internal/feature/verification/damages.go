@@ -9,7 +9,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
-	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -56,19 +55,7 @@ func ScrubStore(db *core.DB) (store scrub.Store, ok bool) {
 			kind, id, _ = core.SplitKey(machine)
 			return kind, id
 		},
-		GivenUp: func(ctx context.Context, machine string, seq uint64) bool {
-			return givenUp(ctx, db, machine, seq)
-		},
+		GivenUp: db.GivenUp,
 	}
 	return store, ok
-}
-
-// givenUp reports whether record seq is no longer part of a machine's log.
-func givenUp(ctx context.Context, db *core.DB, machine string, seq uint64) bool {
-	stored, err := db.LogAt(machine).Head(ctx)
-	var h record.Head
-	if err != nil || h.Parse(stored.Bytes, machine) != nil {
-		return false
-	}
-	return h.Gaps.Has(seq) || seq <= h.Base
 }

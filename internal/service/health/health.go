@@ -18,6 +18,7 @@ type Counts struct {
 	report.Stats
 	Commits       histogram.Histogram // the latencies of all commits
 	CommitFailed  *time.Time          // when the latest commit failed as a whole; nil after a success
+	FailedPast    int64               // the part of FailedReads that asked for a past state
 	NoCache       bool
 	RunsTimers    bool   // no other process can be responsible for the timers
 	StrictLease   bool   // writes fail while the lease of the backup is uncertain
@@ -44,6 +45,7 @@ type Judge struct {
 	sizes  []size // file sizes over the last day, oldest first
 
 	sockets map[string]string // descriptions of the missing sockets, by name
+	corrupt foundCorruption
 }
 
 type sample struct {
@@ -102,6 +104,7 @@ func (j *Judge) Health(c *Counts, now time.Time) report.Health {
 		judge()
 	}
 	v.sockets(j.sockets)
+	j.corrupt.judge(&v)
 	for _, r := range c.Reasons {
 		if r.Status > report.Good {
 			v.add(min(r.Status, report.Failing), r.What, "%s", r.Text)
@@ -222,19 +225,19 @@ func (v *verdict) latency() {
 
 // errors checks for operations that failed because of the database or the application. From
 // minErrors failures on, the status is Degraded if more than about 1% fail, and Failing if more
-// than half do.
+// than half do. Reads of past states never make it Failing, because the games can still be played.
 func (v *verdict) errors() {
-	judge := func(what, name, advice string, failed, fine int64) {
+	judge := func(what, name, advice string, failed, harmless, fine int64) {
 		switch {
 		case failed < minErrors:
-		case failed > fine:
+		case failed-harmless >= minErrors && failed-harmless > fine:
 			v.add(report.Failing, what, "%d %s failed and %d succeeded: %s", failed, name, fine, advice)
 		case failed > fine/100:
 			v.add(report.Degraded, what, "%d %s failed and %d succeeded: %s", failed, name, fine, advice)
 		}
 	}
 	failed, saved := v.now.FailedWrites-v.before.FailedWrites, v.now.Saves-v.before.Saves
-	judge("failed_writes", "writes", "the disk may be full; see the log", failed, saved)
+	judge("failed_writes", "writes", "the disk may be full; see the log", failed, 0, saved)
 	if at := v.now.CommitFailed; at != nil && v.at.Sub(*at) < retry && failed >= minErrors && failed > saved {
 		v.add(report.Failing, "failed_commits", "the database is rejecting the writes of all machines: check its free space")
 	}
@@ -245,7 +248,7 @@ func (v *verdict) errors() {
 	case v.now.Unusable > 0:
 		advice = "a new version of the application may be incompatible with the stored data; see the log"
 	}
-	judge("failed_reads", "reads", advice, v.now.FailedReads-v.before.FailedReads, v.now.Loads-v.before.Loads)
+	judge("failed_reads", "reads", advice, v.now.FailedReads-v.before.FailedReads, v.now.FailedPast-v.before.FailedPast, v.now.Loads-v.before.Loads)
 }
 
 func (v *verdict) failures() {
