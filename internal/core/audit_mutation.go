@@ -134,11 +134,13 @@ func EncodeProven(db *DB, m *Machine, d *Draft, next *record.Envelope) ([]byte, 
 		return nil, err
 	}
 	if normalized { // Otherwise the cause is a wrong Kind.Normalized, which is reported separately.
-		by := borrower{function: "a function that saw the state in an earlier call"}
-		db.reportMutation(m.Kind, m.ID, by, changedField(k, replayed, enc))
+		db.reportMutation(m.Kind, m.ID, earlierCall, changedField(k, replayed, enc))
 	}
 	return replayed, nil
 }
+
+// earlierCall is blamed for a mutation that is found after its loan has ended.
+var earlierCall = borrower{function: "a function that saw the state in an earlier call"}
 
 // replayedState replays a machine's records and returns the encoded result, for comparison with
 // live, the encoded live state. d and next are as in EncodeProven. If the result differs from live,

@@ -86,14 +86,39 @@ func (d *Draft) checkExposed() {
 		}
 		k.digests.Spend(now, int64(size))
 	}
-	if d.recorded != nil {
-		live, err := appendState(d.made.payload[:0], d.Value())
-		if err == nil {
-			d.made.payload = live
-			m.exposed = !bytes.Equal(live, d.recorded)
-		}
+	if d.Head.Deleted { // The move starts from New.
+		m.exposed = false
+		return
 	}
-	if m.exposed && !d.Head.Deleted { // The bytes also differ after a change of the Go types.
-		_, _ = EncodeProven(d.DB, m, d, nil) // If the state cannot be encoded, the move reports that.
+	live, err := appendState(d.made.payload[:0], d.Value())
+	if err == nil {
+		d.made.payload = live
+	}
+	stored := d.encodedAtHand()
+	switch {
+	case err != nil: // The move reports that.
+	case bytes.Equal(live, d.recorded) || bytes.Equal(live, stored):
+		m.exposed = false
+	case stored != nil:
+		m.exposed = false
+		d.undoMutation(stored, live)
+	default:
+		_, _ = EncodeProven(d.DB, m, d, nil)
+	}
+}
+
+// undoMutation replaces the live state, whose encoding is live, with the one in stored if their
+// values differ. It needs no replay, which a nondeterministic Apply would make worthless.
+func (d *Draft) undoMutation(stored, live []byte) {
+	m := d.Machine
+	k := m.Kind
+	st, err := k.Decode(stored)
+	if err != nil {
+		return
+	}
+	want := k.EncodeOrNil(st) // The stored bytes may come from other Go types.
+	if want != nil && changed(k, want, live) {
+		m.Live = st
+		d.DB.reportMutation(k, m.ID, earlierCall, changedField(k, want, live))
 	}
 }

@@ -105,15 +105,9 @@ func (d *Draft) EncodeState() (err error) {
 	if d.snaps.encoded != nil {
 		return nil
 	}
-	m := d.Machine
-	var enc []byte
-	switch {
-	case d.state.encodedUpTo > 0 && d.state.encodedUpTo == len(d.made.records):
-		enc = d.state.encoded
-	case d.Seq == m.Seq && m.encoded.current(d.Seq):
-		enc = m.encoded.state
-	default:
-		if enc, err = EncodeProven(d.DB, m, d, nil); err != nil {
+	enc := d.encodedAtHand()
+	if enc == nil {
+		if enc, err = EncodeProven(d.DB, d.Machine, d, nil); err != nil {
 			return err
 		}
 	}
@@ -126,6 +120,17 @@ func (d *Draft) EncodeState() (err error) {
 		return err
 	}
 	d.snaps.encoded = enc
+	return nil
+}
+
+// encodedAtHand returns the encoded state at the draft's seq if there is one already, or else nil.
+func (d *Draft) encodedAtHand() []byte {
+	switch m := d.Machine; {
+	case d.state.encodedUpTo > 0 && d.state.encodedUpTo == len(d.made.records):
+		return d.state.encoded
+	case d.Seq == m.Seq && m.encoded.current(d.Seq):
+		return m.encoded.state
+	}
 	return nil
 }
 

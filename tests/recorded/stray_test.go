@@ -77,3 +77,50 @@ func TestStrayChange_IsNotRecorded(t *testing.T) {
 		})
 	}
 }
+
+// TestStrayChange_NondeterministicApply has rules that no replay could confirm.
+func TestStrayChange_NondeterministicApply(t *testing.T) {
+	calls := 0
+	s := newStudio(t).deploy(0, withRule(func(g *dice, player string, _ int) error {
+		calls++
+		g.Scores[player] = calls
+		return nil
+	})).join()
+	view := func(change func(*dice)) {
+		require.NoError(t, s.View(t.Context(), "g", func(st *savepoint.State[dice]) error {
+			change(&st.Value)
+			return nil
+		}))
+	}
+	for range 20 {
+		view(func(*dice) {})
+		s.roll(1)
+	}
+	require.Zero(t, s.DB().Stats().Mutations.Count)
+	view(func(g *dice) { slices.Reverse(g.Seats) })
+	s.roll(1)
+	assert.Equal(t, []string{host, guest}, s.seen[23].Seats)
+	assert.EqualValues(t, 1, s.DB().Stats().Mutations.Count)
+	s.requireReplay(1)
+}
+
+// TestStrayChange_CheckIsLinear alternates saves and moves in one Update.
+func TestStrayChange_CheckIsLinear(t *testing.T) {
+	s := newStudio(t).deploy(0).join()
+	allocations := func(pairs, runs int) float64 {
+		return testing.AllocsPerRun(runs, func() {
+			s.update(func(m *savepoint.Machine[dice]) error {
+				for range pairs {
+					g := *m.State()
+					g.Rolls = nil
+					require.NoError(t, m.Save(g))
+					require.NoError(t, m.Append(rolled{}))
+				}
+				return nil
+			})
+		})
+	}
+	allocations(1, 20) // The first Updates are checked in another way.
+	assert.Less(t, allocations(200, 4)/200, 300.0, "for each pair")
+	assert.Zero(t, s.DB().Stats().Mutations.Count)
+}
