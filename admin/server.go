@@ -2,7 +2,6 @@ package admin
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"encoding/gob"
 	"errors"
@@ -157,11 +156,13 @@ func (s *Server) serve(conn *net.UnixConn) {
 	}
 }
 
-// noticeCorrupt tells the database about err, in case a call has run into corruption.
-func (s *Server) noticeCorrupt(ctx context.Context, err error) {
-	type noticer interface{ NoticeCorrupt(context.Context, error) }
-	if db, ok := unexported.Get(s.db.repairSlot).(noticer); ok && err != nil {
-		db.NoticeCorrupt(ctx, err)
+// noticeCorrupt tells the database about errs, in case a call has run into corruption.
+func (s *Server) noticeCorrupt(ctx context.Context, errs ...error) {
+	type noticer interface {
+		NoticeCorrupt(context.Context, ...error)
+	}
+	if db, ok := unexported.Get(s.db.repairSlot).(noticer); ok {
+		db.NoticeCorrupt(ctx, errs...)
 	}
 }
 
@@ -187,7 +188,7 @@ func (s *Server) serveCall(ctx context.Context, disconnected func(), r *requestR
 		stop := w.keepAlive()
 		value, err := s.call(ctx, q, w)
 		stop()
-		s.noticeCorrupt(ctx, cmp.Or(w.damage, err))
+		s.noticeCorrupt(ctx, append(w.damage, err)...)
 		w.damage = nil
 		// On shutdown, just close the connection. Otherwise the client would mistake the server's
 		// canceled context for its own.
@@ -212,17 +213,21 @@ func (w timedWriter) Write(b []byte) (int, error) {
 
 // frameWriter sends frames, batching small ones.
 type frameWriter struct {
-	damage error // the first corruption that the current call has sent
+	damage []error // the corruption that the current call has sent, up to maxNoticed values
 
 	mu  sync.Mutex // guards the fields below
 	buf *bufio.Writer
 	enc *gob.Encoder
 }
 
+// maxNoticed is how many corrupt values of one call are reported to the database, which reads a head
+// for each. The first ones may be records that a recovery has given up.
+const maxNoticed = 1000
+
 // sendsDamage converts the error of a stored value, which may be nil, and remembers it.
 func (w *frameWriter) sendsDamage(err error) *remoteError {
-	if w.damage == nil && errors.Is(err, engine.ErrDamaged) {
-		w.damage = err
+	if len(w.damage) < maxNoticed && errors.Is(err, engine.ErrDamaged) {
+		w.damage = append(w.damage, err)
 	}
 	return toRemote(err)
 }

@@ -127,12 +127,15 @@ func (p *past) play(strategy savepoint.Strategy) {
 	}
 }
 
-func (p *past) corruptMove5() {
+func (p *past) corruptMove5() { p.corrupt(reasonOf5) }
+
+// corrupt closes the database, and corrupts the values that contain text.
+func (p *past) corrupt(text string) {
 	p.close()
 	file, err := os.ReadFile(p.path)
 	require.NoError(p.t, err)
-	require.True(p.t, bytes.Contains(file, []byte(reasonOf5)))
-	require.NoError(p.t, os.WriteFile(p.path, bytes.ReplaceAll(file, []byte(reasonOf5), make([]byte, len(reasonOf5))), 0o600))
+	require.True(p.t, bytes.Contains(file, []byte(text)))
+	require.NoError(p.t, os.WriteFile(p.path, bytes.ReplaceAll(file, []byte(text), make([]byte, len(text))), 0o600))
 }
 
 // addView lets Ann see the game from move 4 on. Her view of move 6 panics.
@@ -392,7 +395,7 @@ func reportsDamage(db *savepoint.DB) bool {
 
 // TestHealth_CorruptRecordInAList lists records without asking for a state.
 func TestHealth_CorruptRecordInAList(t *testing.T) {
-	for _, address := range []string{"timeline?kind=tables&id=a", "records?kind=tables", "download?kind=tables"} {
+	for _, address := range []string{"timeline?kind=tables&id=a", "records?kind=tables", "download?kind=tables", "find?kind=tables&id=a&event=bet"} {
 		for _, served := range []bool{false, true} {
 			if served {
 				long.SkipOnWindows(t, "the admin socket")
@@ -500,4 +503,68 @@ func TestNearest_None(t *testing.T) {
 	assert.Zero(t, nearestTo(t, h, "at", "2", "as", "nobody"))
 	assert.Equal(t, http.StatusNotFound, get(h, "nearest", "kind", "tables", "id", "b").Code)
 	assert.Equal(t, http.StatusBadRequest, get(h, "nearest", "kind", "tables", "id", "a", "at", "soon").Code)
+}
+
+// reportsDamageAfter requests an address from a new release, directly or over its admin socket.
+func (p *past) reportsDamageAfter(address string, served bool) bool {
+	if served {
+		long.SkipOnWindows(p.t, "the admin socket")
+	}
+	p.options = savepoint.Options{Admin: served, ScrubEvery: -1, NoVerify: true}
+	p.release(savepoint.Hybrid, 0, Bet{})
+	db := p.db
+	if served {
+		db = p.dial()
+	}
+	h := inspect.Handler(db, inspect.Options{Allow: func(*http.Request) bool { return true }})
+	h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/"+address, nil))
+	return reportsDamage(p.db)
+}
+
+func TestHealth_CorruptSnapshotInTheTimeline(t *testing.T) {
+	const tag = "Wq3#kL9!zT"
+	p := newPast(t)
+	p.play(savepoint.Hybrid)
+	for _, tag := range []string{tag, "later"} {
+		_, err := p.games.Append(t.Context(), "a", Bet{1})
+		require.NoError(t, err)
+		_, err = p.games.Snapshot(t.Context(), "a", savepoint.Tag(tag))
+		require.NoError(t, err)
+	}
+	p.corrupt(tag)
+	for _, served := range []bool{false, true} {
+		assert.True(t, p.reportsDamageAfter("timeline?kind=tables&id=a", served), "served: %t", served)
+	}
+}
+
+// TestHealth_RepairedRecordInAList checks that a record that Recover has given up is not reported,
+// and does not hide other corrupt records of the list.
+func TestHealth_RepairedRecordInAList(t *testing.T) {
+	const first, second, third = "Wq3#kL9!zT", "Hb5#nR2!yU", "Jc8#mV4!xS"
+	p := newPast(t)
+	p.options = savepoint.Options{ScrubEvery: -1, NoVerify: true, NoCompression: true}
+	p.release(savepoint.EventSourced, 0, Bet{})
+	for _, game := range [][2]string{{"a", first}, {"b", second}, {"c", third}} {
+		for _, reason := range []string{"", game[1], ""} {
+			_, err := p.games.Append(t.Context(), game[0], Bet{1}, savepoint.Because(reason))
+			require.NoError(t, err)
+		}
+	}
+	p.corrupt(first)
+	p.corrupt(third)
+	p.release(savepoint.EventSourced, 0, Bet{})
+	for _, id := range []string{"a", "c"} {
+		_, err := p.games.Recover(t.Context(), id, savepoint.RecoverOptions{Partial: true})
+		require.NoError(t, err)
+	}
+	for _, corrupt := range []bool{false, true} {
+		if corrupt {
+			p.corrupt(second)
+		}
+		for _, address := range []string{"records?kind=tables", "download?kind=tables"} {
+			for _, served := range []bool{false, true} {
+				assert.Equal(t, corrupt, p.reportsDamageAfter(address, served), "%s, served: %t", address, served)
+			}
+		}
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -76,6 +77,7 @@ func (f *finding) wants(m *savepoint.Meta) bool {
 func (h *handler) findRecords(ctx context.Context, f *finding) error {
 	start := time.Now()
 	for rec, err := range h.db.Events(ctx, f.head.Kind, f.head.ID, savepoint.EventRange{After: f.To, To: f.head.Seq}) {
+		bridge.Of(h.db).NoticeCorrupt(ctx, err)
 		if g, ok := errors.AsType[*savepoint.GapError](err); ok {
 			f.Unread += g.To - g.From + 1
 			continue

@@ -241,6 +241,7 @@ func (s *search) fromRecords(cursor string) (next string, err error) {
 				}
 			}
 		}
+		bridge.Of(s.handler.db).NoticeCorrupt(s.ctx, page.Damaged...)
 		// The query cannot apply its filters to corrupt records, so the filters are applied here to
 		// the heads of those records' machines.
 		for _, err := range page.Damaged {
@@ -279,6 +280,7 @@ func (s *search) list() (next string, err error) {
 			after = ""
 		}
 		for head, err := range s.handler.db.List(s.ctx, name, savepoint.ListOptions{Prefix: s.prefix, After: after}) {
+			bridge.Of(s.handler.db).NoticeCorrupt(s.ctx, err)
 			if errors.Is(err, savepoint.ErrUnsupported) { // hidden IDs cannot be searched by prefix
 				if head, ok := s.handler.head(s.ctx, name, s.prefix); ok && s.matches(&head) {
 					s.found = append(s.found, display.AppendHead(nil, &head, nil))

@@ -3,7 +3,6 @@ package inspect
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"mime"
 	"net/http"
 	"net/url"
@@ -80,7 +79,7 @@ func (h *handler) records(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	list, texts := make([]json.RawMessage, len(page.Records)), display.NewReader(h.db)
-	bridge.Of(h.db).NoticeCorrupt(r.Context(), errors.Join(page.Damaged...))
+	bridge.Of(h.db).NoticeCorrupt(r.Context(), page.Damaged...)
 	response := map[string]any{"records": list, "damaged": appendTexts([]any{}, page.Damaged)}
 	if q.Has("changes") {
 		response["changes"] = summaries(r.Context(), texts, page.Records)
@@ -158,7 +157,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 	for n, more := 0, true; more; b = b[:0] {
 		page, err := h.db.Query(ctx, query)
 		query.Cursor, more, damaged = page.Next, page.Next != "", appendTexts(damaged, page.Damaged)
-		bridge.Of(h.db).NoticeCorrupt(ctx, errors.Join(page.Damaged...))
+		bridge.Of(h.db).NoticeCorrupt(ctx, page.Damaged...)
 		for i := range page.Records {
 			rec := &page.Records[i]
 			if len(latest.Records) > 0 && rec.Pos > latest.Records[0].Pos {

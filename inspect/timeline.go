@@ -160,6 +160,7 @@ func (h *handler) fill(ctx context.Context, t *timeline, head *savepoint.Head, a
 		}
 	}
 	for s, err := range h.db.Snapshots(ctx, kind, id, savepoint.SnapshotRange{}) {
+		bridge.Of(h.db).NoticeCorrupt(ctx, err, s.Err)
 		if err == nil && s.Err == nil && s.Seq > after && s.Seq <= t.To {
 			if len(s.Tags) > 0 && s.Reason != "" {
 				t.Reasons[s.Seq] = s.Reason

@@ -111,7 +111,7 @@ func (b Bridge) Outages(ctx context.Context) scheduler.Outages {
 	return exact
 }
 
-func (b Bridge) NoticeCorrupt(ctx context.Context, err error) { b.DB.NoticeCorrupt(ctx, err) }
+func (b Bridge) NoticeCorrupt(ctx context.Context, errs ...error) { b.DB.NoticeCorrupt(ctx, errs...) }
 
 func (b Bridge) Deadline(ctx context.Context, kind, id string, seq uint64, fired int64) (scheduler.Deadline, error) {
 	return timers.PastDeadline(ctx, b.DB, b.DB.Kinds.FindOrStub(kind).At(id), seq, fired)

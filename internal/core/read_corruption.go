@@ -11,13 +11,18 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// NoticeCorrupt reports err in the log and in the health if it shows corruption. It is for the reads
-// of the inspector and the command, whose errors the application never sees. The caller must not be
-// inside a callback of the engine.
-func (db *DB) NoticeCorrupt(ctx context.Context, err error) {
-	if err == nil {
-		return
+// NoticeCorrupt reports the errors that show corruption in the log and in the health. It is for the
+// reads of the inspector and the command, whose errors the application never sees. The caller must
+// not be inside a callback of the engine.
+func (db *DB) NoticeCorrupt(ctx context.Context, errs ...error) {
+	for _, err := range errs {
+		if err != nil { // If ctx has ended, GivenUp must still recognize a repair.
+			db.noticeCorrupt(context.WithoutCancel(ctx), err)
+		}
 	}
+}
+
+func (db *DB) noticeCorrupt(ctx context.Context, err error) {
 	c, ok := errors.AsType[*savepoint.CorruptError](err)
 	if d, raw := errors.AsType[*engine.Damage](err); raw && !ok {
 		c, ok = &savepoint.CorruptError{Part: d.Part, Seq: d.Seq, Why: d.Why}, true
