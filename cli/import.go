@@ -527,8 +527,7 @@ func (i *importer) put(ctx context.Context, m *importedMachine, l *jsonl.Line) e
 	m.unknown = l.Unknown
 	i.changed = true
 	m.exported = m.exported || l.History
-	isBase := l.Snapshot != nil && l.Seq > l.After
-	m.unverified = isBase || (l.History && (m.unverified || l.Differs || l.OtherRules || l.HasState))
+	m.unverified = l.History && (m.unverified || l.Differs || l.OtherRules || l.HasState || l.Invalid)
 	if l.HasState && l.Unknown != nil && m.typed {
 		m.unfit = true
 	}

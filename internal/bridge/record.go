@@ -54,6 +54,8 @@ type Record struct {
 	// sets Differs if it rejects an exported move, or if a snapshot overrides the replayed state. So
 	// Differs without OtherRules is a changed rule that no version declares.
 	OtherRules, Differs bool
+	// Invalid is set by Put if Validate rejects the state after a record of an export.
+	Invalid bool
 }
 
 // Import copies the records of another database verbatim, for the import command.

@@ -51,6 +51,7 @@ type Draft struct {
 
 	joint    bool   // Meta.Joint of its records, until correctJoint has run
 	byKeep   bool   // see bridge.KeepWrite
+	invalid  *bool  // see AcceptInvalid
 	restored uint64 // the seq of its first restored record, or 0
 
 	whenQueued func() // see WhenQueued

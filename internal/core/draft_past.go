@@ -17,6 +17,10 @@ func (d *Draft) Backdate(t int64) {
 	d.badNow = nil
 }
 
+// AcceptInvalid makes the draft accept the records after which Validate rejects the state, and set
+// *found instead.
+func (d *Draft) AcceptInvalid(found *bool) { d.invalid = found }
+
 // SetKeySum sets the hash of the write's content. Unlike begin, it does not look for an earlier
 // write with the same key.
 func (d *Draft) SetKeySum(sum uint64) { d.key.sum = sum }

@@ -94,7 +94,9 @@ func (d *Draft) AddRecord(env *record.Envelope, legal bool) error {
 		}
 	}
 	state.to(borrower{function: "Validate"}, func() { err = k.Validate(d.Value()) })
-	if err != nil && env.Name != record.Deleted && env.Name != record.Marked {
+	if err != nil && d.invalid != nil {
+		*d.invalid = true
+	} else if err != nil && env.Name != record.Deleted && env.Name != record.Marked {
 		invalid := fmt.Errorf("the state after %q is not valid: %w", env.Name, err)
 		if env.Reason != "" && env.Reason != record.Saved {
 			// The library created this state, so it is not a refusal.

@@ -39,3 +39,15 @@ func TestStricterValidate_ImportOfAnInvalidBase(t *testing.T) {
 	_, err := s.deploy(0, twoPlayers).Load(t.Context(), "g")
 	assert.ErrorIs(t, err, savepoint.ErrNotFound, "%s", &out)
 }
+
+func TestStricterValidate_ImportOfAnInvalidLatestState(t *testing.T) {
+	s := newStudio(t).deploy(0, unrecorded).play(joined{host}).stop()
+	var lines, out strings.Builder
+	require.Zero(t, cli.Run(t.Context(), []string{"export", s.path}, nil, &lines, &out), "%s", &out)
+	s = newStudio(t)
+	kind := cli.Kind(newRelease(0, unrecorded, twoPlayers).kind)
+	require.NotZero(t, cli.Run(t.Context(), []string{"import", s.path}, strings.NewReader(lines.String()), &out, &out, kind))
+	assert.Contains(t, out.String(), errAlone.Error())
+	_, err := s.deploy(0, unrecorded, twoPlayers).Load(t.Context(), "g")
+	assert.ErrorIs(t, err, savepoint.ErrNotFound)
+}

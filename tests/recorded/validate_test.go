@@ -24,7 +24,7 @@ func twoPlayers(r *release) {
 }
 
 func TestStricterValidate_PastIsShownButNotResumed(t *testing.T) {
-	for recorded, setup := range map[bool]change{true: func(*release) {}, false: unrecorded} {
+	for _, setup := range []change{func(*release) {}, unrecorded} {
 		ctx, first := t.Context(), savepoint.AtSeq(1)
 		s := newStudio(t).deploy(0, setup).join().roll(3).deploy(0, setup, twoPlayers).requireReplay(1)
 
@@ -40,9 +40,14 @@ func TestStricterValidate_PastIsShownButNotResumed(t *testing.T) {
 		assert.ErrorIs(t, err, savepoint.ErrCompacted)
 		s.deploy(0, setup, twoPlayers).requireReplay(1).stop()
 
-		if recorded {
-			s.path = dbtest.Reimport(t, s.path, newRelease(0, twoPlayers).kind)
-			s.deploy(0, twoPlayers).requireReplay(1)
-		}
+		s.path = dbtest.Reimport(t, s.path, newRelease(0, setup, twoPlayers).kind)
+		s.deploy(0, setup, twoPlayers).requireReplay(1)
 	}
+}
+
+func TestStricterValidate_UndoIsRefused(t *testing.T) {
+	s := newStudio(t).deploy(0).join().deploy(0, twoPlayers)
+	err := dbtest.Revert(t, s.Store, "g", savepoint.BeforeLast())
+	assert.ErrorIs(t, err, savepoint.ErrRefused)
+	assert.ErrorIs(t, err, errAlone)
 }

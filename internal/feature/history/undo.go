@@ -30,9 +30,11 @@ func revertError(d *core.Draft, p Point, err error) error {
 	err = fmt.Errorf("revert to %s: %w", p, err)
 	// During a rolling deploy, a retry may reach a server of the newer release.
 	rolledBack := errors.Is(err, savepoint.ErrNewer) && !outdated.Is(err)
+	failed, _ := errors.AsType[*savepoint.ProgramError](err)
+	invalid := failed != nil && failed.Part == "state"
 	switch k := d.Machine.Kind; {
 	case nothingTo[p] == nil || !savepoint.KeepsEvents(k.Strategy):
-	case rolledBack || errors.Is(err, errs.ErrOtherRules):
+	case rolledBack || invalid || errors.Is(err, errs.ErrOtherRules):
 		return savepoint.Refusal(k.Name, d.Machine.ID, "", errRulesInTheWay, err)
 	case errors.Is(err, savepoint.ErrNoPoint):
 		return savepoint.Refusal(k.Name, d.Machine.ID, "", nothingTo[p], err)

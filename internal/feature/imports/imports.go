@@ -102,6 +102,9 @@ func (d importer) fill(ctx context.Context) error {
 		return &savepoint.ConflictError{Kind: k.Name, ID: m.ID, Want: r.After, Have: m.Seq}
 	}
 	d.Backdate(r.Time)
+	if r.History { // Only the latest state of an export must be valid.
+		d.AcceptInvalid(&r.Invalid)
+	}
 	d.SetKeySum(r.KeySum)
 	d.SetOptions(&savepoint.WriteOptions{
 		Conditions:  savepoint.Conditions{Key: r.Key},

@@ -140,8 +140,15 @@ func (d importer) startAt(seq uint64, s *record.Snapshot) error {
 	if err != nil {
 		return err
 	}
-	if !d.verbatim(s.Version) && !record.IsStateTail(s.State) {
-		s.State = enc
+	if !d.verbatim(s.Version) {
+		if err := k.Validate(k.Value(st)); err != nil && !s.Deleted {
+			if d.r.Invalid = true; !d.r.History {
+				return fmt.Errorf("the state is not valid: %w", err)
+			}
+		}
+		if !record.IsStateTail(s.State) {
+			s.State = enc
+		}
 	}
 	if m.Seq == 0 {
 		d.BeginLog()
