@@ -12,8 +12,9 @@ type Rebuild struct {
 	// Differences lists the first 10 differences between the latest state and the result of the
 	// replay, such as `Gold: 50 != 150`. It is empty if the states are equal.
 	Differences []string
-	// Uncorrected lists the repairs by the command set that could not be repeated in the corrected
-	// state, each with its record and the reason. The state keeps any mistakes from before them.
+	// Uncorrected lists the rollbacks, and the repairs by the command set, that could not be repeated
+	// in the corrected state, each with its record and the reason. The state keeps any mistakes from
+	// before them.
 	// It also lists the repairs that may undo an earlier one, and so override a corrected value.
 	Uncorrected []string
 	Rebuilt     uint64        // seq of the record that stores the new state; 0 if none

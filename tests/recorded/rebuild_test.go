@@ -68,3 +68,51 @@ func TestRebuild_DoesNotUndoAnEarlierOne(t *testing.T) {
 	dbtest.Rebuild(t, s.Store, "g")
 	require.Equal(t, 2*s.seen[8].Scores[host], dbtest.Load(t, s.Store, "g").Value.Scores[host])
 }
+
+func TestRebuild_DoesNotUndoOneAfterAStoredState(t *testing.T) {
+	for name, c := range map[string]struct {
+		first, second []change
+		movesAfter    int // the undo
+		imported      bool
+	}{
+		"the base is an undo":          {},
+		"unrecorded":                   {first: []change{unrecorded}, second: []change{unrecorded}},
+		"imported without Recorded":    {second: []change{unrecorded}, movesAfter: 1, imported: true},
+		"imported, and never recorded": {first: []change{unrecorded}, second: []change{unrecorded}, imported: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStudio(t).deploy(0, c.first...).join().roll(3)
+			s.revertTo(savepoint.BeforeLast())
+			rebuilt := dbtest.Rebuild(t, s.roll(c.movesAfter).deploy(1, c.first...).Store, "g")
+			corrected := dbtest.Load(t, s.Store, "g").Value
+			dbtest.Must(t)(s.Compact(t.Context(), "g", savepoint.AtSeq(rebuilt-1)))
+			if s.stop(); c.imported {
+				s.path = dbtest.Reimport(t, s.path, newRelease(1, c.second...).kind)
+			}
+			_, err := s.deploy(1, c.second...).Rebuild(t.Context(), "g", savepoint.RebuildOptions{})
+			dbtest.AssertError(t, err, savepoint.ErrCompacted, "may undo the Rebuild")
+			require.Equal(t, corrected, dbtest.Load(t, s.Store, "g").Value)
+		})
+	}
+}
+
+func TestRebuild_TwiceAfterACompaction(t *testing.T) {
+	s := newStudio(t).deploy(0, unrecorded).join().roll(3)
+	dbtest.Must(t)(s.Compact(t.Context(), "g", savepoint.AtSeq(2)))
+	dbtest.Rebuild(t, s.deploy(1, unrecorded).Store, "g")
+	dbtest.Rebuild(t, s.deploy(2, unrecorded).Store, "g")
+	require.Equal(t, 3*s.seen[5].Scores[host], dbtest.Load(t, s.Store, "g").Value.Scores[host])
+}
+
+func TestRebuild_IsNotAdvisedWhereItFails(t *testing.T) {
+	rebuilt := rebuiltGame(t).deploy(0, withRule(noMoreDice))
+	undone := dbtest.Revert(t, rebuilt.Store, "g", savepoint.BeforeLast())
+	s := newStudio(t).deploy(0, unrecorded).join().roll(3).deploy(1, unrecorded, withRule(noMoreDice))
+	_, read := s.At(t.Context(), "g", savepoint.AtSeq(4))
+	for games, err := range map[*studio]error{rebuilt: undone, s: read} {
+		require.ErrorIs(t, err, savepoint.ErrNoPoint)
+		require.NotContains(t, err.Error(), "Store.Rebuild")
+		_, err = games.Rebuild(t.Context(), "g", savepoint.RebuildOptions{})
+		require.ErrorIs(t, err, savepoint.ErrProgram)
+	}
+}

@@ -102,7 +102,7 @@ func TestPast_ConfirmedByADigest(t *testing.T) {
 	assert.Equal(t, []int{64, noPoint}, all[63:])
 
 	_, err := games.Recover(t.Context(), "g", sp.RecoverOptions{To: sp.AtSeq(70)})
-	dbtest.AssertError(t, err, sp.ErrNoPoint, "Store.Rebuild")
+	dbtest.AssertError(t, err, sp.ErrNoPoint, "Meta.Version")
 	dbtest.Rebuild(t, games, "g")
 	must(games.Recover(t.Context(), "g", sp.RecoverOptions{To: sp.AtSeq(70)}))
 	assert.Equal(t, 70, dbtest.Load(t, games, "g").Value.Chips)

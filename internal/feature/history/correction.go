@@ -45,6 +45,9 @@ type Correction struct {
 	version  uint64 // of the last record that was replayed
 	deleted  bool   // by that record; a rollback keeps no newer state of a deleted machine
 	lacking  uint32 // the shape of the latest release that has stored a loss of fields
+	lostAt   uint64 // the record of that loss
+	shape    uint32 // of the state in the last record that was replayed, or 0
+	compared uint64 // the latest record whose state was compared with a stored one
 	Replayed int    // the number of records
 	// omitted holds the states before the rollbacks that were just replayed, if their records lack
 	// the newer state, as they do after an export and an import.
@@ -54,10 +57,10 @@ type Correction struct {
 	// set when a stored state differs from the replay's state, and cleared when the replay reaches
 	// the record of a Rebuild, which has replaced the wrong state.
 	Stale bool
-	// Uncorrected lists the repairs on which the replay's state depends, and that may have kept a
-	// mistake. uncorrectedAt holds that list for the entries of States.
-	Uncorrected   []UncorrectedRepair
-	uncorrectedAt map[uint64][]UncorrectedRepair
+	// Uncorrected lists the repairs and rollbacks on which the replay's state depends, and that may
+	// have kept a mistake. uncorrectedAt holds that list for the entries of States.
+	Uncorrected   []UncorrectedRecord
+	uncorrectedAt map[uint64][]UncorrectedRecord
 	repairs       []replayedRepair // oldest first
 	// trusted supplies the stored states after nondeterministic events, which a replay cannot
 	// reproduce. If it is nil, those events are applied again like any others.
@@ -68,6 +71,16 @@ type Correction struct {
 	// unrepeated is the latest record of a Rebuild so far, if it follows a recorded state and the
 	// replay has not reproduced it. Otherwise it is 0.
 	unrepeated uint64
+	// undone is the latest record of a Rebuild so far, if the replay has not reproduced it and may
+	// have started from a mistake that it corrected. undoneBy is the record with that state.
+	undone, undoneBy uint64
+}
+
+// An UncorrectedRecord holds a state that may keep mistakes of the earlier code.
+type UncorrectedRecord struct {
+	Seq  uint64
+	path string // of the doubtful value; "" if the entire state had to be used as it was stored
+	Why  error
 }
 
 // A handedState is a core.OlderBranch whose state is encoded.
@@ -98,7 +111,7 @@ func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.
 	err = c.ReplayTo(ctx, log, rebuilt)
 	rejected := core.IsProgramError(err) && c.recordedBefore(rebuilt)
 	if rejected || (err == nil && c.unrepeated > 0 && !c.base.FollowsRemoved()) {
-		return fmt.Errorf("%w: the state after record %d predates the Rebuild in record %d, which this release does not reproduce: call Store.Rebuild again, or choose a later point",
+		return fmt.Errorf("%w: the state after record %d predates the Rebuild in record %d, which this release does not reproduce: choose a later point",
 			errs.ErrOtherRules, s.Seq, rebuilt)
 	}
 	if err != nil {
@@ -145,6 +158,10 @@ func (c *Correction) ReadLog(ctx context.Context, log core.StoredLog) error {
 			snaps = append(snaps, *e.KeepSnapshot())
 		} else if rep, ok := RestoredBy(e); ok {
 			c.States[rep.Seq] = nil
+		} else if e.Whole() {
+			if seq, ok := core.RestoredSeq(e.Record); ok {
+				c.States[seq] = nil
+			}
 		}
 		return nil
 	})
@@ -207,10 +224,12 @@ func (c *Correction) continueTo(ctx context.Context, log core.StoredLog, to uint
 			return err
 		}
 		c.compareRecorded(e)
+		c.compareRebuilt(e)
 		if s := c.older[e.Seq]; s != nil {
 			c.compare(e.Seq, s.Version, s.State)
 		}
 		c.version, c.deleted = e.Record.Version, e.Record.Name == record.Deleted
+		c.shape = cmp.Or(e.Record.RecordedShape, e.Record.State.Shape)
 		c.Replayed++
 		return c.keep(e.Seq)
 	})
@@ -220,13 +239,14 @@ func (c *Correction) continueTo(ctx context.Context, log core.StoredLog, to uint
 // earlier records, next recomputes that state instead of using the stored one.
 func (c *Correction) next(ctx context.Context, e *machinelog.Entry) error {
 	env := e.Record
-	_, restores := core.RestoredSeq(env)
+	source, restores := core.RestoredSeq(env)
 	converts := env.Reason == record.Migrated && !restores
 	omitted := c.omitted
 	c.omitted = nil
 	if converts && env.Version < c.version && env.Newer == nil {
 		c.omitted = append(omitted, c.Replay.State)
 	}
+	c.noteRollback(e, converts)
 	switch rep, restored := RestoredBy(e); {
 	case c.Kind.Patched != nil: // Later patches fit only the state as it was stored.
 		return c.Replay.Next(e)
@@ -240,25 +260,33 @@ func (c *Correction) next(ctx context.Context, e *machinelog.Entry) error {
 				c.Replay.State = st
 			}
 		}
+	case converts && !c.deleted && c.lostByUnknownDown(env):
+		return c.nextAsStored(e, c.Replay.State, c.mayDiffer())
 	case converts && !c.Kind.Upcasts(env.Version): // It hands the machine back, or stores the loss of fields.
 		if err := c.dropLacked(env); err != nil {
 			return core.Corrupt(c.Kind, c.ID, "event", e.Seq, err)
 		}
-		if !env.HandsBack() {
-			c.lacking = env.State.Shape
-		}
 	case converts && env.Newer != nil && env.Newer.TakenBack == 0:
 		return c.nextRollback(e)
 	case converts && env.HandsBack() && c.Replay.Converted == nil && !c.deleted: // Down has lost nothing.
+	case converts && !c.deleted:
+		return c.nextAsStored(e, c.Replay.State, c.mayDiffer())
+	case restores:
+		return c.nextAsStored(e, c.keptOrCurrent(source), c.Stale)
 	case env.IsRepairedState():
 		return c.nextRepair(e)
+	case restored && c.cannotNarrow(env, rep.Seq):
+		return c.nextAsStored(e, c.keptOrCurrent(rep.Seq), c.Stale)
 	case restored && c.States[rep.Seq] != nil:
 		c.Uncorrected = c.uncorrectedAt[rep.Seq]
+		if env.Version < c.handed[rep.Seq].newer && c.Stale {
+			c.leave(rep.Seq, errRolledBack)
+		}
 		err := c.Replay.Begin(e.Seq, c.keptFor(env.Version, rep.Seq))
 		if err == nil && c.Kind.Resume != nil && rep.Paused > 0 {
 			err = c.Kind.Resume(c.Kind.Value(c.Replay.State), rep.Paused)
 		}
-		if err == nil && env.State.Shape == c.lacking {
+		if err == nil && c.narrows(env) {
 			err = c.dropLacked(env)
 		}
 		if err != nil {
@@ -273,6 +301,7 @@ func (c *Correction) next(ctx context.Context, e *machinelog.Entry) error {
 		if c.deleted && env.Name == record.Replaced && env.Reason != record.Migrated {
 			// A new game has taken the ID.
 			c.Uncorrected, c.repairs = nil, nil
+			c.undone = 0
 		}
 		return c.Replay.Next(e)
 	}
@@ -280,31 +309,9 @@ func (c *Correction) next(ctx context.Context, e *machinelog.Entry) error {
 	return c.Replay.Pass(e)
 }
 
-// dropLacked clears the fields and registered types that the release which wrote e did not have.
-func (c *Correction) dropLacked(e *record.Envelope) (err error) {
-	c.Replay.ContinueAs(e.Version)
-	if !e.HandsBack() {
-		c.Replay.State, err = c.Kind.Narrowed(c.Replay.State, e.State.Shape)
-	}
-	return err
-}
-
-// nextRollback applies the record of a rollback that holds a newer state, and recomputes that
-// state.
-func (c *Correction) nextRollback(e *machinelog.Entry) error {
-	n := e.Record.Newer
-	c.Replay.ContinueAs(n.Version)
-	c.compare(e.Seq, n.Version, n.State)
-	corrected := c.Replay.State
-	err := c.Replay.Next(e)
-	if c.Replay.Converted != nil {
-		c.Replay.State = corrected
-	}
-	return err
-}
-
 // compare sets c.Stale if a stored state differs from the replay's current state.
 func (c *Correction) compare(seq, version uint64, state []byte) {
+	c.compared = seq
 	c.Stale = c.Stale || c.differs(cmp.Or(c.Replay.Converted, c.Replay.State), seq, version, state)
 }
 
@@ -328,7 +335,7 @@ func (c *Correction) keep(seq uint64) error {
 	enc, err := c.Kind.Encode(c.Kind.Value(c.Replay.State))
 	c.States[seq] = enc
 	if c.uncorrectedAt == nil {
-		c.uncorrectedAt = map[uint64][]UncorrectedRepair{}
+		c.uncorrectedAt = map[uint64][]UncorrectedRecord{}
 	}
 	c.uncorrectedAt[seq] = c.Uncorrected
 	if err != nil || c.Replay.Converted == nil {

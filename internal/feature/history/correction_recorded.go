@@ -1,12 +1,6 @@
 package history
 
 import (
-	"context"
-	"fmt"
-
-	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/feature/archiving"
-	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -35,33 +29,11 @@ func (c *Correction) recordedBefore(seq uint64) bool {
 	return c.firstRecorded > 0 && c.firstRecorded < seq
 }
 
-// compareRecorded compares the replay, which has just passed e, with the state that e has recorded,
-// or that a Rebuild of recorded states has stored there.
+// compareRecorded compares the replay, which has just passed e, with the state that e has recorded.
 func (c *Correction) compareRecorded(e *machinelog.Entry) {
 	env := e.Record
 	c.recorded, _ = env.RecordedAfter(c.recorded) // No undo can return to a corrupt state.
 	if env.Recorded() && c.recorded != nil {
 		c.compare(e.Seq, env.Version, c.recorded)
 	}
-	if env.Reason != record.Rebuilt || !c.recordedBefore(e.Seq) {
-		return
-	}
-	c.unrepeated = e.Seq
-	_, rebuilt, err := c.Replay.Upcaster().Live(e.Seq, env.Version, env.Payload)
-	if err != nil {
-		return
-	}
-	if same, _ := c.Kind.CompareCommon(c.Replay.State, rebuilt, env.State.Shape); same {
-		c.unrepeated = 0
-	}
-}
-
-// CheckBase returns ErrCompacted if the replay may have brought back mistakes that an earlier
-// Rebuild corrected, because a compaction has made a recorded state the base.
-func (c *Correction) CheckBase(ctx context.Context, log core.StoredLog) error {
-	if c.unrepeated == 0 || !c.base.FollowsRemoved() {
-		return nil
-	}
-	return fmt.Errorf("%w: the log starts with the state that was played at record %d, so a replay may undo the Rebuild in record %d: compact the log up to that record first%s",
-		savepoint.ErrCompacted, c.base.Seq, c.unrepeated, archiving.UnarchiveAdvice(ctx, log, c.base.Seq))
 }

@@ -15,13 +15,6 @@ import (
 
 // This file repeats the records of the command set during a correction.
 
-// An UncorrectedRepair is a record of the command set that may keep mistakes of the earlier code.
-type UncorrectedRepair struct {
-	Seq  uint64
-	path string // of the doubtful value; "" if the entire state had to be used as it was stored
-	Why  error
-}
-
 // A replayedRepair is a record of the command set, with the replay's encoded states around it.
 type replayedRepair struct {
 	seq           uint64
@@ -42,7 +35,7 @@ func (c *Correction) nextRepair(e *machinelog.Entry) error {
 	if err != nil {
 		return err
 	}
-	if env.State.Shape == c.lacking {
+	if c.narrows(env) {
 		if corrected, err = k.Narrowed(corrected, env.State.Shape); err != nil {
 			return core.Corrupt(k, c.ID, "event", e.Seq, err)
 		}
@@ -64,17 +57,18 @@ func (c *Correction) nextRepair(e *machinelog.Entry) error {
 		why = fmt.Errorf("its paths belong to version %s, and a migration may have given the values other places",
 			savepoint.UnpackVersion(env.Version))
 	case why == nil:
+		c.Stale = true // Even if the result is not valid: the record contradicts the states before it.
 		corrected, why = k.Decode(state)
 		if why == nil {
 			why = k.Validate(k.Value(corrected))
 		}
 	}
 	if why != nil {
-		c.Uncorrected = append(slices.Clip(c.Uncorrected), UncorrectedRepair{Seq: e.Seq, Why: why})
+		c.leave(e.Seq, why)
 		return nil
 	}
 	c.listUndos(repeated)
-	c.Replay.State, c.Stale = corrected, true
+	c.Replay.State = corrected
 	return nil
 }
 
@@ -87,12 +81,12 @@ func (c *Correction) listUndos(r replayedRepair) {
 		if bytes.Equal(was, now) {
 			continue
 		}
-		c.Uncorrected = slices.DeleteFunc(slices.Clone(c.Uncorrected), func(u UncorrectedRepair) bool {
+		c.Uncorrected = slices.DeleteFunc(slices.Clone(c.Uncorrected), func(u UncorrectedRecord) bool {
 			return u.path != "" && covers(path, u.path)
 		})
 		if seq, value := c.unrepaired(path, was); seq != 0 && !bytes.Equal(value, now) {
 			why := fmt.Errorf("%s: it may undo the repair in record %d, and so restore a mistake: without these repairs, the value would be different", path, seq)
-			c.Uncorrected = append(c.Uncorrected, UncorrectedRepair{r.seq, path, why})
+			c.Uncorrected = append(c.Uncorrected, UncorrectedRecord{r.seq, path, why})
 		}
 	}
 	c.repairs = append(c.repairs, r)

@@ -18,6 +18,10 @@ import (
 // A past state that was not recorded is computed by a replay, and so by today's rules. It is refused
 // if anything stored shows that the players saw another one.
 
+// keepOldRule is the advice for a refused state. It does not name Rebuild, because only a replay of
+// the entire log could tell whether that accepts the machine.
+const keepOldRule = "a branch on Meta.Version that keeps the old rule keeps such states readable, and Kind.Recorded does so for all future moves"
+
 // ExplainRejected adds ErrOtherRules to err, the failure of a replay up to a past point, if Apply
 // has rejected a move of other rules.
 func ExplainRejected(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point, err error) error {
@@ -28,7 +32,7 @@ func ExplainRejected(ctx context.Context, db *core.DB, k *core.Kind, id string, 
 	if env, _, _ := db.LogOf(k, id).Record(ctx, failed.Seq); env.Name == "" || !k.OtherRules(&env) {
 		return err
 	}
-	return fmt.Errorf("%w: %w; %s", errs.ErrOtherRules, err, errs.KeepOldRule)
+	return fmt.Errorf("%w: %w; %s", errs.ErrOtherRules, err, keepOldRule)
 }
 
 // CheckPast returns ErrOtherRules if s is a past state that is not what was played. It returns
@@ -53,6 +57,9 @@ func checkPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *cor
 	}
 	log := db.LogOf(k, id)
 	span, err = CheckState(ctx, log, s.Seq, s.LogVersion())
+	if err == nil && span.confirmed == 0 {
+		span.warnOfRepair(db, k, id)
+	}
 	if err == nil && fromEvents && s.TailEnd < s.Seq { // A rollback has copied those events.
 		_, err = CheckState(ctx, log, s.TailEnd, s.LogVersion())
 	}
@@ -93,6 +100,7 @@ type PlayedSpan struct {
 	DiffersAt uint64           // the first record whose state differs, or 0
 	confirmed uint64           // the last state that follows from the one in question and has matched, or 0
 	rebuiltAt uint64           // the Rebuild that has applied today's rules, if the replay differs or is unconfirmed
+	repairAt  uint64           // the first repair that directly follows unconfirmed moves of other rules, or 0
 }
 
 // CheckPlayed returns ErrOtherRules if a replay up to record seq does not give what the players
@@ -157,6 +165,8 @@ type playedCheck struct {
 	// redacted reports that a record was redacted. savepoint 0.4.0 and earlier left its text in
 	// such states.
 	redacted bool
+	// doubtful reports that moves of other rules were applied since the last match.
+	doubtful bool
 }
 
 func (c *playedCheck) run(ctx context.Context, seen core.LogVersion) error {
@@ -164,6 +174,9 @@ func (c *playedCheck) run(ctx context.Context, seen core.LogVersion) error {
 		return err
 	}
 	err := c.replaySpan(ctx)
+	if core.IsProgramError(err) {
+		err = c.compareRecovered(ctx, err)
+	}
 	if c.DiffersAt == 0 && !core.IsProgramError(err) {
 		return err
 	}
@@ -188,6 +201,7 @@ func (c *playedCheck) replaySpan(ctx context.Context) error {
 		if endsSpan {
 			next = c.compareRecorded
 		}
+		replaced := c.replacedByRepair(e)
 		if failure := next(e); failure != nil {
 			contradicts, err := c.contradicts(ctx, e, failure)
 			if err != nil {
@@ -203,6 +217,9 @@ func (c *playedCheck) replaySpan(ctx context.Context) error {
 			return engine.Stop
 		}
 		c.compareRecord(ctx, e)
+		if replaced != nil {
+			c.compareRepaired(e, replaced)
+		}
 		return core.StopUnless(c.DiffersAt == 0)
 	})
 	if errors.Is(err, engine.Stop) {
@@ -267,6 +284,7 @@ func (c *playedCheck) compareRecord(ctx context.Context, e *machinelog.Entry) {
 		c.replacedAt = min(c.replacedAt, e.Seq)
 	}
 	c.redacted = c.redacted || env.Reason == record.Redacted
+	c.doubtful = c.doubtful || (isEvent(env) && k.OtherRules(env))
 	switch {
 	case copied && c.sources[source] != nil && !k.Upcasts(env.Version):
 		st, err := k.Decode(c.sources[source])
@@ -349,6 +367,9 @@ func (c *playedCheck) note(seq uint64, match core.SumMatch) {
 	if match == core.SumDiffers {
 		c.DiffersAt = seq
 	}
+	if match == core.SumEqual && seq == c.replay.Seq {
+		c.doubtful = false
+	}
 	if match == core.SumEqual && c.seq <= seq && seq < c.replacedAt {
 		c.confirmed = max(c.confirmed, seq)
 	}
@@ -373,7 +394,7 @@ func (c *playedCheck) refuse(ctx context.Context) error {
 		return nil
 	}
 	err = fmt.Errorf("%w: this release does not replay records %d to %d as they were played; %s",
-		errs.ErrOtherRules, c.from.Seq+1, c.Until, errs.KeepOldRule)
+		errs.ErrOtherRules, c.from.Seq+1, c.Until, keepOldRule)
 	if later.HandsBack() {
 		return byNewerRules{err}
 	}

@@ -178,6 +178,7 @@ func statesAfter(
 			if checked, err = confirmedPart(CheckPlayed(ctx, db, k, head.ID, e.Seq, from.LogVersion())); err != nil {
 				return err
 			}
+			checked.warnOfRepair(db, k, head.ID)
 		}
 		copied := record.StateTailEnd(e.Envelope.Payload)
 		if e.Envelope.Name == record.Replaced && copied > 0 && k.Patched == nil {

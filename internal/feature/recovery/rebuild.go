@@ -90,7 +90,7 @@ func (r *rebuilder) rebuildHeld(ctx context.Context, m *core.Machine) (*core.Ack
 	if err != nil {
 		return nil, log.ExplainHeld(ctx, latest.LogVersion(), core.WrapEngineError(r.Kind, r.ID, err))
 	}
-	if err := r.CheckBase(ctx, log); err != nil {
+	if err := r.CheckUndoesNone(ctx, log); err != nil {
 		return nil, err
 	}
 	served := latest.State
@@ -204,7 +204,7 @@ func (r *rebuilder) addRebuilt(d *core.Draft, faulty *core.LoadedState, enc []by
 	return timers.AddResumed(d, &env, resumed)
 }
 
-// reportUncorrected names the repairs that may have kept the replay from correcting the latest
+// reportUncorrected names the records that may have kept the replay from correcting the latest
 // state.
 func (r *rebuilder) reportUncorrected() {
 	var seqs []uint64
@@ -213,7 +213,7 @@ func (r *rebuilder) reportUncorrected() {
 		r.rep.Uncorrected = append(r.rep.Uncorrected, fmt.Sprintf("record %d: %v", u.Seq, u.Why))
 	}
 	if seqs != nil { // The reasons are not logged, because a path may contain a name.
-		r.db.Log.Warn("Rebuild could not correct a machine, because a repair by the command set cannot be repeated in the corrected state, or may undo another repair: mistakes from before it may remain, so check the machine and correct it with set",
+		r.db.Log.Warn("Rebuild could not correct a machine, because a rollback or a repair by the command set cannot be repeated in the corrected state, or a repair may undo another repair: mistakes from before it may remain, so check the machine and correct it with set",
 			"kind", r.Kind.Name, "id", r.ID, "records", slices.Compact(seqs))
 	}
 }

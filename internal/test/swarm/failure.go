@@ -148,7 +148,7 @@ func (h warningHandler) Handle(_ context.Context, r slog.Record) error {
 	})
 	expected := slices.ContainsFunc(h.expected, func(s string) bool { return strings.Contains(text, s) })
 	expected = expected || strings.Contains(r.Message, warnSplit)
-	if !expected && !h.w.toleratesUnsaved(r) && !h.w.toleratesUncorrected(r.Message) {
+	if !expected && !h.w.toleratesUnsaved(r) && !toleratesUncorrected(r.Message) {
 		h.w.notice("log: "+r.Message, "%s", text)
 	}
 	return nil
