@@ -25,7 +25,7 @@ func (w *world) trade(n name) {
 
 // checkSplit checks what the report of a recovery of game m to seq says about transactions:
 //
-//  1. It counts every joint record that is taken back, and otherwise only reinstated ones.
+//  1. It counts every joint move that is taken back, and otherwise only undos and reinstated records.
 //  2. It names only games that those transactions wrote to.
 func (w *world) checkSplit(n name, m *machine, seq uint64, rep *report.Recover) {
 	now, then := m.ancestors(m.seq()), m.ancestors(seq)
@@ -39,7 +39,7 @@ func (w *world) checkSplit(n name, m *machine, seq uint64, rep *report.Recover) 
 			continue
 		}
 		most++
-		if undone && at > m.MaxBase && !r.Unlogged && !w.snapshotOnly(n) {
+		if undone && !r.WentBack && at > m.MaxBase && !r.Unlogged && !w.snapshotOnly(n) {
 			least++
 		}
 		for _, side := range r.Sides {
