@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -43,9 +44,8 @@ func (m *salvagedMachine) findRecorded() error {
 			m.s.recorded[kind] = true
 		}
 	}
-	var env record.Envelope
 	return m.eachEvent(0, func(e *foundEvent) error {
-		if env.Parse(e.Bytes, nil) == nil && env.Recorded() {
+		if record.IsRecorded(engine.Event{Bytes: e.Bytes}) {
 			m.s.recorded[kind] = true
 		}
 		return nil

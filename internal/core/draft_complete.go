@@ -279,7 +279,8 @@ func (db *DB) Fits(w *engine.Write, size int64, before ...engine.Write) error {
 	if limits.MaxStep > 0 && size > int64(limits.MaxStep) {
 		err := fmt.Errorf("%w: the write has %d bytes, but the engine's limit is %d",
 			savepoint.ErrTooLarge, size, limits.MaxStep)
-		if hasRecordedEvent(*w) || slices.ContainsFunc(before, hasRecordedEvent) {
+		recorded := func(w engine.Write) bool { return slices.ContainsFunc(w.Events, record.IsRecorded) }
+		if recorded(*w) || slices.ContainsFunc(before, recorded) {
 			return explainTooLarge(err)
 		}
 		return err
@@ -304,12 +305,4 @@ func explainTooLarge(err error) error {
 		return err
 	}
 	return fmt.Errorf("%w; with Kind.Recorded, the state after each event is stored, and must fit too", err)
-}
-
-// hasRecordedEvent reports whether w stores a recorded event.
-func hasRecordedEvent(w engine.Write) bool {
-	return slices.ContainsFunc(w.Events, func(e engine.Event) bool {
-		var env record.Envelope
-		return env.Parse(e.Bytes, nil) == nil && env.Recorded()
-	})
 }

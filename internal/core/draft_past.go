@@ -130,9 +130,10 @@ func (d *Draft) AppendPast(t *EventType, ev any, env *record.Envelope, accepted 
 		return err
 	}
 	env.Seed = mv.env.Seed
-	d.state.appended = !accepted
+	recorded := d.Machine.Kind.Recorded && !accepted
+	d.state.appended = !accepted && !recorded // recordState audits the state itself.
 	d.followUnwalked(env)
-	if d.Machine.Kind.Recorded && !accepted {
+	if recorded {
 		if err := d.recordState(env); err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package core
 import (
 	"bytes"
 	"context"
+	"fmt"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/storage/delta"
@@ -17,23 +18,18 @@ import (
 //   - Only Replay.Reapply and Replay.Rerun run the Apply of a recorded event.
 //   - Neither a machine's tail nor a record.StateTail contains a recorded event.
 
-// RecordedAt returns the recorded state at an entry of the log, given the one before it; see
-// [record.Envelope.RecordedAfter]. It fails if the entry is corrupt.
-func (l StoredLog) RecordedAt(e *machinelog.Entry, before []byte) (state []byte, err error) {
-	part := "event"
+// RecordedAt is like [machinelog.Entry.RecordedState], but its error names the corrupt part of the log.
+func (l StoredLog) RecordedAt(e *machinelog.Entry, before []byte) ([]byte, error) {
+	state, err := e.RecordedState(before)
 	switch {
+	case err == nil:
+		return state, nil
 	case e.Err != nil:
 		return nil, l.Lost(e)
 	case e.IsSnapshot:
-		part = "snapshot"
-		state, err = e.Snapshot.RecordedState()
-	default:
-		state, err = e.Record.RecordedAfter(before)
+		return nil, Corrupt(l.Kind, l.ID, "snapshot", e.Seq, err)
 	}
-	if err != nil {
-		return nil, Corrupt(l.Kind, l.ID, part, e.Seq, err)
-	}
-	return state, nil
+	return nil, Corrupt(l.Kind, l.ID, "event", e.Seq, err)
 }
 
 // RecordedSnapshot returns a snapshot of the recorded state after record seq, in its stored form. It
@@ -99,6 +95,19 @@ func (r *Replay) applyRecorded(seq uint64, e *record.Envelope) (err error) {
 	}
 	_, err = r.decodeRecorded(seq, e.Version)
 	return err
+}
+
+// NextRecorded is like [Replay.Next] for a recorded event, whose delta the caller has applied: state
+// is the result.
+func (r *Replay) NextRecorded(e *machinelog.Entry, state []byte) error {
+	if r.Converted != nil {
+		r.ContinueAs(0)
+	}
+	r.recorded = state
+	if _, err := r.decodeRecorded(e.Seq, e.Record.Version); err != nil {
+		return Corrupt(r.kind, r.id, "event", e.Seq, fmt.Errorf("record %d (%s): %w", e.Seq, e.Record.Name, err))
+	}
+	return r.Pass(e)
 }
 
 // BeginRecorded continues the replay from state, which its latest record has recorded in the kind's

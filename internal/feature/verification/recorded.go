@@ -82,12 +82,7 @@ func (v *Verifier) nextRecorded(ctx context.Context, e *machinelog.Entry) error 
 	if err != nil {
 		return err
 	}
-	entry := *e
-	if v.unreadable { // The replay may lack the base of the delta.
-		entry.Record = new(*e.Record)
-		entry.Record.SetRecorded(nil, v.recorded)
-	}
-	err = v.replay.Next(&entry)
+	err = v.replay.NextRecorded(e, v.recorded)
 	v.unreadable = core.IsUnknownVersion(err)
 	if v.unreadable {
 		return v.replay.Pass(e)

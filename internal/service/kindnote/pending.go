@@ -78,7 +78,7 @@ func (p *Pending) storeBefore(ctx context.Context, eng engine.Engine, w *engine.
 		}
 		delete(p.notes, w.Kind)
 	}
-	if kind, expected := p.recording[w.Kind]; expected && slices.ContainsFunc(w.Events, isRecorded) {
+	if kind, expected := p.recording[w.Kind]; expected && slices.ContainsFunc(w.Events, record.IsRecorded) {
 		if err := update(ctx, eng, eng, kind, func(n *Note) { n.Recorded = true }); err != nil {
 			return err
 		}
@@ -96,11 +96,6 @@ func (p *Pending) ExpectRecorded(kind string, number uint32) {
 		p.recording = map[uint32]string{}
 	}
 	p.recording[number] = kind
-}
-
-func isRecorded(e engine.Event) bool {
-	var env record.Envelope
-	return env.Parse(e.Bytes, nil) == nil && env.Recorded()
 }
 
 // onlyDerives reports whether a write only caches a computed phase and labels in a machine's head;

@@ -65,6 +65,18 @@ func (e *Entry) Whole() bool { return e.Record != nil && e.Record.Name == record
 // begins a chain of recorded states.
 func (e *Entry) Standalone() bool { return e.Record != nil && e.Record.Standalone() }
 
+// RecordedState returns the recorded state at the entry, given the one before it; see
+// [record.Envelope.RecordedAfter]. It fails if the entry is unreadable.
+func (e *Entry) RecordedState(before []byte) ([]byte, error) {
+	switch {
+	case e.Err != nil:
+		return nil, e.Err
+	case e.IsSnapshot:
+		return e.Snapshot.RecordedState()
+	}
+	return e.Record.RecordedAfter(before)
+}
+
 // KeepSnapshot returns a copy of Snapshot that the caller may retain.
 func (e *Entry) KeepSnapshot() *record.Snapshot {
 	s := *e.Snapshot

@@ -3,6 +3,7 @@ package record
 import (
 	"encoding/binary"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/storage/delta"
 )
 
@@ -17,6 +18,12 @@ import (
 
 // Recorded reports whether e is an event that holds the state after it.
 func (e *Envelope) Recorded() bool { return len(e.Delta) > 0 }
+
+// IsRecorded reports whether e is a readable record of a recorded event.
+func IsRecorded(e engine.Event) bool {
+	var env Envelope
+	return env.Parse(e.Bytes, nil) == nil && env.Recorded()
+}
 
 // KeepsState reports whether e is a mark or a deletion, which do not change the state.
 func (e *Envelope) KeepsState() bool { return e.Name == Marked || e.Name == Deleted }
