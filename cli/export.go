@@ -442,6 +442,11 @@ func (p *printer) state(h *savepoint.Head, s *record.Snapshot, initial map[strin
 	if s.RevisionName != "" {
 		more["revision_name"] = s.RevisionName
 	}
+	if recorded, err := p.otherRecorded(h, s); err != nil {
+		return err
+	} else if recorded != nil {
+		more[jsonl.RecordedField] = recorded
+	}
 	if initial != nil {
 		more["initial"] = initial
 	}

@@ -78,17 +78,28 @@ func (p *logPrinter) repeatsRecorded(s *record.Snapshot, next *savepoint.AnyReco
 	return p.recorded != nil && len(s.Tags) == 0 && !forRollback
 }
 
+// otherRecorded returns the recorded state that a snapshot keeps as the base of later deltas, or
+// nil if that equals the snapshot's own state. It can have fields that a later release has removed.
+// Once its event has left the log, only this lets a search of the export find them.
+func (p *printer) otherRecorded(h *savepoint.Head, s *record.Snapshot) (doc any, err error) {
+	if len(s.Delta) == 0 {
+		return nil, nil
+	}
+	if s, err = p.logOf(h).Snapshot(p.ctx, s.Seq); s == nil {
+		return nil, err
+	}
+	state, _ := s.RecordedState() // If it is corrupt, the next recorded event reports that.
+	doc, _ = codec.Document(state)
+	if own, _ := codec.Document(s.State); codec.Equal(doc, own) {
+		return nil, nil
+	}
+	return doc, nil
+}
+
 // recordedAt returns the recorded state after record seq, or nil if it has no readable one.
 func recordedAt(ctx context.Context, log machinelog.Log, seq uint64) (state []byte, err error) {
 	_, err = log.Walk(ctx, machinelog.NewestSnapshot(seq).AndRecords(seq).Complete(), func(e *machinelog.Entry) error {
-		switch {
-		case e.Err != nil:
-			state = nil
-		case e.IsSnapshot:
-			state, _ = e.Snapshot.RecordedState()
-		default:
-			state, _ = e.Record.RecordedAfter(state)
-		}
+		state, _ = e.RecordedState(state)
 		return nil
 	})
 	return state, err

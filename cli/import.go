@@ -46,8 +46,9 @@ transactions of which the import has evidently stored only one side.
 The exported states are kept, even if this binary's rules would lead to others.
 Unless a new minor version declares those rules, that is possible only if the
 file has no machines of the kind yet.
-An event with a recorded_state is stored with that state, and is not applied.
-So is one with recorded_changes, which needs the machine's earlier lines, in
+An event with a recorded_state is stored with that state, with a warning if your
+binary's rules give another one, as they do if you have edited the event.
+The same goes for recorded_changes, which needs the machine's earlier lines, in
 order and unchanged, even with -partial.
 
 All other lines are new events, and must pass Check. Their import stops at the
@@ -243,6 +244,8 @@ type importer struct {
 
 	unchecked []*importedMachine // see warnUnchecked
 	compared  []byte             // the latest recorded state that was compared with a line
+
+	firstContradicted int // the first line whose recorded state is not what Apply gives
 }
 
 type machineName struct{ kind, id string }
@@ -271,9 +274,11 @@ type importedMachine struct {
 	otherRules bool   // moves of another minor version follow that record
 	undeclared bool   // its moves replay differently, although their minor version is the kind's
 	overridden bool   // its moves of another minor version replay differently
-	skipped    bool   // a line has a state for an existing record, and the database lacks that state
-	unfit      bool   // the application cannot read one of its recorded states
-	unverified bool   // Validate may not have seen its latest state
+
+	contradicted bool // Apply does not give one of its recorded states
+	skipped      bool // a line has a state for an existing record, and the database lacks that state
+	unfit        bool // the application cannot read one of its recorded states
+	unverified   bool // Validate may not have seen its latest state
 
 	page []existingRecord // a cached page of its existing records
 }

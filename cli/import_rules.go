@@ -34,6 +34,10 @@ func (i *importer) noteDifference(ctx context.Context, m *importedMachine, l *js
 	switch {
 	case !l.Differs:
 		return nil
+	case l.HasState: // Nothing has to be declared, because no read applies that move.
+		m.contradicted = true
+		i.firstContradicted = cmp.Or(i.firstContradicted, l.Number)
+		return nil
 	case l.OtherRules:
 		m.overridden = true
 		return nil
@@ -96,6 +100,10 @@ func (i *importer) warnOfRules() {
 	}
 	if names := i.named(func(m *importedMachine) bool { return m.overridden && !m.undeclared }); names != "" {
 		i.c.note("the exported states of %s were kept, although this version replays their moves differently: %s", names, editedHelp)
+	}
+	if names := i.named(func(m *importedMachine) bool { return m.contradicted }); names != "" {
+		i.c.note("the recorded states of %s were kept, although this binary's rules give other ones, first in line %d: that is expected after a changed rule; if you have edited events, remove the field %s from there on, and import into a new file",
+			names, i.firstContradicted, jsonl.RecordedField)
 	}
 	if names := i.named(func(m *importedMachine) bool { return m.unfit }); names != "" {
 		i.c.note("some earlier states of %s do not fit this binary's version, types or phases: they were stored unchanged, for the release that recorded them", names)

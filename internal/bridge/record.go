@@ -25,7 +25,7 @@ type Record struct {
 	// First is the encoded state before record 1, or nil for the state that New returns.
 	First []byte
 	// RecordedState is the encoded state after a recorded event, in the event's version, or nil. It
-	// requires History. The event is stored with that state, and is not applied.
+	// requires History. The event is stored with that state, whatever Apply gives.
 	RecordedState []byte
 	// Snapshot is set if the Record represents a snapshot. If Seq equals After, it becomes the
 	// snapshot at After, and a nil State means the machine's current state. Otherwise the machine's
@@ -52,7 +52,8 @@ type Record struct {
 	Confirmed uint64
 	// Put sets OtherRules if the record's version may have had other rules than the kind has now. It
 	// sets Differs if it rejects an exported move, or if a snapshot overrides the replayed state. So
-	// Differs without OtherRules is a changed rule that no version declares.
+	// Differs without OtherRules is a changed rule that no version declares. For an event with a
+	// RecordedState, Differs means that Apply gives another state.
 	OtherRules, Differs bool
 }
 

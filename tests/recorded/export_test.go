@@ -71,8 +71,9 @@ func TestExport_RoundTrip(t *testing.T) {
 		"snapshots":       {2, exportManySnapshots},
 	} {
 		t.Log(name)
+		other := s.exportInto(text, c.minor, c.change)
 		before := applied.Load()
-		other := s.exportInto(text, c.minor, c.change).requireReplay(1)
+		other.requireReplay(1)
 		require.Equal(t, before, applied.Load())
 		require.Equal(t, states, exportedStates.FindAllString(other.exportText(), -1))
 		other.deploy(2).roll(2).crash().deploy(3).requireReplay(1).requireVerified()
@@ -115,7 +116,7 @@ func TestExport_Resumed(t *testing.T) {
 	other := s.exportInto(strings.Join(lines[:4], ""), 1).stop()
 	out, notes := s.exportTool(0, newRelease(1), strings.Join(lines[2:], ""), "import", "-partial", other.path)
 	require.Contains(t, out, "2 records of 1 machine imported, 2 already present")
-	require.Empty(t, notes)
+	require.Regexp(t, `^.*expected after a changed rule.*\n$`, notes)
 	other.deploy(1).requireReplay(1).stop()
 
 	edited := strings.Replace(text, `"Last":"`+guest, `"Last":"Odile`, 1)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -12,7 +14,7 @@ import (
 // recorded reports whether the record is an event with the state after it.
 func (d importer) recorded() bool { return d.r.RecordedState != nil }
 
-// importRecorded adds an event with the state that it has recorded, and does not apply it.
+// importRecorded adds an event with the state that it has recorded, whatever its Apply gives.
 func (d importer) importRecorded(env *record.Envelope) error {
 	k, r := d.Machine.Kind, d.r
 	if !k.ReplaysApply() {
@@ -20,12 +22,15 @@ func (d importer) importRecorded(env *record.Envelope) error {
 			savepoint.ErrUnsupported, k.Name)
 	}
 	unreachable := d.detached() // by a replay
+	follows := !unreachable && r.Unknown == nil && !k.Upcasts(d.Head.Version)
 	st, enc, err := d.stateOf(d.Seq+1, env.Version, r.RecordedState)
 	if err != nil {
 		return err
 	}
-	d.SetLive(st)
 	readable := r.Unknown == nil
+	env.Seed = r.Seed
+	r.Differs = follows && readable && d.contradicts(env, enc)
+	d.SetLive(st)
 	current := readable && env.Version == k.PackedVersion
 	state := r.RecordedState
 	if readable && !k.Upcasts(env.Version) {
@@ -34,7 +39,6 @@ func (d importer) importRecorded(env *record.Envelope) error {
 		}
 	}
 	env.To = r.To
-	env.Seed = r.Seed
 	if current {
 		if err := d.completeEvent(env); err != nil {
 			return err
@@ -57,6 +61,24 @@ func (d importer) importRecorded(env *record.Envelope) error {
 		return nil
 	}
 	return d.checkStoredPhase()
+}
+
+// contradicts reports whether the event in env leads to another state than the recorded one, whose
+// own encoding is enc. Either of them may have been edited. It uses up the live state.
+func (d importer) contradicts(env *record.Envelope, enc []byte) bool {
+	m, k := d.Machine, d.Machine.Kind
+	otherVersion := k.Upcasts(env.Version) || env.Version > k.PackedVersion
+	if k.Untyped() || otherVersion || env.Reason == record.Redacted { // Apply need not give that state.
+		return false
+	}
+	if err := d.ReplayEvent(env); err != nil {
+		return !core.IsUnknownVersion(err)
+	}
+	if k.HasValues(m.Live, enc) {
+		return false
+	}
+	recorded := k.NewReplay(m.ID)
+	return recorded.BeginRecorded(d.r.RecordedState) != nil || !history.SameAsImported(k, &recorded, env, m.Live)
 }
 
 // storedForm returns the bytes and the shape with which to store the recorded state. enc is the

@@ -114,6 +114,8 @@ type compaction struct {
 	base     record.Snapshot // the snapshot at to
 	bytes    uint64          // size of the records in (from, to]
 
+	stripped []byte // if not nil, replaces the state of base unless a record follows it; see strip
+
 	obstacle     string // why the base cannot be where it was wanted, if so
 	contradicted bool   // the replay to the wanted base failed or is not what was played, which may be a fault
 
@@ -248,6 +250,9 @@ func (c *compaction) push(ctx context.Context) error {
 		if err != nil {
 			return nil, err
 		}
+		if c.stripped != nil && w.Seq == c.to { // The next delta must not refer to the state in memory.
+			m.Forget()
+		}
 		c.m = m
 		c.ack = c.db.PushHead(m, h, w, ack)
 		return ack, nil
@@ -315,6 +320,12 @@ func (c *compaction) engineWrite(ctx context.Context) (w engine.Write, _ *record
 		return w, nil, core.ErrRewritten
 	}
 	c.snapshots = drop
+	base := c.base
+	if c.stripped != nil && head.Seq == c.to {
+		base.Version, base.Shape, base.State = c.kind.PackedVersion, c.kind.Shape, c.stripped
+		base.SetRecorded(nil)
+		h.Recorded, h.RecordedShape = false, 0
+	}
 	h.Base = c.to
 	h.Bytes -= min(h.Bytes, c.bytes)
 	if h.Snapshot < c.to {
@@ -325,7 +336,7 @@ func (c *compaction) engineWrite(ctx context.Context) (w engine.Write, _ *record
 	c.written = core.LogVersionOf(&engine.Head{Number: head.Number, Token: w.Token}, &h)
 	w.Drop = drop
 	w.TrimTo = c.to
-	w.Snapshots = []engine.Snapshot{{Seq: c.to, Bytes: c.base.Append(nil, c.m.Key)}}
+	w.Snapshots = []engine.Snapshot{{Seq: c.to, Bytes: base.Append(nil, c.m.Key)}}
 	return w, &h, c.db.Fits(&w, core.BytesOf(&w))
 }
 

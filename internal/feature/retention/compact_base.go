@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -158,6 +159,29 @@ func (c *compaction) useStored(ctx context.Context) (bool, error) {
 		c.useState(s)
 	}
 	return s != nil, err
+}
+
+// strip returns the state of the new base without the fields of Kind.Without, or nil if the base is
+// to stay as it is stored. h is the machine's head.
+//
+// Such a base ends the chain of recorded states, so no record may follow it yet. The next delta is
+// then standalone, and also fits the old bytes in an archive, a mirror or a follower.
+func (c *compaction) strip(h *record.Head) []byte {
+	k := c.kind
+	otherVersion := func(v uint64) bool { return v > k.PackedVersion || k.Upcasts(v) }
+	declaresLoss := len(k.Fields.Without) > 0 && !k.LacksFields() && !k.Untyped()
+	if !declaresLoss || otherVersion(h.Version) || otherVersion(c.base.Version) || c.base.Newer != nil {
+		return nil
+	}
+	r := k.NewReplay(c.id)
+	if r.Start(&c.base) != nil || k.CheckDecodable(k.Value(r.State)) != nil {
+		return nil
+	}
+	enc := k.EncodeOrNil(r.State)
+	if bytes.Equal(enc, r.Recorded()) {
+		return nil
+	}
+	return enc
 }
 
 // useState makes s, the state after record c.to, the new base.

@@ -36,6 +36,9 @@ func (c *compaction) planStored(ctx context.Context, h *record.Head, latest uint
 	if err != nil {
 		return false, fmt.Errorf("nothing was removed: %w", err)
 	}
+	if c.to == latest {
+		c.stripped = c.strip(h)
+	}
 	return true, c.noteRevision(ctx)
 }
 

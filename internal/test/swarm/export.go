@@ -186,7 +186,7 @@ func (w *world) sameExport(first, second []byte) {
 		lines := slices.Collect(strings.Lines(string(export)))
 		for j, line := range lines {
 			if !prunable(lines[j:]) {
-				count[unstableFields.ReplaceAllString(line, "")] += 1 - 2*i
+				count[unstableFields.ReplaceAllString(withoutDeltaBase(line), "")] += 1 - 2*i
 			}
 		}
 	}
@@ -199,6 +199,19 @@ func (w *world) sameExport(first, second []byte) {
 	if differences != nil {
 		w.fail("an import exports differently", "\n%s", strings.Join(differences, ""))
 	}
+}
+
+// withoutDeltaBase removes the second state that the line of a base may have. An import ignores it.
+func withoutDeltaBase(line string) string {
+	var base struct {
+		Snapshot struct {
+			State json.RawMessage `json:"recorded_state"`
+		}
+	}
+	if json.Unmarshal([]byte(line), &base) != nil || base.Snapshot.State == nil {
+		return line
+	}
+	return strings.Replace(line, `"recorded_state":`+string(base.Snapshot.State)+",", "", 1)
 }
 
 // prunable reports whether the first line is a snapshot that the policy may add or prune during an
