@@ -97,6 +97,10 @@ type lastMove struct {
 	save           *outcome // of the latest attempt to store it, or nil
 }
 
+// An interruption is a lastMove in the history of the game that has taken the ID. That game is the
+// same at both stamps.
+type interruption struct{ from, to bridge.Stamp }
+
 // storeLastMoves adds the struct's state to the history, if a lastMove is due.
 func (v *saving) storeLastMoves(m *savepoint.Machine[Document]) error {
 	if err := v.storeLastMove(m, &v.binding.lastMove); err != nil {
@@ -147,11 +151,11 @@ func (v *saving) storeLastMove(m *savepoint.Machine[Document], field **lastMove)
 			err = r.delete(m, &v.visit)
 		}
 	} else {
-		successor, life := m.State().current(), v.Stamp().Life
+		successor, before := m.State().current(), v.Stamp()
 		if err = v.takeOver(m, doc); err == nil {
 			err = v.takeOver(m, successor)
 		}
-		r.locked(func() { b.interrupted = [2]uint64{life, v.Stamp().Life} })
+		r.locked(func() { b.interrupted = interruption{before, v.Stamp()} })
 	}
 	if err != nil { // The game is invalid, and nobody will correct it now. Its messages must not wait.
 		r.locked(func() { b.lastMove, b.lateMove = nil, nil })

@@ -79,8 +79,7 @@ type slot struct {
 	removed uint64                 // the value of tickets when the underlying store last deleted the ID
 	purges  uint64
 
-	// interrupted holds Stamp.Life of one game before and after its predecessor's lastMove.
-	interrupted [2]uint64
+	interrupted interruption // the latest
 
 	loadedIn, savedIn opening
 

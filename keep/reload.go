@@ -67,23 +67,26 @@ func (s *store) logLosses(id string, t *tracked, losses graph.Losses) {
 // seen. It returns nil if that is unknown, or if someone else has played the game since.
 func (s *store) past(ctx context.Context, id string, t *tracked, now bridge.Stamp, doc []byte) *graph.Past {
 	var seen version
+	var interrupted interruption
 	sameOpening := false
 	s.typ.rooms.locked(func() {
 		if i := t.bindings.find(id); i >= 0 {
 			b := (*t.bindings)[i]
 			seen, sameOpening = b.seen.latest(), b.opening == s.opening
+			interrupted = b.interrupted
 		}
 	})
 	if seen.doc == nil && seen.stamp == now { // A later save released the document, and then failed.
 		seen.doc = doc
 	}
 	past := &graph.Past{Doc: seen.doc, Version: versionOf(seen.stamp)}
+	explained := func(from bridge.Stamp) bool { return s.bridge.Explain(ctx, s.typ.Name, id, from, now, past, doc) }
 	switch {
 	case seen.doc == nil:
 		return nil
 	case bytes.Equal(seen.doc, doc):
 		return past
-	case !s.bridge.Explain(ctx, s.typ.Name, id, seen.stamp, now, past, doc):
+	case !explained(seen.stamp) && !(seen.stamp == interrupted.from && explained(interrupted.to)):
 		return nil
 	case past.Redacted && !sameOpening: // The file may have been exchanged for one with another timeline.
 		return nil

@@ -256,6 +256,29 @@ func TestRepaired_LeavesAnAccount(t *testing.T) {
 	}
 }
 
+// The last move of a deleted game is stored after a new game has taken its ID.
+func TestRepaired_AfterThePredecessorsLastMove(t *testing.T) {
+	h := newArcadeHost(t)
+	old, sent := h.arcade, make(chan struct{})
+	var mu sync.Mutex
+	mu.Lock()
+	old.round++
+	h.store.Send("a", old, &mu, func() { close(sent) })
+	require.NoError(t, h.store.Delete(t.Context(), "a", old))
+	ann := &user{name: "ann"}
+	h.arcade = &arcade{users: []*user{ann}}
+	h.save()
+	mu.Unlock()
+	<-sent
+
+	ann.coins = 510
+	h.set("round", 2)
+	assert.Empty(t, h.repaired())
+	assert.Equal(t, 2, h.round)
+	assert.Same(t, ann, h.users[0])
+	assert.Equal(t, 510, ann.coins)
+}
+
 func TestRepaired_TakesBackWhatCannotStay(t *testing.T) {
 	fails := func(h *arcadeHost, save func() error) {
 		h.full.Store(true)
