@@ -28,6 +28,9 @@ type Leaving struct {
 	// open. If that only shows later, Shutdown passes the error to Canceled, and closes the file.
 	NewRules bool
 	Canceled func(error)
+	// Checkpointed, if not nil, is called at the end of each checkpoint before LastCall. It lets
+	// tests make the moves that arrive during a checkpoint.
+	Checkpointed func()
 }
 
 // ErrUnstored cancels a handover to a release with other rules.

@@ -1,16 +1,13 @@
 package operations_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -180,43 +177,41 @@ func TestDB_Shutdown_LastCallFails(t *testing.T) {
 	require.NoError(t, db.Close())
 }
 
-// A repeatLog is a log that notices when Shutdown repeats a checkpoint.
-type repeatLog struct{ seen atomic.Bool }
-
-func (r *repeatLog) Write(line []byte) (int, error) {
-	if bytes.Contains(line, []byte("repeated the checkpoint")) {
-		r.seen.Store(true)
-	}
-	return len(line), nil
-}
-
-// Recorded games need no snapshots, but the moves that arrive during the first checkpoint still get
-// another one before the pause. Few may arrive on a busy host, so the test cancels and repeats the
-// handover.
+// Recorded games need no snapshots, but the moves that arrive during a checkpoint still get another
+// one before the pause, as long as that shortens the pause.
 func TestDB_Shutdown_RepeatsTheCheckpoint(t *testing.T) {
-	var log repeatLog
-	k := closingKind()
-	k.Recorded = true
-	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	s := dbtest.OpenKind(t, dbtest.NewPath(t), savepoint.Options{Logger: logger}, k)
+	type moves struct{ recorded, unrecorded int }
+	for name, c := range map[string]struct {
+		during      []moves // each checkpoint
+		checkpoints int
+	}{
+		"few moves":           {[]moves{{recorded: 10}}, 1},
+		"ever fewer moves":    {[]moves{{recorded: 100}, {recorded: 50}}, 3},
+		"as many moves":       {[]moves{{recorded: 100}, {recorded: 100}}, 2},
+		"machines become due": {[]moves{{recorded: 100}, {unrecorded: 50}}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k := closingKind()
+			k.Name = "recorded"
+			k.Recorded = true
+			recorded := dbtest.OpenKind(t, dbtest.NewPath(t), savepoint.Options{}, k)
+			db, ctx := recorded.DB(), t.Context()
+			unrecorded, err := savepoint.Register(db, closingKind())
+			require.NoError(t, err)
 
-	ctx, stop := context.WithCancel(t.Context())
-	var writer sync.WaitGroup
-	defer writer.Wait()
-	defer stop()
-	writer.Go(func() {
-		for ctx.Err() == nil && !log.seen.Load() {
-			moveAll(ctx, s, 100)
-			_ = s.DB().Flush(ctx) // It only paces the writer.
-		}
-	})
-
-	errStay := errors.New("stay")
-	for attempt := 0; attempt < 200 && !log.seen.Load(); attempt++ {
-		tally.Add(t, s, "other", 1)
-		require.ErrorIs(t, s.DB().Shutdown(withLastCall(ctx, func() error { return errStay })), errStay)
+			checkpoints := 0
+			play := func() {
+				if checkpoints < len(c.during) {
+					moveAll(ctx, recorded, c.during[checkpoints].recorded)
+					moveAll(ctx, unrecorded, c.during[checkpoints].unrecorded)
+					assert.NoError(t, db.Flush(ctx))
+				}
+				checkpoints++
+			}
+			require.NoError(t, db.Shutdown(succession.WithLeaving(ctx, succession.Leaving{Checkpointed: play})))
+			assert.Equal(t, c.checkpoints, checkpoints)
+		})
 	}
-	assert.True(t, log.seen.Load())
 }
 
 // During a handover, the journal is emptied before writes are rejected, the file keeps its size,

@@ -45,7 +45,7 @@ func Prepare(ctx context.Context, db *core.DB, leaving *succession.Leaving) (uns
 	}
 	p := preparation{
 		db:       db,
-		leaving:  leaving != nil,
+		leaving:  leaving,
 		thorough: leaving != nil && leaving.NewRules,
 		stores:   map[*core.Machine]int{},
 	}
@@ -65,7 +65,7 @@ func Prepare(ctx context.Context, db *core.DB, leaving *succession.Leaving) (uns
 // A preparation holds the state of one call of Prepare.
 type preparation struct {
 	db       *core.DB
-	leaving  bool                  // a successor is waiting, so even short work is worth doing early
+	leaving  *succession.Leaving   // not nil if a successor is waiting, so that even short work is worth doing early
 	thorough bool                  // the successor needs the snapshots, so a failure to store them must show early
 	stores   map[*core.Machine]int // how many rounds have included a machine
 
@@ -100,7 +100,7 @@ func (p *preparation) run(ctx context.Context) error {
 // checkpoint for a successor's sake, unless machines become due in the meantime.
 func (p *preparation) shortenPause(ctx context.Context) error {
 	var journal backlog
-	for p.leaving && ctx.Err() == nil && journal.worthRound(p.journaled) {
+	for p.leaving != nil && ctx.Err() == nil && journal.worthRound(p.journaled) {
 		if _, work := p.due(); work > shortWork {
 			break
 		}
@@ -110,7 +110,7 @@ func (p *preparation) shortenPause(ctx context.Context) error {
 		p.db.Log.Debug("repeated the checkpoint before the handover")
 	}
 	// This comes last, so that a successor has little to catch up on.
-	if p.leaving || len(p.stores) > 0 {
+	if p.leaving != nil || len(p.stores) > 0 {
 		_ = p.db.Catalog.Store(ctx) // A failure costs only time.
 	}
 	return nil
@@ -123,7 +123,10 @@ func (p *preparation) prepareFile(ctx context.Context) error {
 		return nil
 	}
 	before := p.db.Catalog.Writes()
-	err := file.Prepare(ctx, p.leaving)
+	err := file.Prepare(ctx, p.leaving != nil)
+	if p.leaving != nil && p.leaving.Checkpointed != nil {
+		p.leaving.Checkpointed()
+	}
 	p.journaled = int(p.db.Catalog.Writes() - before)
 	return err
 }

@@ -73,6 +73,7 @@
 // thresholds for kinds and files. The feature "thresholds" lowers a random half of those that are
 // declared with package threshold (thresholds.go). Declare every new threshold that way. With
 // "overbudget", ordinary writes store no digest, as on a busy server. No load may raise an alarm.
+// Where "savepoint.shortWork" is lowered, moves make a handover repeat its checkpoint (handover.go).
 //
 // # Careless applications
 //

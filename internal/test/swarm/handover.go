@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	sp "github.com/liap-tui/savepoint"
@@ -46,12 +47,23 @@ func (w *world) handOver(n name, next release) bool {
 		LastCall: func() error { close(prepared); return <-verdict },
 		Released: func() { close(released) },
 	}
+	checkpointed, resume := make(chan struct{}), make(chan struct{})
+	defer close(resume)
+	if isLowered("savepoint.shortWork") { // Otherwise a run has too few moves for another checkpoint.
+		leaving.Checkpointed = sync.OnceFunc(func() { close(checkpointed); <-resume })
+	}
 	var err error
 	db := w.db
 	go func() {
 		defer close(finished)
 		err = db.Shutdown(succession.WithLeaving(ctx, leaving))
 	}()
+	select {
+	case <-checkpointed:
+		w.playDuringCheckpoint(n)
+		resume <- struct{}{}
+	case <-prepared:
+	}
 	<-prepared
 	w.forgetReplacedLogs()
 	w.findBases()
@@ -86,6 +98,18 @@ func (w *world) handOver(n name, next release) bool {
 	w.start()
 	w.use("handover")
 	return true
+}
+
+// playDuringCheckpoint makes enough moves for Shutdown to repeat its checkpoint.
+func (w *world) playDuringCheckpoint(n name) {
+	w.log("moves arrive during the checkpoint")
+	w.forgetReplacedLogs()
+	w.findBases()
+	for range 8 {
+		w.opAppend(n)
+		w.awaitBackground()
+	}
+	w.flush()
 }
 
 // checkDeploys checks that a successor is refused if it lacks one of the running server's
