@@ -51,14 +51,21 @@ func TestFollower_List(t *testing.T) {
 		}
 		require.NoError(t, s.DB().Flush(t.Context()))
 		setLabel(t, s, "a", "ann")
-		f := labeled(t, open(t, postgres.Options{Shard: shard, ReadOnly: true}), following, strategy)
-		expectLabeled(t, f, "ann", "a")
+		reader := open(t, postgres.Options{Shard: shard, ReadOnly: true}).(*postgres.Shared)
+		f := labeled(t, reader, following, strategy)
+		list := func(want ...string) {
+			t.Helper()
+			expectLabeled(t, f, "ann", want...)
+			reader.ReportReads(t.Context()) // It shares no connections with e.
+		}
+		list("a")
 		cheaply := func(want ...string) {
 			t.Helper()
 			var heads int
 			events := pagesOf(t, e, "events", func() {
-				heads = pagesOf(t, e, "machines", func() { expectLabeled(t, f, "ann", want...) })
+				heads = pagesOf(t, e, "machines", func() { list(want...) })
 			})
+			require.Positive(t, heads+events, "the follower's reads are counted")
 			require.Less(t, heads+events, 60, strategy)
 		}
 		cheaply("a")
@@ -80,7 +87,7 @@ func TestFollower_List(t *testing.T) {
 		s = labeled(t, e, savepoint.Options{}, strategy)
 		setLabel(t, s, "old9", "ann")
 		for range 2 {
-			expectLabeled(t, f, "ann", "old7", "old8", "old9")
+			list("old7", "old8", "old9")
 		}
 		cheaply("old7", "old8", "old9")
 	}

@@ -59,19 +59,26 @@ func Migrate(sql string) (undo func()) {
 // FirstMigration returns the statements that create a shard of format 1.
 func FirstMigration() string { return migrations[0] }
 
+const flushStatistics = "SELECT pg_stat_force_next_flush()"
+
+// ReportReads makes the engine's idle connections report their work. Otherwise PostgreSQL counts it
+// up to ten seconds later.
+func (e *Engine) ReportReads(ctx context.Context) {
+	for _, c := range e.pool.conns.AcquireAllIdle(ctx) {
+		_, _ = c.Exec(ctx, flushStatistics) // An earlier test may have ended the connection.
+		c.Release()
+	}
+}
+
 // Statistic returns a counter of one of the shard's tables, after the engine's idle connections
 // have reported their work. what is an expression and the view that it is selected from.
 func (e *Engine) Statistic(ctx context.Context, what, table string) (n int, err error) {
-	const flush = "SELECT pg_stat_force_next_flush()"
-	for _, c := range e.pool.conns.AcquireAllIdle(ctx) {
-		_, _ = c.Exec(ctx, flush) // An earlier test may have ended the connection.
-		c.Release()
-	}
+	e.ReportReads(ctx)
 	if err := e.writer.acquire(ctx); err != nil {
 		return 0, err
 	}
 	defer e.writer.release()
-	if _, err := e.writer.conn.Exec(ctx, flush); err != nil {
+	if _, err := e.writer.conn.Exec(ctx, flushStatistics); err != nil {
 		return 0, err
 	}
 	err = e.writer.conn.QueryRow(ctx, "SELECT "+what+" WHERE schemaname = $1 AND relname = $2", e.shard.name, table).Scan(&n)
