@@ -20,25 +20,28 @@ const banned = "zebulon@example.org"
 
 // withoutBanner returns a file with a game of dice whose Banner is banned, and a kind that has
 // removed that field. The game has 3 records.
-func withoutBanner(t *testing.T) (path string, k savepoint.Kind[trick]) {
+func withoutBanner(t *testing.T) (path string, k savepoint.Kind[seating]) {
 	banner := func(g *dice, _ string, _ int) error {
 		g.Banner = banned
 		return nil
 	}
 	path = newStudio(t).deploy(0, withRule(banner)).join().roll(1).stop().path
-	return path, savepoint.Kind[trick]{
+	return path, savepoint.Kind[seating]{
 		Name:     "dice",
 		Version:  savepoint.V(1, 1, 0),
 		Recorded: true,
-		Events:   savepoint.Events[trick]{"joined": idle[joined]{}, "rolled": idle[rolled]{}, "called": called{}},
-		Without:  []string{"Seats", "Scores", "Last", "Banner", "Rolls", "joined.Name", "rolled.Seat"},
+		Events:   savepoint.Events[seating]{"joined": idle[joined]{}, "rolled": idle[rolled]{}},
+		Without:  []string{"Scores", "Last", "Banner", "Rolls", "joined.Name", "rolled.Seat"},
 	}
 }
+
+// A seating keeps enough of a dice for a delta to copy from it.
+type seating struct{ Seats []string }
 
 // An idle takes the place of the event E, and has none of its fields.
 type idle[E any] struct{}
 
-func (idle[E]) Apply(*trick, savepoint.Meta) error { return nil }
+func (idle[E]) Apply(*seating, savepoint.Meta) error { return nil }
 
 func fileContains(t *testing.T, path, text string) bool {
 	content, err := os.ReadFile(path)
@@ -75,10 +78,10 @@ func TestCompact_RemovedField(t *testing.T) {
 				must(games.Snapshot(ctx, "g"))
 			}
 			if c.followed {
-				must(games.Append(ctx, "g", called{"hearts"}))
+				must(games.Append(ctx, "g", idle[rolled]{}))
 			}
 			must(games.Compact(ctx, "g", to))
-			must(games.Append(ctx, "g", called{"clubs"}))
+			must(games.Append(ctx, "g", idle[rolled]{}))
 			must(games.DB().Vacuum(ctx))
 			require.NoError(t, games.DB().Close())
 
@@ -101,7 +104,7 @@ func TestCompact_RemovedField(t *testing.T) {
 			require.Empty(t, rep.Divergences)
 			st, err := games.Load(ctx, "g")
 			require.NoError(t, err)
-			require.Equal(t, "clubs", st.Value.Trump.name)
+			require.Equal(t, []string{host, guest}, st.Value.Seats)
 		})
 	}
 }
