@@ -157,8 +157,25 @@ func (c *compaction) useStored(ctx context.Context) (bool, error) {
 	s, err := c.db.LogOf(c.kind, c.id).RecordedSnapshot(ctx, c.to)
 	if s != nil {
 		c.useState(s)
+		c.nameOwnPhase()
 	}
 	return s != nil, err
+}
+
+// nameOwnPhase corrects the phase of the new base, for which a rollback may have stored the newer
+// version's name. Nothing shows that once the rollback's record is gone and the game is exported.
+func (c *compaction) nameOwnPhase() {
+	k := c.kind
+	if !k.RolledBack || c.base.Version != k.PackedVersion || c.base.Deleted {
+		return
+	}
+	r := k.NewReplay(c.id)
+	if r.Start(&c.base) != nil {
+		return
+	}
+	if phase, err := c.db.PhaseOfLoaded(k, c.id, &r.State); err == nil {
+		c.base.Phase = phase
+	}
 }
 
 // strip returns the state of the new base without the fields of Kind.Without, or nil if the base is
