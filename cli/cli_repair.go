@@ -54,7 +54,7 @@ func (c *call) repair(ctx context.Context, q *repair.Request, look func(*databas
 			var r repair.Result
 			r, err = d.repairer().Repair(ctx, repair.Request{Op: repair.Check, Kind: q.Kind, ID: q.Target()})
 			q.Seen = head.Seq
-			if q.Op == repair.Purge || q.Op == repair.Redact || q.Op == repair.RedactEverywhere {
+			if q.Op == repair.Purge || q.Op == repair.Redact || q.Op == repair.RedactEverywhere || q.Op == repair.RedactAsPlayed {
 				q.Game = r.Game
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/term"
@@ -15,7 +16,6 @@ import (
 
 func redactCommand() *command {
 	var r redaction
-	var everywhere bool
 	return &command{name: "redact", args: "<file.db> <machine> <record...>", group: groupModify, summary: "erase fields or actors from a machine's records", opens: true, asks: true,
 		text: `
 Erase event fields or actors from the given records, for example to remove what
@@ -26,6 +26,11 @@ records. If "set" has assigned the data itself, redact its record first.
 
 Name a field by the path that "log" prints, such as 'Players[1].Name', or with
 dots, as in Players.1.Name. In a saved state, "State." may come first.
+
+Before it asks, the command lists the paths in the state that will change. It
+changes nothing if values would change that are not made of the erased data,
+such as cards that were dealt in the order of the names. With Kind.Recorded,
+pass -as-played to keep them.
 
 With Kind.Recorded, an old rule may have left the text where today's rules do
 not put it. The command then changes nothing. If every mention of the text is
@@ -38,7 +43,8 @@ free space until you run "vacuum".` + repairHelp,
 		flags: func(f *flag.FlagSet) {
 			r.defineClear(f)
 			f.BoolVar(&r.Actor, "actor", false, "clear the actor, reason, cause, correlation ID, key, tags and error message")
-			f.BoolVar(&everywhere, "everywhere", false, "also clear every mention of the erased text in later recorded states")
+			f.BoolVar(&r.Everywhere, "everywhere", false, "also clear every mention of the erased text in later recorded states")
+			f.BoolVar(&r.AsPlayed, "as-played", false, "keep the recorded values that are not made of the erased text, instead of refusing")
 		},
 		run: func(ctx context.Context, c *call) error {
 			var seqs []uint64
@@ -53,13 +59,20 @@ free space until you run "vacuum".` + repairHelp,
 				return usageErrorf("redact: specify what to erase with -clear or -actor")
 			}
 			q := repair.Request{Op: repair.Redact, Seqs: seqs}
-			if everywhere {
+			if r.AsPlayed {
+				q.Op = repair.RedactAsPlayed
+			} else if r.Everywhere {
 				q.Op = repair.RedactEverywhere
 			}
 			return c.repair(ctx, &q, func(d *database, head savepoint.Head) (string, error) {
 				what, err := r.look(ctx, d, head, seqs)
 				q.Redaction = r.Redaction // look has located the fields.
-				if everywhere {
+				if err == nil && !c.yes {
+					var paths string
+					paths, err = previewRedaction(ctx, d, q)
+					what += paths
+				}
+				if r.Everywhere {
 					what = "Every mention of the erased text in later recorded states will be cleared.\n" + what
 				}
 				return what, err
@@ -79,6 +92,21 @@ free space until you run "vacuum".` + repairHelp,
 				return nil
 			})
 		}}
+}
+
+// previewRedaction returns the lines that list the paths which q will change.
+func previewRedaction(ctx context.Context, d *database, q repair.Request) (string, error) {
+	q.Op = repair.PreviewRedact
+	result, err := d.repairer().Repair(ctx, q)
+	switch {
+	case !result.Previewed && d.live != nil:
+		return "The running server cannot show which paths will change. If it uses an earlier release of savepoint, it may also change values that are not made of the erased data.\n", nil
+	case err != nil:
+		return "", err
+	case len(result.Paths) == 0:
+		return "No state will change.\n", nil
+	}
+	return "These paths will change in its states:\n  " + strings.Join(result.Paths, "\n  ") + "\n", nil
 }
 
 // A redaction specifies what to remove from records.
@@ -121,7 +149,7 @@ func (r *redaction) look(ctx context.Context, d *database, head savepoint.Head, 
 		}
 	}
 	if to := d.archivedUpTo(ctx, head); to > 0 {
-		what += fmt.Sprintf(`The records up to %d are archived, and may contain the data too: run "compact -undo" to see and redact them.`, to)
+		what += fmt.Sprintf(`The records up to %d are archived, and may contain the data too: run "compact -undo" to see and redact them.`+"\n", to)
 	}
 	return what, nil
 }

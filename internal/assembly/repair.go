@@ -99,13 +99,14 @@ func repairMachine(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Req
 		if h, err = history.Fork(ctx, db, k, q.ID, repairPoint(q.Point), q.NewID, opts); err == nil {
 			r.Head, err = json.Marshal(&h)
 		}
-	case repair.Redact, repair.RedactEverywhere:
+	case repair.Redact, repair.RedactEverywhere, repair.RedactAsPlayed:
 		if err := erasure.CheckGame(ctx, db, k, q.ID, q.Game); err != nil {
 			return r, err
 		}
-		redact := func(rec *savepoint.AnyRecord) error { return clearRecord(rec, &q.Redaction) }
-		what := erasure.Redaction{Seqs: q.Seqs, Edit: redact, Everywhere: q.Op == repair.RedactEverywhere}
-		r.Unchecked, err = erasure.Redact(ctx, db, k, q.ID, what)
+		r.Unchecked, err = erasure.Redact(ctx, db, k, q.ID, redactionOf(q))
+	case repair.PreviewRedact:
+		r.Previewed = true
+		r.Paths, err = erasure.PreviewRedaction(ctx, db, k, q.ID, redactionOf(q))
 	case repair.Purge:
 		err = erasure.Purge(ctx, db, k, q.ID, q.Game)
 	default:
@@ -177,6 +178,16 @@ func repairPoint(p repair.Point) history.Point {
 		return history.AtSeq(p.Seq)
 	}
 	return history.Latest()
+}
+
+// redactionOf returns the redaction that q asks for.
+func redactionOf(q *repair.Request) erasure.Redaction {
+	return erasure.Redaction{
+		Seqs:       q.Seqs,
+		Edit:       func(rec *savepoint.AnyRecord) error { return clearRecord(rec, &q.Redaction) },
+		Everywhere: q.Redaction.Everywhere || q.Op == repair.RedactEverywhere,
+		AsPlayed:   q.Redaction.AsPlayed,
+	}
 }
 
 // clearRecord removes from rec what r specifies.

@@ -86,6 +86,7 @@ func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 	s := r.snaps[e.Seq]
 	affected := e.Seq >= r.first
 	r.learnEdit(e)
+	r.beforeEffects(e)
 	sourceErr := r.followSource(e)
 	repairErr := r.followRepair(e)
 	if err := cmp.Or(sourceErr, repairErr); err != nil {
@@ -111,13 +112,19 @@ func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 			return r.adviseOnRejection(e, err)
 		}
 	}
+	var sideEffects error // A wrong phase or an invalid state is the better explanation.
+	if !hasOutcome {
+		sideEffects = r.checkEffects(e)
+	}
 	needed := s != nil && r.now.Recorded() != nil
 	if needed {
 		if err := r.followRecordedSnapshot(s); err != nil {
 			return err
 		}
 	} else if s != nil {
-		needed = r.followSnapshot(s)
+		if needed = r.followSnapshot(s); needed {
+			r.acceptSnapshot(e, hasOutcome)
+		}
 	}
 	if affected {
 		if err := r.checkOptions(e); err != nil {
@@ -125,6 +132,9 @@ func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 		}
 		if err := r.checkState(&e.now); err != nil {
 			return r.adviseIfLate(e, err)
+		}
+		if sideEffects != nil {
+			return sideEffects
 		}
 		e.now.State = r.redactedRecordSum(&e.now)
 		if e.changed() {

@@ -118,8 +118,15 @@ func (r *redactedReplay) redactRecorded(e *redactedRecord, previous carry.Pair) 
 	if err != nil {
 		return err
 	}
-	redacted, err := r.redactState(e, carry.Step{Played: played, Previous: previous, Runs: runs})
+	step := carry.Step{Played: played, Previous: previous}
+	if step.Runs, err = r.withoutSideEffects(runs); err != nil {
+		return err
+	}
+	redacted, err := r.redactState(e, &step)
 	if err != nil {
+		return err
+	}
+	if err := r.checkRecordedEffects(step, redacted); err != nil {
 		return err
 	}
 	if r.hasOptions() {
@@ -191,14 +198,14 @@ func (r *redactor) same(a, b []byte) bool {
 	return bytes.Equal(a, b) || len(compare.Encoded(r.Kind, a, b)) == 0
 }
 
-// redactState returns the redacted form of step.Played, the state after e.
-func (r *redactedReplay) redactState(e *redactedRecord, step carry.Step) (state []byte, err error) {
+// redactState returns the redacted form of step.Played, the state after e. It sets step.Edited.
+func (r *redactedReplay) redactState(e *redactedRecord, step *carry.Step) (state []byte, err error) {
 	if r.EditState != nil {
 		if step.Edited, err = r.callEditState(e, step.Played); err != nil {
 			return nil, err
 		}
 	}
-	if state, err = r.history.Redact(step); err != nil {
+	if state, err = r.history.Redact(*step); err != nil {
 		return nil, r.refuse(err)
 	}
 	if state, err = r.inCurrentVersion(e.Seq, r.Kind.PackedVersion, state); err != nil {
@@ -249,7 +256,7 @@ func (r *redactedReplay) checkOptions(e *redactedRecord) error {
 		return nil
 	}
 	before, after := r.states()
-	wanted, err := r.redactState(e, carry.Step{Played: before, Runs: []carry.Pair{{Before: before, After: after}}})
+	wanted, err := r.redactState(e, &carry.Step{Played: before, Runs: []carry.Pair{{Before: before, After: after}}})
 	if err != nil || r.same(wanted, after) {
 		return err
 	}

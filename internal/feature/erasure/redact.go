@@ -27,16 +27,17 @@ type Redaction struct {
 	Edit func(*savepoint.AnyRecord) error // called for each of them
 	Game *bridge.Redaction                // set instead of Seqs and Edit, for package keep
 
-	// These two are as in savepoint.RedactOptions.
+	// These three are as in savepoint.RedactOptions.
 	EditState  func(value any, m savepoint.Meta) error
 	Everywhere bool
+	AsPlayed   bool
 
 	// Edited holds the results of Game.Edit for snapshots, and is kept across attempts. It must not
 	// be nil if Game is set.
 	Edited map[ShownState][2][]byte
 }
 
-func (r *Redaction) hasOptions() bool { return r.EditState != nil || r.Everywhere }
+func (r *Redaction) hasOptions() bool { return r.EditState != nil || r.Everywhere || r.AsPlayed }
 
 // named reports whether the caller has listed record seq.
 func (r *Redaction) named(seq uint64) bool {
@@ -94,6 +95,8 @@ type redactor struct {
 	db *core.DB
 	core.Upcaster
 	Redaction
+	previews bool // nothing will be stored
+
 	answers *answers
 	final   bool   // another attempt would repeat a call of the callback, which may keep state
 	floor   uint64 // the base of the log after unarchive
@@ -148,20 +151,29 @@ func (r *redactor) top() uint64 { return r.head.Base + uint64(len(r.records)) }
 // log returns the machine's stored log.
 func (r *redactor) log() core.StoredLog { return r.db.LogOf(r.Kind, r.ID) }
 
-// run performs the redaction.
-func (r *redactor) run(ctx context.Context) error {
-	db := r.db
+// checkRequest returns an error if the kind rules out the redaction or its options.
+func (r *redactor) checkRequest() error {
 	k := r.Kind
 	if !savepoint.KeepsEvents(k.Strategy) {
 		return errNothingToRedact
 	}
 	if r.hasOptions() && k.Patched != nil {
-		return fmt.Errorf("%w: games of package keep have no recorded states: omit -everywhere, or call Store.Redact of package keep",
+		return fmt.Errorf("%w: games of package keep have no recorded states: omit -everywhere and -as-played, or call Store.Redact of package keep",
 			savepoint.ErrUnsupported)
 	}
 	if r.hasOptions() && len(r.Seqs) == 0 {
 		return fmt.Errorf("%w: RedactOptions apply from the first record in seqs, which is empty: list a record",
 			savepoint.ErrUnsupported)
+	}
+	return nil
+}
+
+// run performs the redaction.
+func (r *redactor) run(ctx context.Context) error {
+	db := r.db
+	k := r.Kind
+	if err := r.checkRequest(); err != nil {
+		return err
 	}
 	if r.Game == nil && len(r.Seqs) == 0 {
 		return nil
@@ -245,15 +257,20 @@ func (r *redactor) rewriteLog(ctx context.Context, mayUnlock bool) error {
 	return r.rewriteUnlocked(ctx, started)
 }
 
-// commit follows the remaining records, and queues the redaction. The machine is locked.
-func (r *redactedReplay) commit(ctx context.Context, m *core.Machine, started time.Time) (*core.Ack, error) {
-	db := r.db
+// finishOrRefuse follows the remaining records, and returns an error if the data would remain.
+func (r *redactedReplay) finishOrRefuse(ctx context.Context) error {
 	err := r.finish(ctx)
 	if err == nil {
 		r.listUnseen()
 		err = r.listLeftovers(ctx)
 	}
-	if err := r.refusal(err); err != nil {
+	return r.refusal(err)
+}
+
+// commit follows the remaining records, and queues the redaction. The machine is locked.
+func (r *redactedReplay) commit(ctx context.Context, m *core.Machine, started time.Time) (*core.Ack, error) {
+	db := r.db
+	if err := r.finishOrRefuse(ctx); err != nil {
 		return nil, err
 	}
 	w, err := r.buildWrite(ctx)

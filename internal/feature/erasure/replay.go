@@ -32,6 +32,10 @@ type redactedReplay struct {
 	history *carry.History // see startRecorded
 	rebuilt *rebuiltReplay // nil unless the log has recorded states and a Rebuild
 
+	effects *carry.Effects // see startEffects
+	played  []byte         // the state of was, if it is at hand
+	varies  bool           // Apply is not deterministic, so the replays differ without the redaction too
+
 	gameChanged  bool // the data of a record has changed so far; see followLabels
 	labelsListed bool // a record has been listed because of its labels
 }
@@ -50,6 +54,7 @@ func (r *redactor) startReplay() (*redactedReplay, error) {
 	c.done = base.Seq
 	c.expectSources()
 	c.startRecorded()
+	c.startEffects()
 	if r.redactsFork() {
 		base.State = r.records[0].now.Payload
 		r.amended[base.Seq] = true

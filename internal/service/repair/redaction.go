@@ -6,9 +6,15 @@ import (
 	"strings"
 )
 
-// RedactEverywhere is Redact with savepoint.RedactOptions.Everywhere. It is not a field of
-// Redaction, because an older server would ignore that.
+// RedactEverywhere is Redact with savepoint.RedactOptions.Everywhere. It is an Op,
+// because an older server would ignore a field of Redaction.
 const RedactEverywhere Op = "redact -everywhere"
+
+// RedactAsPlayed is Redact with savepoint.RedactOptions.AsPlayed, and an Op for the same reason.
+const RedactAsPlayed Op = "redact -as-played"
+
+// PreviewRedact changes nothing, and sets Result.Previewed and Result.Paths.
+const PreviewRedact Op = "preview redact"
 
 // UncheckedForms is the warning for Result.Unchecked.
 const UncheckedForms = "today's Apply does not reproduce all recorded states of the redacted machine, so forms of the data that only an old rule made, such as initials or a hash, are unchecked: if there are any, remove them with Store.RedactWith"
@@ -17,6 +23,9 @@ const UncheckedForms = "today's Apply does not reproduce all recorded states of 
 type Redaction struct {
 	Fields [][]string // the stored keys of each field, from the top of the event
 	Actor  bool       // remove the actor, and the other metadata that the application has supplied
+
+	// These are as in savepoint.RedactOptions. Older servers ignore them, so the Op has to match.
+	Everywhere, AsPlayed bool
 }
 
 // Clear clears r.Fields in doc, the document of the named event. It fails if one is missing.

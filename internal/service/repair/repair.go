@@ -71,7 +71,7 @@ type Request struct {
 
 // Writes reports whether q may change the database.
 func (q *Request) Writes() bool {
-	reads := q.Op == Check || q.Op == Sides || q.Op == NextNotes || q.IsLookup()
+	reads := q.Op == Check || q.Op == Sides || q.Op == NextNotes || q.Op == PreviewRedact || q.IsLookup()
 	previews := q.DryRun && (q.Op == Set || q.Op == Recover || q.Op == RecoverAll || q.Op == RollBack)
 	return !reads && !previews
 }
@@ -118,6 +118,9 @@ type Result struct {
 	Others []string // likewise
 
 	Unchecked bool // a redaction has left recorded values that today's Apply does not explain
+
+	Previewed bool     // the server knows PreviewRedact, so an error is about the redaction
+	Paths     []string // of the state's fields that the redaction would change
 
 	Unarchived *report.Compact
 	Segment    *archive.Segment

@@ -45,7 +45,8 @@
 //
 // What a record shows then depends on the release that reads it (reading.go). Where the contract
 // leaves a value open, the model accepts any. A redaction may pass over records that the release
-// cannot read, or refuse and change nothing (eraseobstacle.go).
+// cannot read, or refuse and change nothing (eraseobstacle.go). With "deal", it must refuse to change
+// a value that depends on the order of the names, or keep it as played (eraseeffects.go).
 //
 // # Changed rules
 //

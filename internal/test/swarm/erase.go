@@ -45,6 +45,8 @@ type redaction struct {
 	base        uint64   // for a game of keep, the base of the log that Redact found
 	last        uint64   // for a game of keep, the latest seq that Redact found
 	editsStates bool     // RedactOptions.State replaces the player too
+	everywhere  bool     // as in RedactOptions
+	asPlayed    bool     // likewise
 
 	snapshots []uint64 // for a game of keep that was rolled back, the seqs of its snapshots
 }
@@ -182,6 +184,8 @@ func (w *world) afterRedaction(n name, red *redaction) (*machine, error) {
 		return nil, sp.ErrNoPoint
 	case old.record(old.Base).Version > w.Version:
 		return nil, sp.ErrNewer
+	case red.hasSideEffect(old):
+		return nil, errSideEffect
 	case w.hasObstacle(n, red):
 		return nil, errObstacle
 	}
@@ -246,17 +250,25 @@ func (w *world) unarchiveByRedact(n name) {
 
 func (w *world) opRedact(n name) {
 	w.unarchiveByRedact(n)
-	red := w.planRedaction(n, pick(w.rng, players))
+	who := pick(w.rng, players)
+	w.seatAndDeal(n, who)
+	red := w.planRedaction(n, who)
 	if red == nil {
 		return
 	}
+	w.chooseEverywhere(n, red)
 	m, want := w.afterRedaction(n, red)
 	w.redacted = append(w.redacted, n)
 	w.tell(note{Redacted: &n})
-	if want == errObstacle {
+	if want == errSideEffect {
+		w.redactWithSideEffect(n, red)
+	} else if want == errObstacle {
 		w.redactPastObstacle(n, red)
 	} else if w.change(red.String(), n, m, want, func() error { return w.redactDespiteDoubt(n, red) }) {
 		w.use("redact", "vacuumatpurge")
+		if red.everywhere {
+			w.use("everywhere")
+		}
 		if w.keeps(n) {
 			w.checkRedacted(n, red.who)
 			w.checkMailRedacted(n, red.who)

@@ -104,6 +104,8 @@ var features = []feature{
 	{"rebuild", 35, nil, anywhere},
 	{"purge", 40, nil, anywhere},
 	{"redact", 45, nil, anywhere},
+	{"deal", 50, []string{"redact"}, anywhere},
+	{"everywhere", 60, []string{"redact"}, anywhere},
 	{"live", 40, nil, replacing}, // Windows has no admin socket either.
 	{"compact", 50, nil, anywhere},
 	{"archive", 50, nil, anywhere},

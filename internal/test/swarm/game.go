@@ -52,7 +52,7 @@ func newGame() game { return game{Gold: 1} }
 
 // A move is an event of any version.
 type move struct {
-	Name string // join, stage, roll, arm, sit, timeout, pad, stamp, fail, spoil, add, idle, double; see newMoves
+	Name string // join, deal, stage, roll, arm, sit, timeout, pad, stamp, fail, spoil, add, idle, double; see newMoves
 	N    int64
 	Who  string
 }
@@ -83,6 +83,8 @@ func (mv move) play(c *core, seq uint64, at int64) error {
 	switch mv.Name {
 	case "join":
 		c.Players = append(slices.Clone(c.Players[max(0, len(c.Players)-2):]), mv.Who)
+	case "deal":
+		deal(c)
 	case "stage":
 		c.Stage = mv.N
 	case "roll":

@@ -1,0 +1,145 @@
+package carry
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/liap-tui/savepoint/internal/codec"
+)
+
+// isForm reports whether two encoded values are text that differs only in forms of the erased text.
+func (j *judgment) isForm(was, now []byte) bool {
+	if !bothAre(codec.String, was, now) && !bothAre(codec.Binary, was, now) {
+		return false
+	}
+	return j.madeOf(textOf(was), textOf(now))
+}
+
+// madeOf reports whether all that was has lost in becoming now is made of erased text, and all that
+// it has gained is made of the replacements. That covers another case, initials and abbreviations.
+// The entire erased text may also give way to words that are new to the state, such as "anonymous".
+func (j *judgment) madeOf(was, now string) bool {
+	if to, ok := j.erased[was]; ok && to == now {
+		return true
+	}
+	if j.folded(was) == j.folded(now) && j.containsErased(was) {
+		return true
+	}
+	if j.containsErased(was) && !j.containsErased(now) && !j.gainsKnownWord(was, now) {
+		return true
+	}
+	was, now = differingParts(was, now)
+	lost, gained := wordsOf(was), wordsOf(now)
+	differ := false
+	for word, n := range lost {
+		if n > gained[word] && !abbreviates(word, maps.Keys(j.erased)) {
+			return false
+		}
+		differ = differ || n > gained[word]
+	}
+	for word, n := range gained {
+		if n > lost[word] && !abbreviates(word, maps.Values(j.erased)) {
+			return false
+		}
+	}
+	return differ
+}
+
+// gainsKnownWord reports whether now has gained a word that the state has elsewhere, such as another
+// player's name.
+func (j *judgment) gainsKnownWord(was, now string) bool {
+	if j.words == nil {
+		j.words = wordsOf(Gained(nil, j.before)...)
+	}
+	had := wordsOf(was)
+	for word, n := range wordsOf(now) {
+		// The state may have the same stand-in for a player who was erased earlier.
+		if n > had[word] && j.words[word] > 0 && !j.isField(word) && !abbreviates(word, maps.Values(j.erased)) {
+			return true
+		}
+	}
+	return false
+}
+
+// folded returns text in one case, with the erased text replaced even within words.
+func (e *Effects) folded(text string) string {
+	longestFirst := func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) }
+	text = fold(text)
+	for _, from := range slices.SortedFunc(maps.Keys(e.erased), longestFirst) {
+		text = strings.ReplaceAll(text, fold(from), fold(e.erased[from]))
+	}
+	return text
+}
+
+func fold(text string) string { return strings.ToLower(strings.ToUpper(text)) }
+
+// containsErased reports whether text contains erased text in any case.
+func (e *Effects) containsErased(text string) bool {
+	text = fold(text)
+	for from := range e.erased {
+		if strings.Contains(text, fold(from)) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasErased reports whether an encoded value has a string with erased text, or with a word of it.
+func (e *Effects) hasErased(v []byte) bool {
+	return slices.ContainsFunc(Gained(nil, v), func(text string) bool {
+		return e.containsErased(text) || isWordOf(text, maps.Keys(e.erased))
+	})
+}
+
+// hasReplacement is like hasErased, and also counts the words of the replacements.
+func (e *Effects) hasReplacement(v []byte) bool {
+	isNew := func(text string) bool { return isWordOf(text, maps.Values(e.erased)) }
+	return e.hasErased(v) || slices.ContainsFunc(Gained(nil, v), isNew)
+}
+
+// isWordOf reports whether one of texts mentions word in any case.
+func isWordOf(word string, texts iter.Seq[string]) bool {
+	for text := range texts {
+		if Mentions(fold(text), fold(word)) {
+			return true
+		}
+	}
+	return false
+}
+
+// abbreviates reports whether one of texts has the letters of word in the same order.
+func abbreviates(word string, texts iter.Seq[string]) bool {
+	for text := range texts {
+		rest := word
+		for _, r := range fold(text) {
+			rest = strings.TrimPrefix(rest, string(r))
+		}
+		if rest == "" {
+			return true
+		}
+	}
+	return false
+}
+
+// differingParts returns a and b without the characters with which both begin and end.
+func differingParts(a, b string) (string, string) {
+	for a != "" {
+		_, n := utf8.DecodeRuneInString(a)
+		if !strings.HasPrefix(b, a[:n]) {
+			break
+		}
+		a, b = a[n:], b[n:]
+	}
+	for a != "" {
+		_, n := utf8.DecodeLastRuneInString(a)
+		if !strings.HasSuffix(b, a[len(a)-n:]) {
+			break
+		}
+		a, b = a[:len(a)-n], b[:len(b)-n]
+	}
+	return a, b
+}

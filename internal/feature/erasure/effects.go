@@ -1,0 +1,141 @@
+package erasure
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/liap-tui/savepoint/internal/codec/carry"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+)
+
+// This file keeps a redaction from changing values that are not made of the erased data; see
+// carry.Effects. Such a value may as well be a hash of the data, so only the caller can let it stay.
+
+// startEffects sets r.effects, unless the game has no Apply and nobody asks what changes.
+func (r *redactedReplay) startEffects() {
+	k := r.Kind
+	if k.Patched != nil {
+		if r.previews {
+			r.effects = carry.NewEffects(func(string) bool { return true })
+		}
+		return
+	}
+	schema := kindnote.ShapeOf(k.StateType)
+	known := map[string]bool{}
+	r.effects = carry.NewEffects(func(key string) bool {
+		is, ok := known[key]
+		if !ok {
+			is = carry.Mentions(schema, key)
+			known[key] = is
+		}
+		return is
+	})
+	r.effects.SelfCoded = k.SelfCoded()
+}
+
+// beforeEffects tells r.effects what e, the next record, has lost.
+func (r *redactedReplay) beforeEffects(e *redactedRecord) {
+	if r.effects == nil || e.Seq < r.first {
+		return
+	}
+	var lost map[string]string
+	if r.named(e.Seq) {
+		lost = map[string]string{}
+		now := metadataOf(&e.now)
+		for _, text := range metadataOf(&e.was) {
+			if text != "" && !slices.Contains(now, text) {
+				lost[text] = ""
+			}
+		}
+		for _, c := range [][2]string{{e.was.Because, e.now.Because}, {e.was.Cause, e.now.Cause}, {e.was.Key, e.now.Key}} {
+			if _, ok := lost[c[0]]; ok {
+				lost[c[0]] = c[1]
+			}
+		}
+	}
+	r.effects.Next(e.edit, lost)
+	if !e.needsApply() {
+		r.played = nil
+	} else if r.played == nil {
+		r.played = r.Kind.EncodeOrNil(r.was.State)
+	}
+}
+
+// checkEffects returns an error if the redaction has side effects in the state after e, which both
+// replays have reached.
+func (r *redactedReplay) checkEffects(e *redactedRecord) error {
+	if r.effects == nil || e.Seq < r.first || e.was.Recorded() || e.was.KeepsState() {
+		return nil
+	}
+	var state carry.Pair
+	state.Before, state.After = r.states()
+	previous := r.played
+	r.played = state.Before
+	if !e.needsApply() || r.Kind.Patched != nil || r.varies {
+		r.effects.Accept(state, r.named(e.Seq) && !e.needsApply())
+		return nil
+	}
+	paths := r.effects.Judge(state)
+	if len(paths) == 0 {
+		return nil
+	}
+	for range confirmingRuns {
+		again, err := r.reapply(e.Seq, &e.was, previous)
+		if r.varies = err == nil && !r.same(again, state.Before); r.varies {
+			return nil
+		}
+	}
+	return r.adviseIfLate(e, errSideEffects(paths, "this move is not recorded, so they cannot be kept: "+
+		"replace the text with one that Apply treats alike, such as a name that sorts in the same place (see Store.Redact); "+
+		"or save a state without the data, Compact without an archive, and delete the earlier snapshots"))
+}
+
+// acceptSnapshot notes the states of both replays after they have continued from the snapshot of e.
+func (r *redactedReplay) acceptSnapshot(e *redactedRecord, isOutcome bool) {
+	if r.effects == nil || e.Seq < r.first {
+		return
+	}
+	before, after := r.states()
+	r.played = before
+	r.effects.Accept(carry.Pair{Before: before, After: after}, isOutcome && r.named(e.Seq))
+}
+
+// withoutSideEffects removes the side effects from what today's rules compute, if the caller asks for that.
+func (r *redactedReplay) withoutSideEffects(runs []carry.Pair) ([]carry.Pair, error) {
+	if !r.AsPlayed {
+		return runs, nil
+	}
+	var kept []carry.Pair
+	for _, run := range runs {
+		after, err := r.effects.AsPlayed(run)
+		if err != nil && r.EditState != nil { // The application answers for the state.
+			return nil, nil
+		} else if err != nil {
+			return nil, r.refuse(err)
+		}
+		kept = append(kept, carry.Pair{Before: run.Before, After: after})
+	}
+	return kept, nil
+}
+
+// checkRecordedEffects is like checkEffects, for a recorded state and its redacted form.
+func (r *redactedReplay) checkRecordedEffects(step carry.Step, redacted []byte) error {
+	left := step.Played
+	if step.Edited != nil {
+		r.effects.Accept(carry.Pair{Before: step.Played, After: step.Edited}, true)
+		left = step.Edited
+	}
+	if paths := r.effects.Judge(carry.Pair{Before: left, After: redacted}); len(paths) > 0 {
+		return errSideEffects(paths, "to keep them as they were played, set RedactOptions.AsPlayed or pass -as-played; "+
+			"if they are made of it, as a hash is, edit them with RedactOptions.State (see Store.RedactWith)")
+	}
+	return nil
+}
+
+func errSideEffects(paths []string, remedy string) error {
+	return fmt.Errorf("%w: nothing was changed, because the redaction would change values in %s that may not be made of the erased data: "+
+		"if other records contain the data, list them too; otherwise %s; or Purge the machine",
+		savepoint.ErrUnsupported, strings.Join(paths, ", "), remedy)
+}
