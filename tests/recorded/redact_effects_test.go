@@ -113,6 +113,38 @@ func TestRedact_SideEffects_Forms(t *testing.T) {
 	}
 }
 
+// The last remedy for an unrecorded game gives up its history.
+func TestRedact_SideEffects_SaveAndCompact(t *testing.T) {
+	s := newStudio(t).deploy(0, redactByName, unrecorded).join().roll(4)
+	s.requireSideEffects(redactOptions{}, "save a state")
+	want := s.redactSeen(guest, "Anon").seen[uint64(len(s.seen))]
+	_, err := s.Save(t.Context(), "g", want)
+	require.NoError(t, err)
+	_, err = s.Compact(t.Context(), "g", savepoint.Latest())
+	require.NoError(t, err)
+	require.NoError(t, s.DB().Close())
+	var out strings.Builder
+	require.Zero(t, cli.Run(t.Context(), []string{"export", s.path}, nil, &out, &out), out.String())
+	require.Contains(t, out.String(), host)
+	require.NotContains(t, out.String(), guest)
+}
+
+func TestRedact_SideEffects_SharedKey(t *testing.T) {
+	s := newStudio(t).deploy(0).join().roll(4)
+	require.NoError(t, s.redactGuestAs("Anon", redactOptions{}))
+	s.redactSeen(guest, "Anon")
+	redactHost := func(name string, o redactOptions) error {
+		return s.RedactWith(t.Context(), "g", []uint64{1}, func(r *savepoint.Record[dice]) error {
+			r.Event = joined{name}
+			return nil
+		}, o)
+	}
+	require.ErrorContains(t, redactHost("Anon", redactOptions{}), "State.Scores")
+	require.ErrorContains(t, redactHost("Anon", redactOptions{AsPlayed: true}), "different replacement")
+	require.NoError(t, redactHost("Other", redactOptions{}))
+	s.redactSeen(host, "Other").requireReplay(1)
+}
+
 func TestRedact_SideEffects_Command(t *testing.T) {
 	for _, live := range []bool{false, true} {
 		if live {

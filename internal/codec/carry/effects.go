@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 )
@@ -19,8 +18,10 @@ import (
 //  2. It was accepted before in the same field, or in any field if it is text.
 //  3. The edited move has made it in a single value next to such text or under such a key, as with a
 //     hash of the name. The top level of a state does not count, because it belongs to all players.
-//  4. It follows from an edit of something other than text: the edited move has changed its field, or
-//     no text was erased at all. That never covers the other entries of a map in which a key changes.
+//  4. It follows from an edit of something other than text: it is the same change, or the edited move
+//     has changed its field, or no text was erased at all. That never covers the other entries of a map
+//     in which a key changes, or the lists and maps that a move changes after it has lost text too.
+//  5. It divides an entry between an erased key and its replacement, as when only some records change.
 //
 // All else is a side effect. Paths have only the names of fields, because other keys are data.
 type Effects struct {
@@ -31,9 +32,12 @@ type Effects struct {
 	accepted map[[3]string]bool // the changes of rule 2: the field, and both encoded values
 	free     map[string]bool    // the fields of rule 4
 	changed  map[string]bool
+	forms    map[[2]string]bool // the short pairs that rule 1 has accepted, which most states repeat
+	keys     map[[2]string]bool // likewise for the keys that are exact replacements
 
 	edited     bool // the current record has lost something
 	opaque     bool // that was not only text
+	mixed      bool // its payload has lost both
 	everOpaque bool
 }
 
@@ -45,6 +49,8 @@ func NewEffects(isField func(key string) bool) *Effects {
 		accepted: map[[3]string]bool{},
 		free:     map[string]bool{},
 		changed:  map[string]bool{},
+		forms:    map[[2]string]bool{},
+		keys:     map[[2]string]bool{},
 	}
 }
 
@@ -52,6 +58,7 @@ func NewEffects(isField func(key string) bool) *Effects {
 func (e *Effects) Next(payload Pair, metadata map[string]string) {
 	e.edited = len(metadata) > 0 || !bytes.Equal(payload.Before, payload.After)
 	e.opaque = false
+	e.mixed = false
 	if !e.edited {
 		return
 	}
@@ -61,6 +68,13 @@ func (e *Effects) Next(payload Pair, metadata map[string]string) {
 	maps.Copy(e.erased, edit.removed)
 	e.opaque = edit.opaque
 	e.everOpaque = e.everOpaque || edit.opaque
+	e.mixed = edit.opaque && len(edit.removed) > 0
+	if edit.opaque {
+		j := judgment{Effects: e, acceptsAll: true, inEvent: true}
+		changed := maps.Clone(e.changed)
+		j.state(payload)
+		e.changed = changed
+	}
 }
 
 // Accept notes the changes in a state that no move has computed. If decided is set, the application
@@ -92,6 +106,7 @@ func (e *Effects) Changed() []string { return sorted(e.changed) }
 type judgment struct {
 	*Effects
 	acceptsAll bool
+	inEvent    bool // the changes count in any field
 	frees      bool // an accepted change frees its field
 	restores   bool // the methods return the value without side effects
 
@@ -105,6 +120,7 @@ type judgment struct {
 type spot struct {
 	path    string
 	owned   bool // as in rule 3
+	listed  bool // in a list or a map
 	foreign bool // in another entry of a map in which a key changes
 }
 
@@ -128,8 +144,10 @@ func (j *judgment) value(was, now []byte, at spot) []byte {
 		return j.entries(was, now, at)
 	case bothAre(codec.Array, was, now):
 		return j.elements(was, now, at)
-	case j.SelfCoded && bothAre(codec.Binary, was, now), j.isForm(was, now):
+	case j.isForm(was, now):
 		j.changed[at.path] = true
+		return now
+	case j.SelfCoded && isReordered(was, now):
 		return now
 	}
 	return j.other(was, now, at)
@@ -137,22 +155,37 @@ func (j *judgment) value(was, now []byte, at spot) []byte {
 
 // other judges a change that rule 1 does not cover.
 func (j *judgment) other(was, now []byte, at spot) []byte {
-	change := [3]string{at.path, string(was), string(now)}
-	if bothAre(codec.String, was, now) {
-		change[0] = ""
+	anywhere := [3]string{"", unlessZero(was), unlessZero(now)}
+	change := anywhere
+	if !j.inEvent && !bothAre(codec.String, was, now) {
+		change[0] = at.path
 	}
-	followsNumber := j.opaque || j.free[at.path] || (j.everOpaque && len(j.erased) == 0)
+	byEditedMove := j.opaque && !(j.mixed && at.listed)
+	followsNumber := byEditedMove || j.free[at.path] || (j.everOpaque && len(j.erased) == 0)
 	switch {
-	case j.accepted[change]:
+	case j.accepted[change], j.accepted[anywhere] && !at.foreign:
 	case j.acceptsAll, j.edited && at.owned, followsNumber && !at.foreign:
 		j.accepted[change] = true
-		j.free[at.path] = j.free[at.path] || j.frees
 	default:
 		add(&j.side, at.path)
 		return j.withoutErased(was, at)
 	}
+	j.free[at.path] = j.free[at.path] || j.frees
 	j.changed[at.path] = true
 	return now
+}
+
+// unlessZero returns an encoded value, or "" if it is nil or 0, which a struct may omit.
+func unlessZero(v []byte) string {
+	if isNil(v) || v[0] == 0 {
+		return ""
+	}
+	return string(v)
+}
+
+// isReordered reports whether two binary values have the same bytes in any order.
+func isReordered(a, b []byte) bool {
+	return bothAre(codec.Binary, a, b) && bytes.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
 // withoutErased returns a restored value with the mentions of the erased text replaced.
@@ -172,6 +205,7 @@ func (j *judgment) withoutErased(was []byte, at spot) []byte {
 // elements judges two lists.
 func (j *judgment) elements(was, now []byte, at spot) []byte {
 	at.owned = false
+	at.listed = true
 	a, b := partsOf(was), partsOf(now)
 	if len(a) != len(b) {
 		if slices.EqualFunc(slices.DeleteFunc(a, j.hasErased), slices.DeleteFunc(b, j.hasReplacement), bytes.Equal) {
@@ -187,121 +221,6 @@ func (j *judgment) elements(was, now []byte, at spot) []byte {
 		return now
 	}
 	return append(codec.AppendArray(nil, len(b)), bytes.Join(b, nil)...)
-}
-
-// An entry is a key and its value, without and with the redaction. A side that lacks it is nil.
-type entry struct{ key, renamed, was, now []byte }
-
-// entries judges two maps or structs.
-func (j *judgment) entries(was, now []byte, at spot) []byte {
-	all, rekeyed := j.match(partsOf(was), partsOf(now))
-	hasForm := func(e entry) bool { return j.isName(e.key) && !bytes.Equal(e.was, e.now) && j.isForm(e.was, e.now) }
-	owned := at.owned || (j.edited && at.path != root && slices.ContainsFunc(all, hasForm))
-	var result [][]byte
-	for _, e := range all {
-		key, value := e.renamed, e.now
-		if key == nil {
-			key = e.key
-		}
-		switch inner := (spot{at.path, false, at.foreign}); {
-		case e.key != nil && e.renamed != nil && !bytes.Equal(e.key, e.renamed):
-			j.changed[at.path] = true
-			inner.owned = true
-			value = j.value(e.was, e.now, inner)
-		case bytes.Equal(e.was, e.now):
-		case j.isName(key):
-			inner.path += "." + textOf(key)
-			inner.owned = owned
-			value = j.value(e.was, e.now, inner)
-		case e.key != nil && e.renamed != nil:
-			inner.foreign = inner.foreign || rekeyed
-			value = j.value(e.was, e.now, inner)
-		case e.renamed == nil && j.mayVanish(e, all):
-			j.changed[at.path] = true
-		default:
-			value = j.other(e.was, e.now, inner)
-			if j.restores && e.renamed == nil && value != nil && j.hasErased(key) { // See mayVanish.
-				j.err = fmt.Errorf("%s %w", at.path, errCollides)
-			}
-		}
-		if j.restores && value != nil {
-			result = append(result, key, value)
-		}
-	}
-	if !j.restores {
-		return now
-	}
-	return append(codec.AppendMap(nil, len(result)/2), bytes.Join(result, nil)...)
-}
-
-// match pairs the keys and values of two maps. rekeyed reports whether a key has become another one.
-func (j *judgment) match(was, now [][]byte) (all []entry, rekeyed bool) {
-	all = make([]entry, 0, len(was)/2)
-	for len(was) > 0 && len(now) > 0 && bytes.Equal(was[0], now[0]) {
-		all = append(all, entry{was[0], now[0], was[1], now[1]})
-		was, now = was[2:], now[2:]
-	}
-	gained := map[string][]byte{}
-	for i := 0; i < len(now); i += 2 {
-		gained[string(now[i])] = now[i+1]
-	}
-	var lost []int
-	for i := 0; i < len(was); i += 2 {
-		e := entry{key: was[i], was: was[i+1], now: gained[string(was[i])]}
-		delete(gained, string(e.key))
-		if e.now != nil {
-			e.renamed = e.key
-		} else if !j.isName(e.key) || j.hasErased(e.key) {
-			lost = append(lost, len(all))
-		}
-		all = append(all, e)
-	}
-	keys := sorted(gained)
-	for _, n := range lost {
-		e := &all[n]
-		i := slices.IndexFunc(keys, func(key string) bool { return j.isKeyFor(e.key, []byte(key), true) })
-		if i < 0 {
-			i = slices.IndexFunc(keys, func(key string) bool { return j.isKeyFor(e.key, []byte(key), false) })
-		}
-		if i >= 0 {
-			e.renamed = []byte(keys[i])
-			e.now = gained[keys[i]]
-			keys = slices.Delete(keys, i, i+1)
-			rekeyed = true
-		}
-	}
-	for _, key := range keys {
-		all = append(all, entry{renamed: []byte(key), now: gained[key]})
-	}
-	return all, rekeyed
-}
-
-// isKeyFor reports whether the redaction may have turned the key was into now. If exactly is set,
-// only the replacement of erased text counts.
-func (j *judgment) isKeyFor(was, now []byte, exactly bool) bool {
-	switch {
-	case !bothAre(codec.String, was, now):
-		return j.everOpaque
-	case exactly:
-		return j.folded(textOf(was)) == j.folded(textOf(now))
-	}
-	return j.isForm(was, now)
-}
-
-// mayVanish reports whether a map may lose e: its key is erased, and it has not been merged with
-// another entry that has a different value.
-func (j *judgment) mayVanish(e entry, all []entry) bool {
-	collides := func(other entry) bool {
-		return other.renamed != nil && j.isKeyFor(e.key, other.renamed, true) && !bytes.Equal(other.was, e.was)
-	}
-	return j.hasErased(e.key) && !slices.ContainsFunc(all, collides)
-}
-
-// isName reports whether an encoded key names a field.
-func (j *judgment) isName(key []byte) bool {
-	name := textOf(key)
-	_, err := strconv.Atoi(name)
-	return name != "" && err != nil && (reserved(name) || j.isField(name))
 }
 
 // bothAre reports whether each of two encoded values has the given class, or is nil or missing.

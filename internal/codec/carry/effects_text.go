@@ -16,7 +16,15 @@ func (j *judgment) isForm(was, now []byte) bool {
 	if !bothAre(codec.String, was, now) && !bothAre(codec.Binary, was, now) {
 		return false
 	}
-	return j.madeOf(textOf(was), textOf(now))
+	if j.forms[[2]string{string(was), string(now)}] {
+		return true
+	}
+	const short = 256
+	is := j.madeOf(textOf(was), textOf(now))
+	if is && len(was) <= short {
+		j.forms[[2]string{string(was), string(now)}] = true
+	}
+	return is
 }
 
 // madeOf reports whether all that was has lost in becoming now is made of erased text, and all that
@@ -57,7 +65,6 @@ func (j *judgment) gainsKnownWord(was, now string) bool {
 	}
 	had := wordsOf(was)
 	for word, n := range wordsOf(now) {
-		// The state may have the same stand-in for a player who was erased earlier.
 		if n > had[word] && j.words[word] > 0 && !j.isField(word) && !abbreviates(word, maps.Values(j.erased)) {
 			return true
 		}

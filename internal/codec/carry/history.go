@@ -147,7 +147,8 @@ var (
 	// ErrMentioned is the doubt that History.Everywhere resolves.
 	ErrMentioned = errors.New("has the removed text, but today's Apply does not show that it comes from these records")
 	errResembles = errors.New("may contain the removed text in another form")
-	errCollides  = errors.New("would have the same key twice")
+	// ErrCollides is the doubt about two keys that have the same replacement.
+	ErrCollides = errors.New("would have the same key twice")
 )
 
 // value returns the redacted form of v.
@@ -204,7 +205,7 @@ func walkMap[K cmp.Ordered](w *walk, m map[K]any, at place) map[K]any {
 	for _, key := range sorted(m) {
 		renamed := w.key(key, at).(K)
 		if _, taken := result[renamed]; taken {
-			w.doubt(at.field, errCollides)
+			w.doubt(at.field, ErrCollides)
 		}
 		result[renamed] = w.value(m[key], w.enter(at, key))
 	}

@@ -101,7 +101,7 @@ func (w *walk) replaceAll(v any, field path) any {
 			result[renamed] = w.replaceAll(v[key], field.with(key))
 		}
 		if len(result) < len(v) {
-			w.doubt(field, errCollides)
+			w.doubt(field, ErrCollides)
 		}
 		return result
 	}

@@ -1,10 +1,12 @@
 package erasure
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/carry"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
@@ -56,7 +58,8 @@ func (r *redactedReplay) beforeEffects(e *redactedRecord) {
 		}
 	}
 	r.effects.Next(e.edit, lost)
-	if !e.needsApply() {
+	r.alike = r.alike && e.needsApply() && !r.named(e.Seq) && !e.changed()
+	if !e.needsApply() || r.alike {
 		r.played = nil
 	} else if r.played == nil {
 		r.played = r.Kind.EncodeOrNil(r.was.State)
@@ -66,11 +69,11 @@ func (r *redactedReplay) beforeEffects(e *redactedRecord) {
 // checkEffects returns an error if the redaction has side effects in the state after e, which both
 // replays have reached.
 func (r *redactedReplay) checkEffects(e *redactedRecord) error {
-	if r.effects == nil || e.Seq < r.first || e.was.Recorded() || e.was.KeepsState() {
+	if r.effects == nil || e.Seq < r.first || e.was.Recorded() || e.was.KeepsState() || r.alike || r.broken {
 		return nil
 	}
-	var state carry.Pair
-	state.Before, state.After = r.states()
+	state := r.statesInBuffers()
+	r.alike = bytes.Equal(state.Before, state.After)
 	previous := r.played
 	r.played = state.Before
 	if !e.needsApply() || r.Kind.Patched != nil || r.varies {
@@ -92,6 +95,17 @@ func (r *redactedReplay) checkEffects(e *redactedRecord) error {
 		"or save a state without the data, Compact without an archive, and delete the earlier snapshots"))
 }
 
+// statesInBuffers is like states, but allocates nothing. The next call overwrites After, and the one
+// after it Before.
+func (r *redactedReplay) statesInBuffers() (state carry.Pair) {
+	defer savepoint.Guard("the encoding of the state", new(error)) // Such a state is not compared.
+	b := &r.buffers
+	b[0], b[2] = b[2], b[0]
+	b[0], _ = codec.Append(b[0][:0], r.Kind.Value(r.was.State))
+	b[1], _ = codec.Append(b[1][:0], r.Kind.Value(r.now.State))
+	return carry.Pair{Before: b[0], After: b[1]}
+}
+
 // acceptSnapshot notes the states of both replays after they have continued from the snapshot of e.
 func (r *redactedReplay) acceptSnapshot(e *redactedRecord, isOutcome bool) {
 	if r.effects == nil || e.Seq < r.first {
@@ -99,6 +113,7 @@ func (r *redactedReplay) acceptSnapshot(e *redactedRecord, isOutcome bool) {
 	}
 	before, after := r.states()
 	r.played = before
+	r.alike = false
 	r.effects.Accept(carry.Pair{Before: before, After: after}, isOutcome && r.named(e.Seq))
 }
 

@@ -241,12 +241,14 @@ func (r *redactor) callEditState(e *redactedRecord, played []byte) (_ []byte, er
 
 // refuse returns the error for a doubt about a recorded state.
 func (r *redactor) refuse(doubt error) error {
-	everywhere := ""
+	remedy := ""
 	if !r.Everywhere && errors.Is(doubt, carry.ErrMentioned) {
-		everywhere = "if every mention is the player's, set RedactOptions.Everywhere or pass -everywhere; otherwise "
+		remedy = "if every mention is the player's, set RedactOptions.Everywhere or pass -everywhere; otherwise "
+	} else if errors.Is(doubt, carry.ErrCollides) {
+		remedy = "give each erased player a different replacement (see Store.Redact), or "
 	}
 	return fmt.Errorf("%w: nothing was changed, because %w: %sedit the states with RedactOptions.State (see Store.RedactWith), or Purge the machine",
-		savepoint.ErrUnsupported, doubt, everywhere)
+		savepoint.ErrUnsupported, doubt, remedy)
 }
 
 // checkOptions returns an error if the options would change the state after e, which both replays

@@ -34,6 +34,8 @@ type redactedReplay struct {
 
 	effects *carry.Effects // see startEffects
 	played  []byte         // the state of was, if it is at hand
+	buffers [3][]byte      // for the next two states and played, in turn
+	alike   bool           // was and now are equal, so an unchanged move keeps them so
 	varies  bool           // Apply is not deterministic, so the replays differ without the redaction too
 
 	gameChanged  bool // the data of a record has changed so far; see followLabels

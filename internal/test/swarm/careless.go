@@ -78,7 +78,7 @@ const warnSharing = "that memory is copied after each such event"
 const carelessRequest = "careless"
 
 // noSeats stays empty as long as the library keeps states from sharing it.
-var noSeats = map[handle]int{}
+var noSeats = map[handle]bool{}
 
 // shareSeats puts noSeats into the index after a careless move. It does so only if the state is
 // normalized, since the library does not protect a state that violates Kind.Normalized.

@@ -12,8 +12,8 @@ import (
 // event kinds have one. The model does not, because it follows from the core.
 type index struct {
 	Tallies map[tally]bool
-	Seats   map[handle]int
-	Pending pending // nil, a thrown or an *armed
+	Seats   map[handle]bool // a set, because erased players share a name
+	Pending pending         // nil, a thrown or an *armed
 	Zoned   zoned
 }
 
@@ -48,7 +48,7 @@ func init() {
 }
 
 func newIndex(c *core) index {
-	x := index{Tallies: map[tally]bool{}, Seats: map[handle]int{}}
+	x := index{Tallies: map[tally]bool{}, Seats: map[handle]bool{}}
 	x.update(c)
 	return x
 }
@@ -60,8 +60,8 @@ func (x *index) update(c *core) {
 		x.Tallies[tally{move, count}] = true
 	}
 	clear(x.Seats)
-	for i, player := range c.Players {
-		x.Seats[handle{player}] = i
+	for _, player := range c.Players {
+		x.Seats[handle{player}] = true
 	}
 	switch a, _ := x.Pending.(*armed); {
 	case c.Deadline != 0 && a != nil:
