@@ -118,8 +118,15 @@ func (r *redactedReplay) redactRecorded(e *redactedRecord, previous carry.Pair) 
 	if err != nil {
 		return err
 	}
-	redacted, err := r.redactState(e, carry.Step{Played: played, Previous: previous, Runs: runs})
+	step := carry.Step{Played: played, Previous: previous}
+	if step.Runs, err = r.withoutSideEffects(runs); err != nil {
+		return err
+	}
+	redacted, err := r.redactState(e, &step)
 	if err != nil {
+		return err
+	}
+	if err := r.checkRecordedEffects(step, redacted); err != nil {
 		return err
 	}
 	if r.hasOptions() {
@@ -191,14 +198,14 @@ func (r *redactor) same(a, b []byte) bool {
 	return bytes.Equal(a, b) || len(compare.Encoded(r.Kind, a, b)) == 0
 }
 
-// redactState returns the redacted form of step.Played, the state after e.
-func (r *redactedReplay) redactState(e *redactedRecord, step carry.Step) (state []byte, err error) {
+// redactState returns the redacted form of step.Played, the state after e. It sets step.Edited.
+func (r *redactedReplay) redactState(e *redactedRecord, step *carry.Step) (state []byte, err error) {
 	if r.EditState != nil {
 		if step.Edited, err = r.callEditState(e, step.Played); err != nil {
 			return nil, err
 		}
 	}
-	if state, err = r.history.Redact(step); err != nil {
+	if state, err = r.history.Redact(*step); err != nil {
 		return nil, r.refuse(err)
 	}
 	if state, err = r.inCurrentVersion(e.Seq, r.Kind.PackedVersion, state); err != nil {
@@ -234,12 +241,14 @@ func (r *redactor) callEditState(e *redactedRecord, played []byte) (_ []byte, er
 
 // refuse returns the error for a doubt about a recorded state.
 func (r *redactor) refuse(doubt error) error {
-	everywhere := ""
+	remedy := ""
 	if !r.Everywhere && errors.Is(doubt, carry.ErrMentioned) {
-		everywhere = "if every mention is the player's, set RedactOptions.Everywhere or pass -everywhere; otherwise "
+		remedy = "if every mention is the player's, set RedactOptions.Everywhere or pass -everywhere; otherwise "
+	} else if errors.Is(doubt, carry.ErrCollides) {
+		remedy = "give each erased player a different replacement (see Store.Redact), or "
 	}
 	return fmt.Errorf("%w: nothing was changed, because %w: %sedit the states with RedactOptions.State (see Store.RedactWith), or Purge the machine",
-		savepoint.ErrUnsupported, doubt, everywhere)
+		savepoint.ErrUnsupported, doubt, remedy)
 }
 
 // checkOptions returns an error if the options would change the state after e, which both replays
@@ -249,7 +258,7 @@ func (r *redactedReplay) checkOptions(e *redactedRecord) error {
 		return nil
 	}
 	before, after := r.states()
-	wanted, err := r.redactState(e, carry.Step{Played: before, Runs: []carry.Pair{{Before: before, After: after}}})
+	wanted, err := r.redactState(e, &carry.Step{Played: before, Runs: []carry.Pair{{Before: before, After: after}}})
 	if err != nil || r.same(wanted, after) {
 		return err
 	}
