@@ -109,6 +109,17 @@ func TestCompact_RemovedField(t *testing.T) {
 	}
 }
 
+// The previous release is about to take over, and still has the field.
+func TestCompact_RemovedFieldDuringRollback(t *testing.T) {
+	path, k := withoutBanner(t)
+	s := &studio{t: t, path: path}
+	games := dbtest.OpenKind(t, path, newRelease(1, deployAdmin).options, k)
+	rollbackTo(s)
+	dbtest.Must(t)(games.Compact(t.Context(), "g", savepoint.Latest()))
+	require.NoError(t, games.DB().Close())
+	require.Equal(t, banned, dbtest.Load(t, s.deploy(0).Store, "g").Value.Banner)
+}
+
 func TestImport_EditedEvent(t *testing.T) {
 	text := newStudio(t).deploy(0).join().roll(2).exportText()
 	edited := strings.Replace(text, `{"Name":"`+guest+`"}`, `{"Name":"Anonymous"}`, 1)

@@ -173,6 +173,9 @@ func (c *compaction) strip(h *record.Head) []byte {
 	if !declaresLoss || otherVersion(h.Version) || otherVersion(c.base.Version) || c.base.Newer != nil {
 		return nil
 	}
+	if k.Rollback() != nil { // The release that takes over may still have those fields.
+		return nil
+	}
 	r := k.NewReplay(c.id)
 	if r.Start(&c.base) != nil || k.CheckDecodable(k.Value(r.State)) != nil {
 		return nil
