@@ -127,8 +127,14 @@ func TestRebuild_DoesNotUndoOneAfterAnOlderBase(t *testing.T) {
 	require.EqualValues(t, 2, must(games.Compact(t.Context(), "g", sp.AtSeq(2))).Base)
 	require.NoError(t, games.DB().Close())
 	for _, path := range []string{games.DB().Path(), dbtest.Reimport(t, games.DB().Path(), fixed)} {
-		_, err := dbtest.OpenKind(t, path, sp.Options{}, fixed).Rebuild(t.Context(), "g", sp.RebuildOptions{})
-		dbtest.AssertError(t, err, sp.ErrCompacted, "may undo the Rebuild in record 4")
+		for _, version := range []sp.Version{v2, sp.V(2, 1, 0)} {
+			next := fixed
+			next.Version = version
+			games := dbtest.OpenKind(t, path, sp.Options{}, next)
+			_, err := games.Rebuild(t.Context(), "g", sp.RebuildOptions{})
+			dbtest.AssertError(t, err, sp.ErrCompacted, "may undo the Rebuild in record 4")
+			require.NoError(t, games.DB().Close())
+		}
 	}
 }
 

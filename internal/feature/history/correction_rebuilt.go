@@ -47,11 +47,20 @@ func (c *Correction) storedSince(rebuild *record.Envelope, recorded bool) uint64
 	if c.base.FollowsRemoved() && (recorded || !compactedBefore) {
 		return c.base.Seq
 	}
-	// An export does not say that a compaction has kept such a snapshot.
-	if c.base.Version != rebuild.Version && rebuild.Version == c.Kind.PackedVersion && !compactedBefore {
+	if !compactedBefore && c.baseMayHaveOutlasted(rebuild) {
 		return c.base.Seq
 	}
 	return 0
+}
+
+// baseMayHaveOutlasted reports whether the base may be a snapshot of another version that a Rebuild
+// has left as it was played. An export does not say that a compaction has made such a snapshot the base.
+func (c *Correction) baseMayHaveOutlasted(rebuild *record.Envelope) bool {
+	s := &c.base
+	if s.Version == rebuild.Version || s.Seq == 0 || s.OwnReason() == record.Forked {
+		return false
+	}
+	return rebuild.Version == c.Kind.PackedVersion || len(s.Tags) > 0 || !c.sameMigrations(s.Version, rebuild.Version)
 }
 
 // reproduces reports whether the replay's state is the one in e.
