@@ -1,6 +1,7 @@
 package rollback_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -155,4 +156,26 @@ func TestRebuild_KeepsWhatDownHasLost(t *testing.T) {
 	games = served(t, games.DB().Path(), previous)
 	assert.Zero(t, dbtest.Rebuild(t, games, "g"))
 	assert.Equal(t, jackpot{Chips: 1}, dbtest.Load(t, games, "g").Value)
+}
+
+func TestRebuild_DoesNotUndoOneUnderAStricterValidate(t *testing.T) {
+	games := firstBets(t, 1, 1)
+	repairPot(t, games, "Stage=river")
+	placeBets(t, games, 1)
+	fixed := potRelease(1, doubleBet{})
+	games = redeploy(t, games, fixed)
+	rebuilt := dbtest.Rebuild(t, games, "g")
+
+	fixed.Validate = func(p *pot) error {
+		if p.Stage == "river" {
+			return errors.New("there is no river")
+		}
+		return nil
+	}
+	games = redeploy(t, games, fixed)
+	_, err := games.Rebuild(t.Context(), "g", sp.RebuildOptions{})
+	dbtest.AssertError(t, err, sp.ErrUnsupported, "Validate", fmt.Sprint("undo the Rebuild in record ", rebuilt))
+	must(games.Compact(t.Context(), "g", sp.AtSeq(rebuilt)))
+	assert.Zero(t, dbtest.Rebuild(t, games, "g"))
+	assert.Equal(t, 6, dbtest.Load(t, games, "g").Value.Chips)
 }

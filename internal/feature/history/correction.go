@@ -81,6 +81,9 @@ type UncorrectedRecord struct {
 	Seq  uint64
 	path string // of the doubtful value; "" if the entire state had to be used as it was stored
 	Why  error
+	// invalid reports that a repair was repeated, but the result was rejected. An earlier release
+	// may have accepted it.
+	invalid bool
 }
 
 // A handedState is a core.OlderBranch whose state is encoded.

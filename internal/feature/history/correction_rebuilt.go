@@ -35,10 +35,11 @@ func (c *Correction) compareRebuilt(e *machinelog.Entry) {
 }
 
 // storedSince returns a record whose stored state the replay has used, although an earlier Rebuild
-// may have recomputed it. That takes a later migration or compaction. It returns 0 if there is none.
+// may have recomputed it. That takes a later migration or compaction, or a stricter Validate. It
+// returns 0 if there is none.
 func (c *Correction) storedSince(rebuild *record.Envelope, recorded bool) uint64 {
 	for _, u := range c.Uncorrected {
-		if u.path == "" && c.Kind.Upcasts(rebuild.Version) {
+		if u.invalid || (u.path == "" && c.Kind.Upcasts(rebuild.Version)) {
 			return u.Seq
 		}
 	}
@@ -84,6 +85,6 @@ func (c *Correction) CheckUndoesNone(ctx context.Context, log core.StoredLog) er
 		return fmt.Errorf("%w: the log starts with the state that was stored at record %d, so a replay may undo the Rebuild in record %d: compact the log up to that record first%s",
 			savepoint.ErrCompacted, c.base.Seq, c.undone, archiving.UnarchiveAdvice(ctx, log, c.base.Seq))
 	}
-	return fmt.Errorf("%w: the state in record %d cannot be recomputed across a migration, so a replay may undo the Rebuild in record %d: compact the log up to that record first",
+	return fmt.Errorf("%w: the state in record %d cannot be recomputed across a migration, or Validate rejects the result, so a replay may undo the Rebuild in record %d: compact the log up to that record first",
 		savepoint.ErrUnsupported, c.undoneBy, c.undone)
 }

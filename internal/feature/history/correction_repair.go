@@ -62,6 +62,10 @@ func (c *Correction) nextRepair(e *machinelog.Entry) error {
 		if why == nil {
 			why = k.Validate(k.Value(corrected))
 		}
+		if why != nil {
+			c.Uncorrected = append(slices.Clip(c.Uncorrected), UncorrectedRecord{Seq: e.Seq, Why: why, invalid: true})
+			return nil
+		}
 	}
 	if why != nil {
 		c.leave(e.Seq, why)
@@ -86,7 +90,7 @@ func (c *Correction) listUndos(r replayedRepair) {
 		})
 		if seq, value := c.unrepaired(path, was); seq != 0 && !bytes.Equal(value, now) {
 			why := fmt.Errorf("%s: it may undo the repair in record %d, and so restore a mistake: without these repairs, the value would be different", path, seq)
-			c.Uncorrected = append(c.Uncorrected, UncorrectedRecord{r.seq, path, why})
+			c.Uncorrected = append(c.Uncorrected, UncorrectedRecord{Seq: r.seq, path: path, Why: why})
 		}
 	}
 	c.repairs = append(c.repairs, r)
