@@ -67,6 +67,16 @@ func TestPast_BeforeARecoveredError(t *testing.T) {
 	assert.Equal(t, []int{noPoint, noPoint}, chipsAt(t, games, 1, 2), "the recovery's state contradicts them")
 }
 
+func TestPast_BeforeARecoveryByOtherRules(t *testing.T) {
+	first := potRelease(0, anyBet{})
+	first.Snapshot.OnClose = sp.Off
+	games := served(t, shortPath(t), first)
+	dbtest.AppendAll[pot](t, games, "g", anyBet{N: 20}, anyBet{N: 2}, anyBet{N: 500}, anyBet{N: 1})
+	games = redeploy(t, games, potRelease(1, halfBet{}))
+	must(games.Recover(t.Context(), "g", sp.RecoverOptions{Partial: true, TakeBack: true}))
+	assert.Equal(t, []int{noPoint, 11}, chipsAt(t, games, 1, 2), "nobody has seen 10 chips")
+}
+
 type (
 	anyBet  bet // has no limit
 	halfBet bet // rejects the same bets as bet

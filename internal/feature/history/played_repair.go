@@ -8,6 +8,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec/edit"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/run/logonce"
+	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -85,6 +86,9 @@ func (c *playedCheck) compareRecovered(ctx context.Context, failure error) error
 	if err != nil {
 		return failure
 	}
+	if c.seq < source && c.recoveredByOtherRules(ctx, source, &recovery) {
+		return failure
+	}
 	c.Until, c.end = source, nil
 	if err := c.replaySpan(ctx); err != nil || c.DiffersAt > 0 {
 		return err
@@ -94,4 +98,12 @@ func (c *playedCheck) compareRecovered(ctx context.Context, failure error) error
 	}
 	c.compareStates(source, c.replay.State, stored, recovery.State.Shape)
 	return nil
+}
+
+// recoveredByOtherRules reports whether a recovery may have computed its state by other rules than
+// those of record source. Play has continued from that state, but it confirms no earlier one.
+func (c *playedCheck) recoveredByOtherRules(ctx context.Context, source uint64, recovery *record.Envelope) bool {
+	move, _, err := c.log.Record(ctx, source)
+	played, recovered := savepoint.UnpackVersion(move.Version), savepoint.UnpackVersion(recovery.Version)
+	return err != nil || played.Major != recovered.Major || played.Minor != recovered.Minor
 }
