@@ -1,6 +1,7 @@
 package rollback_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -127,8 +128,14 @@ func TestRebuild_DoesNotUndoOneAfterAnOlderBase(t *testing.T) {
 	require.EqualValues(t, 2, must(games.Compact(t.Context(), "g", sp.AtSeq(2))).Base)
 	require.NoError(t, games.DB().Close())
 	for _, path := range []string{games.DB().Path(), dbtest.Reimport(t, games.DB().Path(), fixed)} {
-		_, err := dbtest.OpenKind(t, path, sp.Options{}, fixed).Rebuild(t.Context(), "g", sp.RebuildOptions{})
-		dbtest.AssertError(t, err, sp.ErrCompacted, "may undo the Rebuild in record 4")
+		for _, version := range []sp.Version{v2, sp.V(2, 1, 0)} {
+			next := fixed
+			next.Version = version
+			games := dbtest.OpenKind(t, path, sp.Options{}, next)
+			_, err := games.Rebuild(t.Context(), "g", sp.RebuildOptions{})
+			dbtest.AssertError(t, err, sp.ErrCompacted, "may undo the Rebuild in record 4")
+			require.NoError(t, games.DB().Close())
+		}
 	}
 }
 
@@ -149,4 +156,26 @@ func TestRebuild_KeepsWhatDownHasLost(t *testing.T) {
 	games = served(t, games.DB().Path(), previous)
 	assert.Zero(t, dbtest.Rebuild(t, games, "g"))
 	assert.Equal(t, jackpot{Chips: 1}, dbtest.Load(t, games, "g").Value)
+}
+
+func TestRebuild_DoesNotUndoOneUnderAStricterValidate(t *testing.T) {
+	games := firstBets(t, 1, 1)
+	repairPot(t, games, "Stage=river")
+	placeBets(t, games, 1)
+	fixed := potRelease(1, doubleBet{})
+	games = redeploy(t, games, fixed)
+	rebuilt := dbtest.Rebuild(t, games, "g")
+
+	fixed.Validate = func(p *pot) error {
+		if p.Stage == "river" {
+			return errors.New("there is no river")
+		}
+		return nil
+	}
+	games = redeploy(t, games, fixed)
+	_, err := games.Rebuild(t.Context(), "g", sp.RebuildOptions{})
+	dbtest.AssertError(t, err, sp.ErrUnsupported, "Validate", fmt.Sprint("undo the Rebuild in record ", rebuilt))
+	must(games.Compact(t.Context(), "g", sp.AtSeq(rebuilt)))
+	assert.Zero(t, dbtest.Rebuild(t, games, "g"))
+	assert.Equal(t, 6, dbtest.Load(t, games, "g").Value.Chips)
 }

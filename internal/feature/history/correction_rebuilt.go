@@ -35,10 +35,11 @@ func (c *Correction) compareRebuilt(e *machinelog.Entry) {
 }
 
 // storedSince returns a record whose stored state the replay has used, although an earlier Rebuild
-// may have recomputed it. That takes a later migration or compaction. It returns 0 if there is none.
+// may have recomputed it. That takes a later migration or compaction, or a stricter Validate. It
+// returns 0 if there is none.
 func (c *Correction) storedSince(rebuild *record.Envelope, recorded bool) uint64 {
 	for _, u := range c.Uncorrected {
-		if u.path == "" && c.Kind.Upcasts(rebuild.Version) {
+		if u.invalid || (u.path == "" && c.Kind.Upcasts(rebuild.Version)) {
 			return u.Seq
 		}
 	}
@@ -47,11 +48,20 @@ func (c *Correction) storedSince(rebuild *record.Envelope, recorded bool) uint64
 	if c.base.FollowsRemoved() && (recorded || !compactedBefore) {
 		return c.base.Seq
 	}
-	// An export does not say that a compaction has kept such a snapshot.
-	if c.base.Version != rebuild.Version && rebuild.Version == c.Kind.PackedVersion && !compactedBefore {
+	if !compactedBefore && c.baseMayHaveOutlasted(rebuild) {
 		return c.base.Seq
 	}
 	return 0
+}
+
+// baseMayHaveOutlasted reports whether the base may be a snapshot of another version that a Rebuild
+// has left as it was played. An export does not say that a compaction has made such a snapshot the base.
+func (c *Correction) baseMayHaveOutlasted(rebuild *record.Envelope) bool {
+	s := &c.base
+	if s.Version == rebuild.Version || s.Seq == 0 || s.OwnReason() == record.Forked {
+		return false
+	}
+	return rebuild.Version == c.Kind.PackedVersion || len(s.Tags) > 0 || !c.sameMigrations(s.Version, rebuild.Version)
 }
 
 // reproduces reports whether the replay's state is the one in e.
@@ -75,6 +85,6 @@ func (c *Correction) CheckUndoesNone(ctx context.Context, log core.StoredLog) er
 		return fmt.Errorf("%w: the log starts with the state that was stored at record %d, so a replay may undo the Rebuild in record %d: compact the log up to that record first%s",
 			savepoint.ErrCompacted, c.base.Seq, c.undone, archiving.UnarchiveAdvice(ctx, log, c.base.Seq))
 	}
-	return fmt.Errorf("%w: the state in record %d cannot be recomputed across a migration, so a replay may undo the Rebuild in record %d: compact the log up to that record first",
+	return fmt.Errorf("%w: the state in record %d cannot be recomputed across a migration, or Validate rejects the result, so a replay may undo the Rebuild in record %d: compact the log up to that record first",
 		savepoint.ErrUnsupported, c.undoneBy, c.undone)
 }
