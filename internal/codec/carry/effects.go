@@ -23,9 +23,11 @@ import (
 //     in which a key changes, or the lists and maps that a move changes after it has lost text too.
 //  5. It divides an entry between an erased key and its replacement, as when only some records change.
 //
+// Rules 1 and 3 do not cover text that gains or loses another player's name; see changesKept.
 // All else is a side effect. Paths have only the names of fields, because other keys are data.
 type Effects struct {
-	SelfCoded bool // equal values may have different binary forms
+	SelfCoded bool            // equal values may have different binary forms
+	Kept      func() []string // the text that the moves still have after the redaction; may be nil
 
 	isField  func(key string) bool
 	erased   map[string]string  // the erased text, with its replacement
@@ -110,10 +112,10 @@ type judgment struct {
 	frees      bool // an accepted change frees its field
 	restores   bool // the methods return the value without side effects
 
-	before []byte
-	words  map[string]int // of before, once they are needed
-	side   map[string]bool
-	err    error // why a value cannot be restored
+	before, after []byte
+	words         map[string]int // of before, once they are needed
+	side          map[string]bool
+	err           error // why a value cannot be restored
 }
 
 // A spot is where a value is in a state.
@@ -128,7 +130,7 @@ func (j *judgment) state(p Pair) []byte {
 	if len(p.Before) == 0 || len(p.After) == 0 {
 		return p.After
 	}
-	j.before = p.Before
+	j.before, j.after = p.Before, p.After
 	return j.value(p.Before, p.After, spot{path: root})
 }
 
@@ -164,7 +166,7 @@ func (j *judgment) other(was, now []byte, at spot) []byte {
 	followsNumber := byEditedMove || j.free[at.path] || (j.everOpaque && len(j.erased) == 0)
 	switch {
 	case j.accepted[change], j.accepted[anywhere] && !at.foreign:
-	case j.acceptsAll, j.edited && at.owned, followsNumber && !at.foreign:
+	case j.acceptsAll, followsNumber && !at.foreign, j.edited && at.owned && !j.changesKept(textOf(was), textOf(now)):
 		j.accepted[change] = true
 	default:
 		add(&j.side, at.path)
@@ -195,7 +197,7 @@ func (j *judgment) withoutErased(was []byte, at spot) []byte {
 	}
 	w := walk{History: &History{isField: j.isField, removed: j.erased}}
 	b, err := appendSorted(nil, w.replaceAll(decoded(was), nil))
-	hasForm := func(text string) bool { return !j.isField(text) && w.Resembles(text) }
+	hasForm := func(text string) bool { return !j.isField(text) && w.Resembles(j.withoutKept(text)) }
 	if err != nil || w.err != nil || slices.ContainsFunc(Gained(nil, b), hasForm) {
 		j.err = fmt.Errorf("%s %w", at.path, errResembles)
 	}

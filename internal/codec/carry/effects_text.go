@@ -37,6 +37,11 @@ func (j *judgment) madeOf(was, now string) bool {
 	if j.folded(was) == j.folded(now) && j.containsErased(was) {
 		return true
 	}
+	return j.looksMadeOf(was, now) && !j.changesKept(was, now) && !j.hasMoved(was)
+}
+
+// looksMadeOf is the part of madeOf that other text can pass by chance.
+func (j *judgment) looksMadeOf(was, now string) bool {
 	if j.containsErased(was) && !j.containsErased(now) && !j.gainsKnownWord(was, now) {
 		return true
 	}
@@ -55,6 +60,43 @@ func (j *judgment) madeOf(was, now string) bool {
 		}
 	}
 	return differ
+}
+
+// keptIn returns the kept text that text mentions, such as another player's name. It omits single
+// letters, which may be initials, and the words of erased text and its replacements.
+func (e *Effects) keptIn(text string) (found []string) {
+	if e.Kept == nil || text == "" {
+		return nil
+	}
+	for _, kept := range e.Kept() {
+		mentioned := strings.Contains(text, kept) && utf8.RuneCountInString(kept) > 1 && Mentions(text, kept)
+		if mentioned && !isWordOf(kept, maps.Keys(e.erased)) && !isWordOf(kept, maps.Values(e.erased)) {
+			found = append(found, kept)
+		}
+	}
+	return found
+}
+
+// changesKept reports whether was and now mention different kept text: "Dan" is not made of
+// "Jordan" if Dan has joined too.
+func (e *Effects) changesKept(was, now string) bool {
+	return !slices.Equal(e.keptIn(was), e.keptIn(now))
+}
+
+// withoutKept returns text without its mentions of kept text.
+func (e *Effects) withoutKept(text string) string {
+	table := map[string]string{}
+	for _, kept := range e.keptIn(text) {
+		table[kept] = " "
+	}
+	return replaceMentions(text, table)
+}
+
+// hasMoved reports whether the state has text as often with the redaction as without it: a "K" that
+// another player gets instead is a card, and not an initial.
+func (j *judgment) hasMoved(text string) bool {
+	n := count(decoded(j.before), text)
+	return text != "" && n > 0 && count(decoded(j.after), text) >= n
 }
 
 // gainsKnownWord reports whether now has gained a word that the state has elsewhere, such as another

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/carry"
@@ -35,6 +36,19 @@ func (r *redactedReplay) startEffects() {
 		return is
 	})
 	r.effects.SelfCoded = k.SelfCoded()
+	r.effects.Kept = sync.OnceValue(r.keptText)
+}
+
+// keptText returns the text that the moves and the named records have after the callback.
+func (r *redactor) keptText() []string {
+	var kept []string
+	for i := range r.records {
+		if e := &r.records[i]; !e.withdrawn && (e.needsApply() || e.was.Recorded() || r.named(e.Seq)) {
+			kept = append(kept, carry.Gained(nil, e.now.Payload)...)
+		}
+	}
+	slices.Sort(kept)
+	return slices.Compact(kept)
 }
 
 // beforeEffects tells r.effects what e, the next record, has lost.
