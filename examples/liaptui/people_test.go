@@ -263,7 +263,7 @@ func TestPeople_Seats(t *testing.T) {
 // afterwards.
 func TestPeople_TimeUp(t *testing.T) {
 	t.Parallel()
-	// The clock stops after its first move for Ann, or it would play further rounds meanwhile.
+	// The clock stops after its first move for Ann, or it would go on to further rounds.
 	address, games := tablesUntil(t, web.Clock{Turn: 30 * time.Millisecond}, func(g *game.Game) bool { return g.People != nil && g.People[0].Missed > 0 })
 	ann := newVisitor(t, address)
 	ann.must("new", map[string]any{"Name": "Ann", "Bots": true})

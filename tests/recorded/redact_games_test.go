@@ -27,7 +27,10 @@ type redactMember struct {
 	Score       int
 }
 
-type redactMatch struct{ Guest, Starts string }
+type redactMatch struct {
+	Guest, Starts string
+	First         int
+}
 
 // A redactEntry seats a player, or passes.
 type redactEntry struct {
@@ -66,6 +69,14 @@ func TestRedact_SideEffects_Games(t *testing.T) {
 	announce := func(g *redactClub) { g.Turn = g.byName()[0].Name + " starts" }
 	nested := func(g *redactClub) { g.Match.Starts = g.byName()[0].Name }
 	index := func(g *redactClub) { g.First = slices.Index(g.byName(), &g.Players[0]) }
+	nestedIndex := func(g *redactClub) { g.Match.First = slices.Index(g.byName(), &g.Players[0]) }
+	tie := func(g *redactClub) {
+		for _, p := range g.Players {
+			if len(p.Name) <= len(host) {
+				g.Order = append(g.Order, p.Name)
+			}
+		}
+	}
 	order := func(g *redactClub) { g.Order = []string{g.byName()[0].Name, g.byName()[1].Name} }
 	deal := func(g *redactClub) { g.byName()[0].Hand, g.byName()[1].Hand = []string{"AS"}, []string{"KS"} }
 	dealToMap := func(g *redactClub) {
@@ -94,6 +105,8 @@ func TestRedact_SideEffects_Games(t *testing.T) {
 		"turn of a name within":      {"Dan", "Jordan", "", first, "State.Turn"},
 		"sentence of a shorter name": {"Ann", "Annette", "", announce, "State.Turn"},
 		"seat index":                 {host, guest, "Anon", index, "State.First"},
+		"index next to the name":     {host, guest, "Anon", nestedIndex, "State.Match.First"},
+		"winners of a tie":           {host, guest, "Anon", tie, "State.Order"},
 		"order":                      {host, guest, "Anon", order, "State.Order"},
 		"hands":                      {host, guest, "Anon", deal, "State.Players.Hand"},
 		"cards like initials":        {"Bob", "Kate", "Anon", deal, "State.Players.Hand"},

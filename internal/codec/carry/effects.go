@@ -17,7 +17,8 @@ import (
 //  1. It is text, or a key, that differs only in forms of the erased text; see madeOf.
 //  2. It was accepted before in the same field, or in any field if it is text.
 //  3. The edited move has made it in a single value next to such text or under such a key, as with a
-//     hash of the name. The top level of a state does not count, because it belongs to all players.
+//     hash of the name. The top level of a state does not count, because it belongs to all players. For
+//     the same reason, a number counts only in an element of a list or a map.
 //  4. It follows from an edit of something other than text: it is the same change, or the edited move
 //     has changed its field, or no text was erased at all. That never covers the other entries of a map
 //     in which a key changes, or the lists and maps that a move changes after it has lost text too.
@@ -164,9 +165,10 @@ func (j *judgment) other(was, now []byte, at spot) []byte {
 	}
 	byEditedMove := j.opaque && !(j.mixed && at.listed)
 	followsNumber := byEditedMove || j.free[at.path] || (j.everOpaque && len(j.erased) == 0)
+	ownValue := j.edited && at.owned && (at.listed || bothAre(codec.String, was, now) || bothAre(codec.Binary, was, now))
 	switch {
 	case j.accepted[change], j.accepted[anywhere] && !at.foreign:
-	case j.acceptsAll, followsNumber && !at.foreign, j.edited && at.owned && !j.changesKept(textOf(was), textOf(now)):
+	case j.acceptsAll, followsNumber && !at.foreign, ownValue && !j.changesKept(textOf(was), textOf(now)):
 		j.accepted[change] = true
 	default:
 		add(&j.side, at.path)
@@ -210,7 +212,10 @@ func (j *judgment) elements(was, now []byte, at spot) []byte {
 	at.listed = true
 	a, b := partsOf(was), partsOf(now)
 	if len(a) != len(b) {
-		if slices.EqualFunc(slices.DeleteFunc(a, j.hasErased), slices.DeleteFunc(b, j.hasReplacement), bytes.Equal) {
+		// An empty name may be skipped, and a set may merge two. Otherwise a player has joined or left.
+		skipped := slices.Contains(slices.Collect(maps.Values(j.erased)), "")
+		explained := slices.ContainsFunc(a, j.hasErased) && (skipped || slices.ContainsFunc(b, j.hasReplacement))
+		if explained && slices.EqualFunc(slices.DeleteFunc(a, j.hasErased), slices.DeleteFunc(b, j.hasReplacement), bytes.Equal) {
 			j.changed[at.path] = true
 			return now
 		}

@@ -101,7 +101,7 @@ func (c *playedCheck) compareRecovered(ctx context.Context, failure error) error
 }
 
 // recoveredByOtherRules reports whether a recovery may have computed its state by other rules than
-// those of record source. Play has continued from that state, but it confirms no earlier one.
+// the rules of record source. Play has continued from that state, but it confirms no earlier one.
 func (c *playedCheck) recoveredByOtherRules(ctx context.Context, source uint64, recovery *record.Envelope) bool {
 	move, _, err := c.log.Record(ctx, source)
 	played, recovered := savepoint.UnpackVersion(move.Version), savepoint.UnpackVersion(recovery.Version)
