@@ -35,15 +35,16 @@ type Machine struct {
 	decodedState
 	Seq     uint64
 	Head    record.Head
-	encoded encodedState  // the second level of the cache
-	Newer   *record.Newer // of record Seq
+	encoded encodedState // the second level of the cache
+
+	queueState
+	commitState // starts a 64-byte cache line, as the machine itself does; see commitState
+
+	Newer *record.Newer // of record Seq
 
 	// LoadedAt is the seq at which the machine was loaded. This process applied the later records
 	// when it wrote them.
 	LoadedAt uint64
-
-	queueState
-	commitState // starts a 64-byte cache line, as the machine itself does; see commitState
 
 	snaps *snapshots.Index // nil until pruning needs it
 	// dependsOn is set if a replay from the file could not reproduce the state in memory. It names
@@ -57,6 +58,7 @@ type Machine struct {
 	foundEnded bool        // the holder of the lock has loaded a finished or deleted machine
 	unindexed  bool        // a queued write may store or remove snapshots that snaps does not know about
 	exclusive  bool        // nothing outside the machine refers to the memory of recorded; see machine_reuse.go
+	exposed    bool        // like unproven, for the callback of a View or an Update if the kind records its states
 	Origin     uint32      // identifies the load from which the state in memory descends
 	reported   machineSize // the size that was last reported to the cache
 	damaged    []uint64    // the seqs of corrupt snapshots, which the next write repairs
@@ -80,8 +82,6 @@ type machineFlags struct {
 	// unproven is set if a rejected write passed the live state to an application function, and the
 	// state has not been checked for mutations since.
 	unproven bool
-	// exposed is like unproven, for the callback of a View or an Update if the kind records its states.
-	exposed bool
 
 	rescued uint8 // kindDeterminism.types when rescue last ran
 }

@@ -298,7 +298,7 @@ func TestMutation_OfARebuiltState(t *testing.T) {
 						id, err = uses[name](s)
 						spoils.where = ""
 						require.NoError(t, err)
-						if function == "Validate" {
+						if function == "Validate" && name != "At" { // At does not validate a past state.
 							m := s.DB().Stats().Mutations
 							assert.NotZero(t, m.Count)
 							assert.Equal(t, function, m.Function)

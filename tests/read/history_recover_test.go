@@ -61,7 +61,7 @@ func TestStore_Recover_ReplayLimitIsAnError(t *testing.T) {
 }
 
 // TestStore_Recover_Validates registers a kind with a rule that an older state violates. That state
-// is neither restored nor returned, and the next point is used.
+// can be read but not restored, and the next point is used.
 func TestStore_Recover_Validates(t *testing.T) {
 	path := dbtest.Engines["file"](t)
 	db, err := savepoint.Open(path, nil)
@@ -81,8 +81,9 @@ func TestStore_Recover_Validates(t *testing.T) {
 	_, err = s.Recover(t.Context(), "g", savepoint.RecoverOptions{To: savepoint.AtSeq(4)})
 	require.ErrorContains(t, err, "poisoned")
 	assert.EqualValues(t, 6, dbtest.Load(t, s, "g").Seq, "nothing was restored")
-	_, err = s.At(t.Context(), "g", savepoint.AtSeq(4))
-	require.ErrorContains(t, err, "poisoned")
+	past, err := s.At(t.Context(), "g", savepoint.AtSeq(4))
+	require.NoError(t, err)
+	assert.Equal(t, "3 by ", past.Value.Note)
 	rep, err := s.Recover(t.Context(), "g", savepoint.RecoverOptions{To: savepoint.AtSeq(4), Else: []savepoint.Point{savepoint.AtSeq(3)}})
 	require.NoError(t, err)
 	assert.EqualValues(t, 3, rep.Seq)

@@ -514,6 +514,7 @@ func TestDocs_HealthReasons(t *testing.T) {
 		reasons = append(reasons, find(file, "", added)...)
 	}
 	slices.Sort(reasons)
+	reasons = slices.Compact(reasons)
 	assert.Greater(t, len(reasons), 20)
 	assert.Equal(t, reasons, find("docs/MONITORING.md", "\n| reason |", "(?m)^\\| (`[a-z_`, ]+`) \\|"))
 }

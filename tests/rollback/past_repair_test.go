@@ -61,7 +61,7 @@ func TestPast_BeforeARecoveredError(t *testing.T) {
 	s, err := games.At(t.Context(), "g", sp.BeforeError())
 	require.NoError(t, err)
 	assert.Equal(t, 21, s.Value.Chips)
-	assert.Equal(t, []int{20, 21, noPoint}, chipsReplayed(t, games))
+	assert.Equal(t, []int{noPoint, 21}, chipsAt(t, games, 1, 2), "the recovery confirms only its own state")
 
 	games = redeploy(t, games, release(halfBet{}))
 	assert.Equal(t, []int{noPoint, noPoint}, chipsAt(t, games, 1, 2), "the recovery's state contradicts them")

@@ -8,7 +8,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec/edit"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/run/logonce"
-	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -60,16 +59,16 @@ func (s *PlayedSpan) warnOfRepair(db *core.DB, k *core.Kind, id string) {
 		"kind", k.Name, "id", id, "repair", s.repairAt)
 }
 
-// compareRecovered is called when the replay has failed at a record. If a recovery has stored a state
-// between the one in question and that record, it ends the span there, and compares the two.
-// Otherwise it returns failure.
+// compareRecovered is called when the replay has failed at a record. If a recovery has stored the
+// state in question, it ends the span there, and compares the two. Otherwise it returns failure. The
+// recovery confirms no earlier state, because it may have computed its own by other rules.
 func (c *playedCheck) compareRecovered(ctx context.Context, failure error) error {
 	k := c.log.Kind
 	reached := min(c.replay.Seq, c.replacedAt-1)
 	var recovery record.Envelope
 	at, err := c.log.Last(ctx, machinelog.Records(c.replay.Seq, engine.All), func(e *machinelog.Entry) bool {
 		rep, ok := RestoredBy(e)
-		found := ok && c.seq <= rep.Seq && rep.Seq <= reached
+		found := ok && rep.Seq == c.seq && rep.Seq <= reached
 		if found {
 			recovery = e.KeepRecord()
 		}
@@ -86,9 +85,6 @@ func (c *playedCheck) compareRecovered(ctx context.Context, failure error) error
 	if err != nil {
 		return failure
 	}
-	if c.seq < source && c.recoveredByOtherRules(ctx, source, &recovery) {
-		return failure
-	}
 	c.Until, c.end = source, nil
 	if err := c.replaySpan(ctx); err != nil || c.DiffersAt > 0 {
 		return err
@@ -100,10 +96,3 @@ func (c *playedCheck) compareRecovered(ctx context.Context, failure error) error
 	return nil
 }
 
-// recoveredByOtherRules reports whether a recovery may have computed its state by other rules than
-// the rules of record source. Play has continued from that state, but it confirms no earlier one.
-func (c *playedCheck) recoveredByOtherRules(ctx context.Context, source uint64, recovery *record.Envelope) bool {
-	move, _, err := c.log.Record(ctx, source)
-	played, recovered := savepoint.UnpackVersion(move.Version), savepoint.UnpackVersion(recovery.Version)
-	return err != nil || played.Major != recovered.Major || played.Minor != recovered.Minor
-}
