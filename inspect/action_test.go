@@ -203,6 +203,27 @@ func TestQuarantine(t *testing.T) {
 	assert.Equal(t, 7, f.unread)
 }
 
+func TestQuarantine_NamesTheLastValidState(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "a.db")
+	s, _ := program(t, path, Bet{})
+	bet(t, s, "a", 6)
+	require.NoError(t, s.DB().Close())
+	db := must(savepoint.Open(path, &savepoint.Options{Strategy: savepoint.EventSourced}))
+	defer db.Close()
+	must(savepoint.Register(db, savepoint.Kind[Table]{
+		Name:   "tables",
+		Events: savepoint.Events[Table]{"bet": Bet{}},
+		Validate: func(table *Table) error {
+			if table.Pot > 1+2+3 {
+				return errors.New("the pot is too large")
+			}
+			return nil
+		},
+	}))
+	page := get(inspect.Handler(db, inspect.Options{}), "quarantine", "kind", "tables", "id", "a")
+	assert.Contains(t, page.Body.String(), `"head":6,"good":3,"intact":3`)
+}
+
 // TestHooks checks that the findings of the application's hooks are shown in the overview, and
 // before a game is rolled back.
 func TestHooks(t *testing.T) {

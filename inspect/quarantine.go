@@ -46,6 +46,12 @@ func (h *handler) quarantine(w http.ResponseWriter, r *http.Request) error {
 		return cause
 	}
 	d.Cause, d.Head, d.Good = plain(cause), head.Seq, h.goodPrefix(ctx, &head)
+	if failed, ok := errors.AsType[*savepoint.ProgramError](cause); ok && failed.Part == "state" {
+		// Validate rejects the latest state. The earlier ones can be read, but may be invalid too.
+		if st, err := h.docAt(ctx, kind, id, savepoint.BeforeError()); err == nil {
+			d.Good = min(d.Good, st.Seq)
+		}
+	}
 	d.Why = h.explain(ctx, r.URL.Query(), moment{Point: savepoint.Latest()}, cause).why
 	for _, err := range h.db.Events(ctx, kind, id, savepoint.EventRange{After: d.Good}) {
 		if err == nil {

@@ -213,7 +213,7 @@ func (j *judgment) elements(was, now []byte, at spot) []byte {
 	a, b := partsOf(was), partsOf(now)
 	if len(a) != len(b) {
 		// An empty name may be skipped, and a set may merge two. Otherwise a player has joined or left.
-		skipped := slices.Contains(slices.Collect(maps.Values(j.erased)), "")
+		skipped := slices.ContainsFunc(a, j.hasCleared)
 		explained := slices.ContainsFunc(a, j.hasErased) && (skipped || slices.ContainsFunc(b, j.hasReplacement))
 		if explained && slices.EqualFunc(slices.DeleteFunc(a, j.hasErased), slices.DeleteFunc(b, j.hasReplacement), bytes.Equal) {
 			j.changed[at.path] = true

@@ -144,6 +144,13 @@ func (e *Effects) hasErased(v []byte) bool {
 	})
 }
 
+// hasCleared is like hasErased, for the erased text whose replacement is empty.
+func (e *Effects) hasCleared(v []byte) bool {
+	cleared := maps.Clone(e.erased)
+	maps.DeleteFunc(cleared, func(_, replacement string) bool { return replacement != "" })
+	return (&Effects{erased: cleared}).hasErased(v)
+}
+
 // hasReplacement is like hasErased, and also counts the words of the replacements.
 func (e *Effects) hasReplacement(v []byte) bool {
 	isNew := func(text string) bool { return isWordOf(text, maps.Values(e.erased)) }

@@ -95,4 +95,3 @@ func (c *playedCheck) compareRecovered(ctx context.Context, failure error) error
 	c.compareStates(source, c.replay.State, stored, recovery.State.Shape)
 	return nil
 }
-
