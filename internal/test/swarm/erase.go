@@ -258,6 +258,9 @@ func (w *world) opRedact(n name) {
 	}
 	w.chooseEverywhere(n, red)
 	m, want := w.afterRedaction(n, red)
+	if want == nil && w.mayLackNewerMinor(n) {
+		return
+	}
 	w.redacted = append(w.redacted, n)
 	w.tell(note{Redacted: &n})
 	if want == errSideEffect {

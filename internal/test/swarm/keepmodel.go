@@ -161,3 +161,11 @@ func (w *world) afterKeptRedaction(n name, red *redaction) (*machine, error) {
 	m.untag(func(seq uint64) bool { return seq > base })
 	return m, nil
 }
+
+// mayLackNewerMinor reports whether a game of keep has records of a newer minor version, after a
+// major rollback too. Redact refuses it if that rollback has left the consent to lack a field, which
+// the model does not follow for such a kind.
+func (w *world) mayLackNewerMinor(n name) bool {
+	newer := func(r record) bool { return r.ByUpdate && !r.HandsBack }
+	return w.keeps(n) && w.Previous > 0 && w.on("minor") && !w.Updated && slices.ContainsFunc(w.Model[n].Records, newer)
+}
