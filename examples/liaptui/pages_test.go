@@ -37,7 +37,7 @@ var notRun = []struct{ command, why string }{
 	{`^(ln -f|mv) server\b|\./server(\.\w+)? `, "needs two releases of the reader's server: TestDeploy of examples/websocket deploys and rolls back its own"},
 	{`^(deploy/install\.sh$|dicectl )`, "needs systemd: make drill runs it"},
 	{`^containing\(\) |\| containing `, "needs jq: TestErasure_EscapedName of package cli"},
-	{`^savepoint query world\.db |^sqlite3 ledger\.db |^(CREATE TABLE|value->>|ifnull\(|FROM |SELECT |SQL$)`, "needs sqlite3, and a kind with gold: TestProfiles_Ledger of the root package"},
+	{`^savepoint query world\.db |^sqlite3 ledger\.db |^(CREATE TABLE|value->>|iif\(|ifnull\(|FROM |SELECT |SQL$)`, "needs sqlite3, and a kind with gold: TestProfiles_Ledger of the root package"},
 	{`^go tool savepoint-copy `, "needs PostgreSQL: TestCommand of engine/postgres"},
 }
 
