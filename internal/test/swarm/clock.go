@@ -19,6 +19,14 @@ func (w *world) moveClock(delta int64) {
 	w.now.Store(w.Clock)
 }
 
+// nextStep moves the clock between two steps of one operation. A timer that the first step has made
+// due fires before that, at the time of that step.
+func (w *world) nextStep() {
+	w.awaitBackground()
+	w.moveClock(1)
+	w.awaitBackground()
+}
+
 // timerSpan is a time in microseconds after which every timer has run out.
 const timerSpan = 3000
 

@@ -162,8 +162,7 @@ func (s keepStore[M]) useCopy(n name) {
 	if r.spare = nil; c == nil {
 		return
 	}
-	w.moveClock(1)
-	w.awaitBackground()
+	w.nextStep()
 	m, ended := w.Model[n], c.endings != r.endings
 	switch {
 	case ended && m.missing() != nil:

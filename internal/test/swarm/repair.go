@@ -92,9 +92,7 @@ func (w *world) liveSetAndMaintain(n name) {
 		run     func(name)
 	}{{"live", w.liveFork}, {"redact", w.opRedact}, {"rebuild", w.opRebuild}}
 	for _, i := range w.rng.Perm(len(next)) {
-		w.awaitBackground() // A timer that the repair has made due fires at its time.
-		w.moveClock(1)
-		w.awaitBackground()
+		w.nextStep()
 		w.flush()
 		if w.on(next[i].feature) && w.Model[n] != nil {
 			next[i].run(n)

@@ -15,8 +15,7 @@ const warnSplit = "only one side of a transaction"
 func (w *world) trade(n name) {
 	for range 10 {
 		w.opAcross(n)
-		w.moveClock(1)
-		w.awaitBackground()
+		w.nextStep()
 		if m := w.Model[n]; m != nil && m.last().Joint {
 			return
 		}
