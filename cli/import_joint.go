@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/cli/internal/jsonl"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/text/sides"
 )
 
@@ -33,9 +34,6 @@ func (s *sidesOfImport) add(m *importedMachine, l *jsonl.Line) {
 	}
 }
 
-// maxSkew is how many microseconds the sides of a transaction of 0.8.0 or earlier may be apart.
-const maxSkew = 1e6
-
 // warnOfSides warns if the import has stored only one side of some transactions.
 func (i *importer) warnOfSides() {
 	if n := i.joint.countOneSided(); n > 0 {
@@ -54,8 +52,8 @@ func (s *sidesOfImport) countOneSided() (n int) {
 			end++
 		}
 		for _, r := range records[start:end] {
-			follows := start > 0 && r.time-records[start-1].time <= maxSkew
-			precedes := end < len(records) && records[end].time-r.time <= maxSkew
+			follows := start > 0 && r.time-records[start-1].time <= record.MaxSkew
+			precedes := end < len(records) && records[end].time-r.time <= record.MaxSkew
 			if !follows && !precedes && r.time > s.hidden {
 				n++
 			}

@@ -3,7 +3,6 @@ package history
 import (
 	"context"
 	"math"
-	"time"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
@@ -33,9 +32,6 @@ type sideSearch struct {
 }
 
 const neverImported = math.MinInt64
-
-// maxSkew is how far the times of a transaction's sides may be apart.
-const maxSkew = int64(time.Second / time.Microsecond)
 
 // maxSides is the number of other machines after which the search of a large transaction stops.
 const maxSides = 100
@@ -171,7 +167,7 @@ func (s *sideSearch) continues(ctx context.Context, w write, dir direction) bool
 	}
 	skew := max(w.time, next.time) - min(w.time, next.time)
 	// Imported records can have times after the import, if Options.Now is not the real clock.
-	if skew > maxSkew || (skew > 0 && s.imported != neverImported) {
+	if skew > record.MaxSkew || (skew > 0 && s.imported != neverImported) {
 		return false
 	}
 	return s.ends(ctx, w, !dir) || s.ends(ctx, next, dir)

@@ -24,6 +24,9 @@ type TimeBounds struct {
 // wrong year would stop the timers of all machines that trade. It covers any wrong time zone.
 const MaxHold = 48 * time.Hour
 
+// MaxSkew is how many microseconds the sides of a transaction of 0.8.0 or earlier may be apart.
+const MaxSkew = int64(time.Second / time.Microsecond)
+
 // NotBefore returns bound if that is later than now, by at most [MaxHold]. Otherwise it returns now.
 func NotBefore(now, bound int64) int64 {
 	if bound != 0 && bound > now && uint64(bound-now) <= uint64(MaxHold/time.Microsecond) {
