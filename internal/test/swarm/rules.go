@@ -212,7 +212,7 @@ func (w *world) showsChange(n name) bool {
 	for other, m := range w.Model {
 		if other.Kind == n.Kind && m != nil {
 			sampled = sampled || len(m.Records) > rehearsedMoves
-			allTell = allTell && w.telltaleMoves(other) == m.count("double")
+			allTell = allTell && w.telltaleMoves(other) == m.countMoveEvents()
 		}
 	}
 	return allTell || !sampled
@@ -221,10 +221,11 @@ func (w *world) showsChange(n name) bool {
 // rehearsedMoves is how many of a game's latest moves a rehearsal replays if there are few games.
 const rehearsedMoves = 100
 
-// count returns how many moves with a name a game in play has in its log.
-func (m *machine) count(move string) (n int) {
+// countMoveEvents returns how many records of a game in play have the event type "move", which
+// "double" shares with most other moves.
+func (m *machine) countMoveEvents() (n int) {
 	for seq := m.seq(); m.missing() == nil && seq > m.Base; seq-- {
-		if m.record(seq).Move.Name == move {
+		if !slices.Contains([]string{"", "add", "idle", "gift"}, m.record(seq).Move.Name) {
 			n++
 		}
 	}
