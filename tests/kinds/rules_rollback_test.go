@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -44,6 +45,22 @@ func TestRules_ARollbackAndASecondDeployRepairTheGames(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRules_ARollbackCoversMovesFromBeforeTheClockWentBack(t *testing.T) {
+	path := dbtest.NewPath(t)
+	ahead := savepoint.Options{Now: func() time.Time { return time.Now().Add(time.Hour) }}
+	c := openClub(t, path, ahead, hitsTwice)
+	c.hit("g", 1, 2)
+	c.stop()
+	c = openClub(t, path, savepoint.Options{}, hitsTwice)
+	c.hit("g", 3)
+	c.stop()
+	c.rollBack()
+
+	rep, err := openClub(t, path, savepoint.Options{}).Verify(t.Context(), "g")
+	require.NoError(t, err)
+	assert.Empty(t, rep.Divergences)
 }
 
 func replayFailures(t *testing.T, path string, changes ...func(*rallyKind)) string {
