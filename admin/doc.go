@@ -13,7 +13,8 @@
 //
 // The socket is named after the file, with ".admin" appended. Only the user who runs the server may
 // connect. Server and client must use the same protocol version. If the file's path is a symbolic
-// link, there is a socket next to the link and another next to its target.
+// link, there is a socket next to the link and another next to its target. The socket of a shard
+// is in a private temporary directory.
 //
 // A socket left by a crash is replaced at the next start. If the socket cannot be created, the
 // database works without it. The socket is not available on Windows.

@@ -27,7 +27,7 @@ that a copy has missed, and would go unnoticed.`,
 				return err
 			}
 			o.AdoptCopy, o.MustExist = true, true
-			return c.writeWith(o, func(db *savepoint.DB) error {
+			return c.writeWith(ctx, o, func(db *savepoint.DB) error {
 				rep := db.OpenReport().Copy
 				if c.json {
 					c.printJSON(rep)

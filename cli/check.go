@@ -16,7 +16,7 @@ import (
 
 func checkCommand() *command {
 	var rules string
-	return &command{name: "check", args: "<file.db>", group: groupCheck, summary: "verify the integrity of a database file", opens: true,
+	return &command{name: "check", args: "<file.db>", group: groupCheck, summary: "verify the integrity of a database file", opens: true, shards: directly,
 		text: `
 Compare the contents of a file with the checksums that every write updates. This
 detects pages that are lost, stale or misplaced. Then check that the keys of its
@@ -38,6 +38,9 @@ where each machine first violates each rule.`,
 		run: func(ctx context.Context, c *call) error {
 			if rules != "" {
 				return checkRules(ctx, c, rules)
+			}
+			if c.onShard() {
+				return c.errNoShards()
 			}
 			var rejected error
 			err := c.read(ctx, func(d *database) error {

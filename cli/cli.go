@@ -122,6 +122,8 @@ type program struct {
 	kinds   []registrar
 	options savepoint.Options
 	views   []inspect.View
+
+	openShard Shards // nil without OnShards
 }
 
 // Kind adds a kind, so that the commands can rebuild, verify and change its machines with your
@@ -148,7 +150,7 @@ func KeepKind[T any](k keep.Kind[T]) Option {
 // Options sets the options with which the database is opened, such as Options.KeyStore or
 // Options.Archive. Settings from the -config file, from environment variables and from flags
 // override these options. The fields Hooks and Logger are ignored. Leave Engine unset: commands
-// that write would use it, while the others read the file.
+// that write would use it, while the others read the file. For shards, see [OnShards].
 //
 // If Options.Backup.Target is set but contains no backup, "backups ls" and "backups prune" exit
 // with status 0 rather than 4.

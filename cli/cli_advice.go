@@ -28,6 +28,12 @@ func (c *call) advice(err error, code int) string {
 	if code == exitUsage {
 		return c.helpCommandLine()
 	}
+	if errors.Is(err, savepoint.ErrLocked) && c.onShard() {
+		if c.command.shards == throughOwner {
+			return reachOwner
+		}
+		return stopOwner
+	}
 	if errors.Is(err, savepoint.ErrLocked) && len(c.args) > 0 && hasSocket(c.args[0]) {
 		return stopServer
 	}

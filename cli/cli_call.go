@@ -20,6 +20,7 @@ type call struct {
 	*program
 	command *command
 	args    []string // the arguments, without flags
+	shard   shard
 
 	stdin        io.Reader
 	out          *bufio.Writer // to stdout

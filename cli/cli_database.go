@@ -55,6 +55,9 @@ func (c *call) settings() (*savepoint.Options, error) {
 		}
 	}
 	o.KeyStoreURL = ""
+	if c.onShard() { // Its servers use neither a backup nor that backup's archive.
+		o.Backup = backup.Options{}
+	}
 	o.Logger = slog.New(&warnings{c: c})
 	return o, nil
 }
@@ -66,7 +69,13 @@ type database struct {
 	program *program
 	engine  engine.Engine // the engine that DB reads
 	texts   *display.Reader
+
+	serverDir string // a directory to which the live server can write
+	follows   bool   // it is a shard that is read without its servers, which may be running
 }
+
+// mayChange reports whether a server may write while d is open.
+func (d *database) mayChange() bool { return d.live != nil || d.follows }
 
 // read opens the file that the first argument names, calls fn and closes it.
 func (c *call) read(ctx context.Context, fn func(*database) error) error {
@@ -79,23 +88,18 @@ func (c *call) read(ctx context.Context, fn func(*database) error) error {
 	return errors.Join(err, d.Close())
 }
 
-// open opens a file for reading.
+// open opens a file, or the command's shard, for reading.
 func (c *call) open(ctx context.Context, path string) (*database, error) {
 	o, err := c.settings()
 	if err != nil {
 		return nil, err
 	}
 	d := &database{program: c.program}
-	eng, err := d.dial(ctx, path)
-	if err == nil && eng == nil {
-		eng, err = openEngine(path, o)
-	}
-	if errors.Is(err, savepoint.ErrLocked) { // a server that has just started may have created its socket by now
-		if again, dialed := d.dial(ctx, path); dialed == nil && again != nil {
-			eng, err = again, nil
-		} else if hasSocket(path) {
-			err = fmt.Errorf("%w, which does not respond on its admin socket", err)
-		}
+	var eng engine.Engine
+	if c.onShard() && path == c.args[0] {
+		eng, err = c.readShard(ctx, d)
+	} else {
+		eng, err = d.readFile(ctx, path, o)
 	}
 	if err != nil {
 		return nil, err
@@ -122,6 +126,22 @@ func (c *call) open(ctx context.Context, path string) (*database, error) {
 	return d, nil
 }
 
+// readFile returns an engine that reads a file, through its server if one is running.
+func (d *database) readFile(ctx context.Context, path string, o *savepoint.Options) (engine.Engine, error) {
+	eng, err := d.dial(ctx, path)
+	if err == nil && eng == nil {
+		eng, err = openEngine(path, o)
+	}
+	if errors.Is(err, savepoint.ErrLocked) { // a server that has just started may have created its socket by now
+		if again, dialed := d.dial(ctx, path); dialed == nil && again != nil {
+			eng, err = again, nil
+		} else if hasSocket(path) {
+			err = fmt.Errorf("%w, which does not respond on its admin socket", err)
+		}
+	}
+	return eng, err
+}
+
 // hasSocket reports whether a file has an admin socket. The socket may be left over from a crash.
 func hasSocket(path string) bool {
 	return slices.ContainsFunc(beside.Locate(path).Paths(admin.Suffix), func(socket string) bool {
@@ -144,6 +164,7 @@ func (d *database) dial(ctx context.Context, path string) (engine.Engine, error)
 		return nil, err
 	}
 	d.live = live
+	d.serverDir = filepath.Dir(beside.Locate(path).Home())
 	return live, nil
 }
 
@@ -192,18 +213,21 @@ func readEngine(path string, o *savepoint.Options, fn func(engine.Engine) error)
 }
 
 // write opens the file that the first argument names for writing, calls fn and closes it.
-func (c *call) write(fn func(*savepoint.DB) error) error {
+func (c *call) write(ctx context.Context, fn func(*savepoint.DB) error) error {
 	o, err := c.settings()
 	if err != nil {
 		return err
 	}
 	o.MustExist = true
-	return c.writeWith(o, fn)
+	return c.writeWith(ctx, o, fn)
 }
 
 // writeWith is like write, but uses the options o. It disables continuous backup, so it neither
 // takes the backup's lease nor restores a missing file.
-func (c *call) writeWith(o *savepoint.Options, fn func(*savepoint.DB) error) error {
+func (c *call) writeWith(ctx context.Context, o *savepoint.Options, fn func(*savepoint.DB) error) error {
+	if c.onShard() {
+		return c.writeShard(ctx, o, fn)
+	}
 	path := c.args[0]
 	target, err := targetOf(o, path)
 	if err != nil {
@@ -283,7 +307,7 @@ func (c *call) change(ctx context.Context, look func(*database, savepoint.Head, 
 	if err := c.confirm(ctx, what); err != nil {
 		return err
 	}
-	return c.write(func(db *savepoint.DB) error {
+	return c.write(ctx, func(db *savepoint.DB) error {
 		m, err := c.machines(ctx, db, head.Kind)
 		if err != nil {
 			return err

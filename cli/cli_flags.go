@@ -31,6 +31,9 @@ func (c *call) flagSet(v *command) *flag.FlagSet {
 		f.StringVar(&c.keys, "keys", "", "read the encryption keys from `file`")
 		f.StringVar(&c.keyStore, "key-store", "", "`directory` or URL of the key store for erasable machines")
 	}
+	if v.shards != fileOnly && c.openShard != nil {
+		f.StringVar(&c.shard.name, "shard", "", "`name` of the shard, if a URL replaces the file")
+	}
 	return f
 }
 
@@ -47,6 +50,9 @@ func (c *call) parse(args []string) error {
 			return errHelp
 		}
 		if name, unknown := strings.CutPrefix(fmt.Sprint(err), "flag provided but not defined: -"); unknown {
+			if name == "shard" && c.command.opens {
+				return c.errNoShards()
+			}
 			return usageErrorf("%sunknown flag -%s%s", about, name, nearFlag(f, name))
 		}
 		if err != nil {
@@ -72,6 +78,9 @@ func (c *call) parse(args []string) error {
 			problem = "missing argument"
 		}
 		return usageErrorf("%s%s; usage: %s", about, problem, strings.TrimSpace(c.called(c.command)+" "+c.command.args))
+	}
+	if err := c.findShard(); err != nil {
+		return err
 	}
 	if err := c.rejectURLs(f, about); err != nil {
 		return err

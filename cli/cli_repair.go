@@ -76,7 +76,7 @@ func (c *call) repair(ctx context.Context, q *repair.Request, look func(*databas
 	if server != nil {
 		return execute(server)
 	}
-	return c.write(func(db *savepoint.DB) error {
+	return c.write(ctx, func(db *savepoint.DB) error {
 		if _, err := c.machines(ctx, db, q.Kind); err != nil {
 			return err
 		}

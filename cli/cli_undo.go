@@ -16,7 +16,7 @@ import (
 // undoCommand returns the arguments of a command that undoes the repair in record seq.
 func (c *call) undoCommand(command, kind string, seq uint64, args ...string) []string {
 	args = append([]string{command, notFlag("./", c.args[0]), notFlag(kind+"//", c.args[1])}, args...)
-	for _, f := range [][2]string{{"-config", c.config}, {"-keys", c.keys}, {"-key-store", withoutSecrets(c.keyStore)}} {
+	for _, f := range [][2]string{{"-shard", c.shard.name}, {"-config", c.config}, {"-keys", c.keys}, {"-key-store", withoutSecrets(c.keyStore)}} {
 		if f[1] != "" {
 			args = append(args, f[:]...)
 		}
@@ -44,6 +44,9 @@ func (c *call) printUndo(kind, id string, seq uint64, args []string) {
 	how := "To undo it"
 	if args[0] == "recover" {
 		how += " before the next move"
+	}
+	if c.onShard() && c.shard.url != c.args[0] {
+		how += ", with the password added"
 	}
 	if slices.ContainsFunc(args, needsEscapes) {
 		how += ", in bash or zsh"

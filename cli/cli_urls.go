@@ -32,7 +32,7 @@ func (c *call) rejectURLs(f *flag.FlagSet, about string) (err error) {
 		}
 	}
 	for i, name := range strings.Fields(c.command.args) {
-		if pathArg.MatchString(name) {
+		if pathArg.MatchString(name) && (i > 0 || !c.onShard()) {
 			reject(name, c.arg(i))
 		}
 	}
@@ -70,8 +70,12 @@ func targetOf(o *savepoint.Options, path string) (backup.Target, error) {
 	return t, nil
 }
 
-// localArchive returns the archive directory next to the file at path, and whether it exists.
+// localArchive returns the archive directory next to the file at path, and whether it exists. A
+// shard has none.
 func localArchive(path string) (a archive.Archive, exists bool) {
+	if isURL(path) {
+		return nil, false
+	}
 	local := beside.Locate(path).Archive()
 	return archive.Dir(local.Dir()), local.Exists()
 }

@@ -15,7 +15,7 @@ import (
 func expiryCommand() *command {
 	const day, mostDays = 24 * time.Hour, int(math.MaxInt64 / (24 * time.Hour))
 	var days int
-	return &command{name: "expiry", args: "<file.db>", group: groupMaintain, summary: "show what PURGE_AFTER_DAYS would delete", opens: true,
+	return &command{name: "expiry", args: "<file.db>", group: groupMaintain, summary: "show what PURGE_AFTER_DAYS would delete", opens: true, shards: directly,
 		text: `
 List the machines, archived segments and snapshots that PURGE_AFTER_DAYS would
 delete. This is a dry run: it changes nothing, and works while the server runs.

@@ -29,7 +29,7 @@ import (
 
 func exportCommand() *command {
 	e := exporter{records: term.Progress{Noun: "record"}}
-	return &command{name: "export", args: "<file.db> [machine...]", group: groupBackup, summary: "export records as JSON lines", opens: true, plain: true,
+	return &command{name: "export", args: "<file.db> [machine...]", group: groupBackup, summary: "export records as JSON lines", opens: true, shards: directly, plain: true,
 		text: `
 Print the records of all machines, or of the given ones, as JSON lines, one
 machine after another. "import" loads them into another file, where the machines
@@ -128,7 +128,7 @@ func (e *exporter) begin(ctx context.Context) (err error) {
 	if err == nil && len(e.c.args) == 1 && e.kind == "" {
 		e.records.Total.Store(int64(e.last))
 	}
-	if e.d.live == nil {
+	if !e.d.mayChange() {
 		e.last = engine.All
 	} else if err != nil {
 		return err

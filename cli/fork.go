@@ -15,7 +15,7 @@ import (
 func forkCommand() *command {
 	var at pointFlag
 	q := repair.Request{Op: repair.Fork}
-	return &command{name: "fork", args: "<file.db> <machine> <new-id>", group: groupModify, summary: "create a machine from the state of another", opens: true,
+	return &command{name: "fork", args: "<file.db> <machine> <new-id>", group: groupModify, summary: "create a machine from the state of another", opens: true, shards: throughOwner,
 		text: `
 Create a new machine from the current state of another machine, or from its
 state at an earlier point in time. The original is not changed.` + repairHelp,

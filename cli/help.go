@@ -36,6 +36,9 @@ func helpCommand() *command {
 // printHelp prints the list of all commands.
 func (c *call) printHelp(w io.Writer) {
 	fmt.Fprintf(w, "usage: %s <command> [flags] <file.db> [arguments]\n", c.name)
+	if c.openShard != nil {
+		fmt.Fprintf(w, "       %s <command> [flags] <url> -shard <name> [arguments]\n", c.name)
+	}
 	all := commands()
 	for _, group := range groups {
 		fmt.Fprintf(w, "\n%s:\n", group)

@@ -28,7 +28,7 @@ import (
 
 func importCommand() *command {
 	mapPath, partial := "", false
-	return &command{name: "import", args: "<file.db> [records.jsonl]", group: groupBackup, summary: "import records from an export or another program's log", opens: true,
+	return &command{name: "import", args: "<file.db> [records.jsonl]", group: groupBackup, summary: "import records from an export or another program's log", opens: true, shards: directly,
 		text: `
 Append the records in a file of JSON lines, or on standard input. The database
 is created if it does not exist. Each record keeps its time, actor and other
@@ -165,7 +165,7 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 	}
 	log := &warnings{c: c}
 	o.Logger = slog.New(log)
-	return c.writeWith(o, func(db *savepoint.DB) error {
+	return c.writeWith(ctx, o, func(db *savepoint.DB) error {
 		stop := i.read.Show(c.stderr)
 		inFile := o.Engine == nil && db.Path() != savepoint.Memory
 		err := i.run(ctx, db, inFile)

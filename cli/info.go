@@ -18,7 +18,7 @@ import (
 )
 
 func infoCommand() *command {
-	return &command{name: "info", args: "<file.db>", group: groupInspect, summary: "show the status and contents of a database file", opens: true,
+	return &command{name: "info", args: "<file.db>", group: groupInspect, summary: "show the status and contents of a database file", opens: true, shards: directly,
 		text: `
 Print a summary of a database file: its identity, whether it was closed cleanly,
 its kinds and machine counts, and its space usage. With BACKUP_URL,
@@ -155,9 +155,16 @@ func inspectBackup(ctx context.Context, c *call, path, id string) (*backupInfo, 
 	return b, nil
 }
 
-func (i *fileInfo) print(c *call) {
+// printSummary prints the lines above the tables.
+func (i *fileInfo) printSummary(c *call) {
 	line := func(name, format string, args ...any) {
 		fmt.Fprintf(c.out, "%-9s %s\n", name, term.Printable(fmt.Sprintf(format, args...)))
+	}
+	timeline := fmt.Sprintf("%s, %s, latest record at position %s", i.Timeline.ID, term.Count(i.Timeline.Openings, "opening"), term.Thousands(i.Timeline.Position))
+	if c.onShard() {
+		line("shard", "%s at %s", cmp.Or(c.shard.name, "the default"), i.Path)
+		line("timeline", "%s", timeline)
+		return
 	}
 	u := &i.Usage
 	line("file", "%s: %s, %s free", i.Path, term.Size(i.Bytes), term.Size(u.FreePages*u.PageBytes))
@@ -180,14 +187,17 @@ func (i *fileInfo) print(c *call) {
 	default:
 		line("opened", "%s; not closed since", exactly(id.Left))
 	}
-	line("timeline", "%s, %s, latest record at position %s", i.Timeline.ID, term.Count(i.Timeline.Openings, "opening"), term.Thousands(i.Timeline.Position))
+	line("timeline", "%s", timeline)
 	line("journal", "%s only in the journal", term.Count(u.Journal.Records, "record"))
 	if b := i.Backup; b != nil && b.Copies == 0 {
 		line("backups", "none in %s that can be restored: there is no full copy yet", cmp.Or(b.URL, b.Directory))
 	} else if b != nil {
 		line("backups", "%s in %s, restorable from %s to %s", term.Count(b.Copies, "full copy"), cmp.Or(b.URL, b.Directory), stamp(b.Oldest), stamp(b.Newest))
 	}
+}
 
+func (i *fileInfo) print(c *call) {
+	i.printSummary(c)
 	t := c.table("lrrl")
 	fmt.Fprintln(c.out)
 	t.Header("KIND", "MACHINES", "DELETED", "VERSIONS", "TYPES")
@@ -227,7 +237,7 @@ func (i *fileInfo) print(c *call) {
 		}
 		t.Flush()
 	}
-	printBuckets(c, u)
+	printBuckets(c, &i.Usage)
 }
 
 func printBuckets(c *call, u *engine.Usage) {

@@ -56,7 +56,7 @@ free space still contains plaintext.`,
 			if err := syncKeys(path); err != nil {
 				return fmt.Errorf("the key file may not be on disk, so the database was not changed: %w", err)
 			}
-			return c.write(func(db *savepoint.DB) error {
+			return c.write(ctx, func(db *savepoint.DB) error {
 				var read term.Progress
 				read.Total.Store(2 * used(db)) // the file is read again at the end, to find which keys are in use
 				stop := read.Show(c.stderr)

@@ -19,7 +19,7 @@ import (
 func learnCommand() *command {
 	var path string
 	var from savepoint.ListOptions
-	return &command{name: "learn", args: "<file.db> [kind]", group: groupCheck, summary: "infer invariants from the histories of a kind", opens: true, asks: true,
+	return &command{name: "learn", args: "<file.db> [kind]", group: groupCheck, summary: "infer invariants from the histories of a kind", opens: true, shards: directly, asks: true,
 		text: `
 Infer invariants from the histories of a kind, print them, and write them to a
 file that you can edit. "check -rules" finds the states that violate them.

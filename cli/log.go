@@ -17,7 +17,7 @@ func logCommand() *command {
 	var wide bool
 	var field pathFlag
 	since, until := timeFlag{}, timeFlag{ahead: true}
-	return &command{name: "log", args: "<file.db> <machine>", group: groupInspect, summary: "show the records of a machine", opens: true,
+	return &command{name: "log", args: "<file.db> <machine>", group: groupInspect, summary: "show the records of a machine", opens: true, shards: directly,
 		text: `
 Print the records of a machine: seq, time, event name, actor and event data.
 Records that the library wrote itself are shown in brackets.

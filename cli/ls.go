@@ -19,7 +19,7 @@ func lsCommand() *command {
 	o := lsOptions{}
 	since := timeFlag{}
 	until := timeFlag{ahead: true}
-	return &command{name: "ls", args: "<file.db> [kind]", group: groupInspect, summary: "list machines", opens: true,
+	return &command{name: "ls", args: "<file.db> [kind]", group: groupInspect, summary: "list machines", opens: true, shards: directly,
 		text: `
 List the machines in a file, or those of one kind, sorted by name. Each line
 shows the machine's phase, and the seq and time of its latest record. If the

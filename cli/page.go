@@ -30,7 +30,7 @@ func Picture[S any](draw func(state *S) string) Option {
 
 func pageCommand() *command {
 	address := "localhost:0"
-	return &command{name: "page", args: "<file.db>", group: groupInspect, summary: "browse a database in the web inspector", opens: true, plain: true,
+	return &command{name: "page", args: "<file.db>", group: groupInspect, summary: "browse a database in the web inspector", opens: true, shards: directly, plain: true,
 		text: `
 Serve the web inspector for a browser on this host, until you press Ctrl-C. It
 shows an overview of the database, its machines, and their states at any point
@@ -95,7 +95,7 @@ type inspector struct {
 	handler  http.Handler
 	requests int
 	idle     *time.Timer
-	served   bool      // the latest open found a running server
+	served   bool      // the latest open found a running server, or a shard
 	turn     time.Time // when the latest turn of the streams starts; see turnsApart
 }
 
@@ -135,7 +135,7 @@ func (in *inspector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer in.end()
-	if stream && db.live == nil {
+	if stream && !db.mayChange() {
 		ctx, cancel := context.WithTimeout(r.Context(), max(time.Until(turn.Add(streamTime)), streamTime/2))
 		defer cancel()
 		r = r.WithContext(ctx)
@@ -171,7 +171,7 @@ func (in *inspector) begin() (*database, error) {
 		if db.live == nil { // a server rebuilds the states itself
 			in.register(db)
 		}
-		in.db, in.handler, in.served = db, inspect.Handler(db.DB, inspect.Options{Views: in.c.program.views}), db.live != nil
+		in.db, in.handler, in.served = db, inspect.Handler(db.DB, inspect.Options{Views: in.c.program.views}), db.mayChange()
 	}
 	if in.idle != nil {
 		in.idle.Stop()

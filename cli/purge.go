@@ -11,7 +11,7 @@ import (
 )
 
 func purgeCommand() *command {
-	return &command{name: "purge", args: "<file.db> <machine>", group: groupModify, summary: "permanently delete a machine and its history", opens: true, asks: true,
+	return &command{name: "purge", args: "<file.db> <machine>", group: groupModify, summary: "permanently delete a machine and its history", opens: true, shards: throughOwner, asks: true,
 		text: `
 Permanently delete a machine and its entire history from the file, the mirrors
 and the archive. It can then be restored only from a backup, and a machine of an

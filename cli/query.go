@@ -18,7 +18,7 @@ func queryCommand() *command {
 	since, until := timeFlag{}, timeFlag{ahead: true}
 	var wide, archived bool
 	var field pathFlag
-	return &command{name: "query", args: "<file.db>", group: groupInspect, summary: "search the records of all machines", opens: true,
+	return &command{name: "query", args: "<file.db>", group: groupInspect, summary: "search the records of all machines", opens: true, shards: directly,
 		text: `
 Search the records of all machines, and print those that match all of the given
 flags, in the order in which they were written. With -json, the output is an

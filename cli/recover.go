@@ -17,7 +17,7 @@ import (
 
 func recoverCommand() *command {
 	var o recoverFlags
-	return &command{name: "recover", args: "<file.db> [machine]", group: groupModify, summary: "repair a machine, or roll it back to a point in time", opens: true, asks: true,
+	return &command{name: "recover", args: "<file.db> [machine]", group: groupModify, summary: "repair a machine, or roll it back to a point in time", opens: true, shards: throughOwner, asks: true,
 		text: `
 Rebuild a corrupt machine, or roll a machine back to an earlier point in time.
 The resulting state is stored as a new record. Earlier records are kept, so a
@@ -217,7 +217,7 @@ func (f *recoverFlags) all(ctx context.Context, c *call) error {
 	if server != nil {
 		return recoverAllIn(ctx, c, server, q)
 	}
-	return c.write(run)
+	return c.write(ctx, run)
 }
 
 // lacksTypes reports whether the database has a kind whose types this binary lacks.

@@ -16,7 +16,7 @@ import (
 
 func redactCommand() *command {
 	var r redaction
-	return &command{name: "redact", args: "<file.db> <machine> <record...>", group: groupModify, summary: "erase fields or actors from a machine's records", opens: true, asks: true,
+	return &command{name: "redact", args: "<file.db> <machine> <record...>", group: groupModify, summary: "erase fields or actors from a machine's records", opens: true, shards: throughOwner, asks: true,
 		text: `
 Erase event fields or actors from the given records, for example to remove what
 one player wrote while keeping the game. List every record that contains the

@@ -30,7 +30,7 @@ import (
 
 func setCommand() *command {
 	s := setter{Request: repair.Request{Op: repair.Set}}
-	return &command{name: "set", args: "<file.db> <machine> <path=value...>", group: groupModify, summary: "change fields of a machine's state", opens: true, asks: true,
+	return &command{name: "set", args: "<file.db> <machine> <path=value...>", group: groupModify, summary: "change fields of a machine's state", opens: true, shards: throughOwner, asks: true,
 		text: `
 Change fields of a machine's latest state, in one new record. The command prints
 the old and new values and asks. Play may continue meanwhile: the command fails

@@ -13,7 +13,7 @@ import (
 
 func showCommand() *command {
 	var at, from pointFlag
-	return &command{name: "show", args: "<file.db> <machine>", group: groupInspect, summary: "show a machine's state, now or at any point in time", opens: true,
+	return &command{name: "show", args: "<file.db> <machine>", group: groupInspect, summary: "show a machine's state, now or at any point in time", opens: true, shards: directly,
 		text: `
 Show the latest state of a machine, or its state right after a record or at a
 given time. Specify the machine by its ID, or as kind/id.

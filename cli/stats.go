@@ -20,7 +20,7 @@ import (
 func statsCommand() *command {
 	var o analysis.Options
 	since, until := timeFlag{}, timeFlag{ahead: true}
-	return &command{name: "stats", args: "<file.db> [machine]", group: groupInspect, summary: "count events, phases and actors", opens: true,
+	return &command{name: "stats", args: "<file.db> [machine]", group: groupInspect, summary: "count events, phases and actors", opens: true, shards: directly,
 		text: `
 Count the events, phase transitions and actors in the records of one machine or
 of all machines, and show the time between consecutive records.`,

@@ -14,13 +14,13 @@ import (
 
 func tailCommand() *command {
 	o := tailOptions{n: 10}
-	return &command{name: "tail", args: "<file.db>", group: groupInspect, summary: "show the latest records of all machines", opens: true,
+	return &command{name: "tail", args: "<file.db>", group: groupInspect, summary: "show the latest records of all machines", opens: true, shards: directly,
 		text: `
 Print the latest records of all machines, oldest first. With -json, each record
 is printed on its own line.
 
 With -f, keep printing records as a running server writes them, until the server
-stops or you press Ctrl-C. This requires the server's admin socket.`,
+stops or you press Ctrl-C. For a file, this requires the server's admin socket.`,
 		flags: func(f *flag.FlagSet) {
 			f.IntVar(&o.n, "n", o.n, "show the last `n` records")
 			f.BoolVar(&o.follow, "f", false, "follow: print new records as they are written")
@@ -40,7 +40,7 @@ type tailOptions struct {
 }
 
 func (o *tailOptions) print(ctx context.Context, c *call, d *database) error {
-	if o.follow && d.live == nil {
+	if o.follow && !d.mayChange() {
 		return fmt.Errorf("no server with an admin socket has %s open: start the server with ADMIN_SOCKET=true or Options.Admin", d.Path())
 	}
 	if err := checkKind(ctx, d, o.kind); err != nil {
@@ -105,7 +105,7 @@ func (o *tailOptions) followFrom(ctx context.Context, d *database, p *recordPrin
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case errors.Is(err, savepoint.ErrUnavailable):
+		case errors.Is(err, savepoint.ErrUnavailable) && d.live != nil:
 			p.c.note("the server has closed %s", d.Path())
 			return nil
 		case err != nil && r.Seq == 0:

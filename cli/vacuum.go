@@ -45,7 +45,7 @@ its free space may contain intact copies of them that "salvage" can find.`,
 				return err
 			}
 			var rep engine.VacuumReport
-			if err := c.write(func(db *savepoint.DB) (err error) {
+			if err := c.write(ctx, func(db *savepoint.DB) (err error) {
 				defer newFile(beside.Locate(db.Path()).Real, used(db)).Show(c.stderr)()
 				rep, err = db.Vacuum(ctx)
 				return err

@@ -19,7 +19,7 @@ import (
 )
 
 func verifyCommand() *command {
-	return &command{name: "verify", args: "<file.db> [machine]", group: groupCheck, summary: "replay machines and compare with their stored states", opens: true,
+	return &command{name: "verify", args: "<file.db> [machine]", group: groupCheck, summary: "replay machines and compare with their stored states", opens: true, shards: directly,
 		text: `
 Replay one machine or all machines, and compare the results with the stored
 states. A difference means that an Apply method has changed without a new minor

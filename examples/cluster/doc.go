@@ -24,6 +24,7 @@
 //     (savepoint.IfSeq). A player who does not know whether a move was stored can therefore resend
 //     it, and it is applied only once. In a game where players can move at any time, savepoint.Key
 //     with a unique ID for each request has the same effect.
+//   - operate.go: the same binary has the commands of package cli, such as show and recover.
 //
 // go test starts its own PostgreSQL, kills each of two servers in turn during play, and compares
 // what is stored with what was acknowledged. It uses 20 players (100 with SAVEPOINT_LONG=1) and a

@@ -7,13 +7,19 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 )
 
-const usage = `usage: cluster server|gateway|play [flags]; -help lists the flags`
+const usage = `usage: cluster server|gateway|play [flags]; -help lists the flags
+       cluster shard <game>; prints the name of the game's shard
+       cluster <command> <url> -shard <name> [arguments]; "cluster help" lists the commands`
 
 func main() {
+	if len(os.Args) > 1 && !slices.Contains([]string{"server", "gateway", "play", "shard"}, os.Args[1]) {
+		operate()
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second Ctrl-C exits immediately
 	if err := run(ctx, os.Args[1:]); err != nil {
@@ -42,6 +48,11 @@ func run(ctx context.Context, args []string) error {
 		return route(ctx, *db, *addr)
 	case "play":
 		return play(ctx, *addr, *players, *think)
+	case "shard":
+		if f.NArg() == 1 {
+			fmt.Println(schema(shardOf(f.Arg(0))))
+			return nil
+		}
 	}
 	return errors.New(usage)
 }

@@ -38,7 +38,7 @@ func (s *shard) own(url string, o postgres.Options, opened func(*savepoint.Store
 	if err != nil {
 		return err
 	}
-	opts, err := savepoint.FromEnv(&savepoint.Options{Engine: e})
+	opts, err := savepoint.FromEnv(&savepoint.Options{Engine: e, Admin: true})
 	if err != nil {
 		return errors.Join(err, e.Close())
 	}

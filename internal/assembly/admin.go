@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/liap-tui/savepoint/admin"
@@ -18,6 +19,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/repair"
+	"github.com/liap-tui/savepoint/internal/service/shardsocket"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/report"
@@ -26,21 +28,26 @@ import (
 // serveAdmin creates the admin socket if Options.Admin is set. If that fails, as on a full disk, it
 // keeps trying in the background.
 func serveAdmin(db *core.DB) {
-	ownFile := db.Options.Engine == nil && db.Path != savepoint.Memory
-	if !db.Options.Admin || db.Options.ReadOnly || !ownFile {
+	onlyWriter := db.HasFile() || db.Owner != nil
+	if !db.Options.Admin || db.Options.ReadOnly || !onlyWriter {
 		return
 	}
 	served := adminDatabase(db)
 	path := atomicfile.Abs(db.Path) // The working directory may change before a retry.
-	listen := func() (*admin.Server, error) {
-		s, err := admin.Serve(path, served, db.Log)
+	listen := func(ctx context.Context) (s io.Closer, err error) {
+		if db.HasFile() {
+			s, err = admin.Serve(path, served, db.Log)
+		} else {
+			s, err = shardsocket.Serve(ctx, served, db.Notes)
+		}
 		if !errors.Is(err, savepoint.ErrUnsupported) {
 			db.Health.SetSocketError("admin", "the command-line tool cannot inspect the open database", err)
 		}
 		return s, err
 	}
-	var err error
-	if lifecycleOf(db).admin, err = listen(); err == nil {
+	s, err := listen(db.Background)
+	if err == nil {
+		lifecycleOf(db).admin = s
 		return
 	}
 	db.Log.Error("cannot create the admin socket: the command-line tool cannot inspect the database while it is open",
@@ -50,7 +57,7 @@ func serveAdmin(db *core.DB) {
 	}
 	db.Tasks.Go("retry the admin socket", func(ctx context.Context) {
 		for pace.Rest(ctx, time.Second) == nil {
-			if s, err := listen(); err == nil {
+			if s, err := listen(ctx); err == nil {
 				db.Log.Info("created the admin socket", "path", db.Path)
 				<-ctx.Done()
 				closeAdmin(db, s)
@@ -61,7 +68,7 @@ func serveAdmin(db *core.DB) {
 }
 
 // closeAdmin closes the admin socket s, which may be nil.
-func closeAdmin(db *core.DB, s *admin.Server) {
+func closeAdmin(db *core.DB, s io.Closer) {
 	if s == nil {
 		return
 	}

@@ -3,8 +3,8 @@ package assembly
 import (
 	"context"
 	"errors"
+	"io"
 
-	"github.com/liap-tui/savepoint/admin"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/config"
@@ -71,7 +71,7 @@ func Open(ctx context.Context, path string, opts *config.Options, doc savepoint.
 // lifecycle is attached to a database, and connects Open with Register and Shutdown.
 type lifecycle struct {
 	warm    map[string]*core.Kind // warmStart.kinds, without those that are registered; guarded by Kinds.Registering
-	admin   *admin.Server         // nil if there is none
+	admin   io.Closer             // the socket; nil if there is none
 	closing callback.Lock         // serializes Shutdown
 }
 

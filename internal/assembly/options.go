@@ -39,7 +39,7 @@ func warnIgnoredOptions(ctx context.Context, db *core.DB, o *config.Options) {
 		{"LockTimeout", o.LockTimeout != 0, opensFile},
 		{"NoCompression", o.NoCompression, opensFile},
 		{"Journal", o.Journal != 0, opensFile},
-		{"Admin", o.Admin, "there is no socket for the command-line tool; use package inspect"},
+		{"Admin", o.Admin && db.Owner == nil, "only the owner of a file or a shard has a socket; with cli.OnShards, the command-line tool opens a shared shard itself"},
 		{"ScrubEvery", o.ScrubEvery > 0 && !scrubs, noScrub},
 		{"VacuumAtOpen", o.VacuumAtOpen > 0 && !vacuums, "the engine's storage reclaims its own space; remove the option"},
 		{"VacuumAtPurge", o.VacuumAtPurge && !vacuums, "purged and redacted bytes stay on disk until the engine's storage overwrites them; set Kind.Erasable"},

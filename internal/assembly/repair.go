@@ -20,6 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/registration"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/repair"
+	"github.com/liap-tui/savepoint/internal/service/shardsocket"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -37,6 +38,8 @@ func (b Bridge) Repair(ctx context.Context, q repair.Request) (r repair.Result, 
 	case repair.Segment:
 		r.Segment, err = lookUpSegment(ctx, b.DB, &q)
 		return r, err
+	case repair.ProveOwner:
+		return r, shardsocket.Prove(ctx, b.DB.Notes)
 	case repair.NextNotes:
 		return repair.Result{
 			Notes:   registration.NextNotes(b.DB),

@@ -36,9 +36,10 @@ const (
 	Purge      Op = "purge"
 	Unarchive  Op = "unarchive"
 	RollBack   Op = "roll back"
-	NextNotes  Op = "next notes" // changes nothing
-	Sides      Op = "sides"      // changes nothing, and finds the transactions that a purge would split
-	Check      Op = "check"      // changes nothing, and fails if the machine cannot be repaired now
+	NextNotes  Op = "next notes"  // changes nothing
+	ProveOwner Op = "prove owner" // changes no machine; see package shardsocket
+	Sides      Op = "sides"       // changes nothing, and finds the transactions that a purge would split
+	Check      Op = "check"       // changes nothing, and fails if the machine cannot be repaired now
 )
 
 // A Request describes one repair.
@@ -71,7 +72,7 @@ type Request struct {
 
 // Writes reports whether q may change the database.
 func (q *Request) Writes() bool {
-	reads := q.Op == Check || q.Op == Sides || q.Op == NextNotes || q.Op == PreviewRedact || q.IsLookup()
+	reads := q.Op == Check || q.Op == Sides || q.Op == NextNotes || q.Op == ProveOwner || q.Op == PreviewRedact || q.IsLookup()
 	previews := q.DryRun && (q.Op == Set || q.Op == Recover || q.Op == RecoverAll || q.Op == RollBack)
 	return !reads && !previews
 }

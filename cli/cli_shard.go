@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/service/shardsocket"
+)
+
+// OnShards lets the commands take the URL of a database server, such as PostgreSQL, in place of a
+// file, and adds the flag -shard. They call open to access the shard.
+//
+// Commands that only read work from any host, also while a server owns the shard. A change is made
+// by the owner if that runs on this host with Options.Admin. Otherwise the command opens the shard
+// for writing, which succeeds if it has no owner. If your servers share their shards, open must do
+// so too.
+//
+// Give the commands the servers' archive, key store and mirrors with [Options].
+func OnShards(open Shards) Option { return func(p *program) { p.openShard = open } }
+
+// A shard is the database of a command that was given a URL.
+type shard struct {
+	url  string // with its password, so it must never be printed; "" if the database is a file
+	name string
+}
+
+func (c *call) onShard() bool { return c.shard.url != "" }
+
+const (
+	reachOwner = "run this command on the owner's host, as its user, where the server needs\n  ADMIN_SOCKET=true; or stop the shard's servers first"
+	stopOwner  = "stop the shard's servers first, or make the change from within the server"
+)
+
+// errNoShards returns the error for a command or a binary that cannot work on a shard.
+func (c *call) errNoShards() error {
+	if c.command.shards != fileOnly && c.openShard == nil {
+		return usageErrorf("%s: this binary takes a path, not a URL: to open a shard, build your own with cli.Main(cli.Kind(yourKind), cli.OnShards(open)), as docs/SCALING.md shows", c.command.name)
+	}
+	return usageErrorf("%s needs a file, and takes a path, not a URL: for a shard, use the database server's own tools, or copy it to a file with savepoint-copy", c.command.name)
+}
+
+// readShard returns an engine that reads the shard. For a command that needs the owner, it reads
+// through the owner's socket if possible. The others put no load on that server.
+func (c *call) readShard(ctx context.Context, d *database) (engine.Engine, error) {
+	follower, err := c.openShard(ctx, c.shard.url, c.shard.name, false)
+	if errors.Is(err, fs.ErrNotExist) {
+		c.remedies = append(c.remedies, remedy{fs.ErrNotExist, "name an existing shard with -shard"})
+	}
+	if err != nil {
+		return nil, err
+	}
+	if c.command.shards == throughOwner {
+		if d.live, d.serverDir, err = shardsocket.Dial(ctx, follower); err != nil && ctx.Err() == nil {
+			c.warn("cannot use the admin socket of the shard's last owner: " + withoutPrefix(err.Error()))
+		}
+	}
+	if d.live != nil {
+		_ = follower.Close() // It has only read.
+		return d.live, nil
+	}
+	d.follows = true
+	return follower, nil
+}
+
+// writeShard opens the shard for writing, calls fn and closes it.
+func (c *call) writeShard(ctx context.Context, o *savepoint.Options, fn func(*savepoint.DB) error) error {
+	eng, err := c.takeShard(ctx)
+	if err != nil {
+		return err
+	}
+	c.quiet(o, c.args[0])
+	o.Engine = eng
+	o.Admin = false
+	o.VacuumAtOpen = 0
+	db, err := savepoint.OpenContext(bridge.WithScratch(ctx), c.args[0], o)
+	if err != nil {
+		return errors.Join(err, eng.Close())
+	}
+	bridge.Of(db).LeaveRollbacks()
+	return errors.Join(fn(db), db.Close())
+}
+
+// takeShard opens the shard's engine for writing, which may wait for the lease of a dead owner.
+func (c *call) takeShard(ctx context.Context) (engine.Engine, error) {
+	said := make(chan struct{})
+	slow := time.AfterFunc(2*time.Second, func() {
+		defer close(said)
+		c.note("waiting for the shard's lease")
+	})
+	eng, err := c.openShard(ctx, c.shard.url, c.shard.name, true)
+	if !slow.Stop() {
+		<-said
+	}
+	if err != nil {
+		return nil, fmt.Errorf("nothing was changed: %w", err)
+	}
+	return eng, nil
+}
