@@ -23,7 +23,7 @@ func TestSwarm(t *testing.T) {
 }
 
 func openSwarmShard(l swarm.Location) (engine.Engine, error) {
-	o := postgres.Options{Shard: l.Name, Shared: l.Shared, Wait: time.Minute}
+	o := postgres.Options{Shard: l.Name, Shared: l.Shared, ReadOnly: l.ReadOnly, Wait: time.Minute}
 	if l.Doomed {
 		o.Lease = leaseOfTests
 	}

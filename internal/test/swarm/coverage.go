@@ -45,7 +45,7 @@ func (c *coverage) missingPairs(external bool) (pairs []string, possible int) {
 	all := available(external)
 	for i, a := range all {
 		for _, b := range all[i+1:] {
-			if a.name == "memory" && !b.runsOn(external, true) {
+			if (a.name == "memory" && !b.runsOn(external, true)) || (a.name == "shared" && b.scope == served) {
 				continue
 			}
 			possible++

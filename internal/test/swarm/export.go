@@ -7,10 +7,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	sp "github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/backup"
-	"github.com/liap-tui/savepoint/cli"
 )
 
 // opExport continues with a new database, into which an export of the old one is imported.
@@ -138,40 +134,6 @@ func (w *world) command(stdin []byte, typed bool, args ...string) []byte {
 		w.fail(args[0]+" prints "+originKey, "%.2000s", out)
 	}
 	return out
-}
-
-func (w *world) commandOptions() *sp.Options {
-	o := w.options()
-	o.Backup, o.RetainEvery = backup.Options{}, -1
-	return o
-}
-
-// runCommand runs the command-line tool with the kinds of a setup.
-func (s setup) runCommand(o *sp.Options, stdin []byte, typed bool, args ...string) ([]byte, error) {
-	options := []cli.Option{cli.Options(o)}
-	if s.on("tally") {
-		options = append(options, cli.Kind(tallyKind))
-	}
-	if s.has("newkind") {
-		options = append(options, cli.Kind(arenaKind))
-	}
-	for k := range s.Strategies {
-		if !s.keeps(name{Kind: k}) {
-			options = append(options, s.build().events.cliKind(s, k))
-		} else if typed {
-			options = append(options, s.build().kept.cliKind(s, k))
-		}
-	}
-	return runCLI(stdin, args, options...)
-}
-
-// runCLI runs the command-line tool, and returns its output even if it fails.
-func runCLI(stdin []byte, args []string, options ...cli.Option) ([]byte, error) {
-	var stdout, stderr bytes.Buffer
-	if code := cli.Run(ctx, args, bytes.NewReader(stdin), &stdout, &stderr, options...); code != 0 {
-		return stdout.Bytes(), fmt.Errorf("exit status %d: %s", code, &stderr)
-	}
-	return stdout.Bytes(), nil
 }
 
 // unstableFields depend on the order in which the games were stored or exported. An import also

@@ -22,6 +22,7 @@ const (
 	anywhere   scope = iota
 	fileOnly         // the library supports it only for a database in a file
 	replacing        // like fileOnly, but not on Windows, which cannot replace an open file
+	served           // it needs an admin socket, which Windows, the memory engine and "shared" lack
 	durable          // the storage must outlive the process
 	builtIn          // not with Config.Engine
 	engineOnly       // only with Config.Engine
@@ -106,7 +107,7 @@ var features = []feature{
 	{"redact", 45, nil, anywhere},
 	{"deal", 50, []string{"redact"}, anywhere},
 	{"everywhere", 60, []string{"redact"}, anywhere},
-	{"live", 40, nil, replacing}, // Windows has no admin socket either.
+	{"live", 40, nil, served},
 	{"compact", 50, nil, anywhere},
 	{"archive", 50, nil, anywhere},
 	{"retention", 35, nil, anywhere},
@@ -136,16 +137,16 @@ var features = []feature{
 	{"downtime", 60, []string{"timers"}, anywhere},
 
 	// The command rollback, and the changes that it takes back; see release.
-	{"command", 40, nil, replacing},
+	{"command", 40, nil, served},
 	{"newrule", 60, []string{"command"}, replacing},
 	{"laxrule", 30, []string{"command"}, replacing},
-	{"newfield", 40, []string{"command"}, replacing},
-	{"newmove", 40, []string{"command"}, replacing},
+	{"newfield", 40, []string{"command"}, served},
+	{"newmove", 40, []string{"command"}, served},
 	{"newphase", 30, []string{"command"}, replacing},
 	{"newfinal", 30, []string{"command"}, replacing},
 	{"newkind", 30, []string{"command"}, replacing},
-	{"minor", 55, []string{"command"}, replacing},
-	{"major", 70, []string{"command", "migrate"}, replacing},
+	{"minor", 55, []string{"command"}, served},
+	{"major", 70, []string{"command", "migrate"}, served},
 	{"closed", 50, []string{"command"}, replacing},
 	{"withdraw", 60, []string{"command"}, replacing},
 
@@ -199,6 +200,8 @@ func (f feature) runsOn(external, memory bool) bool {
 		return !external && !memory
 	case replacing:
 		return !external && !memory && runtime.GOOS != "windows"
+	case served:
+		return !memory && runtime.GOOS != "windows"
 	case durable:
 		return !memory
 	case builtIn:
@@ -228,7 +231,7 @@ func drawFeatures(seed uint64, external bool, with, without []string) featureSet
 		delete(on, name)
 	}
 	for _, f := range features {
-		if !f.runsOn(external, on["memory"]) {
+		if !f.runsOn(external, on["memory"]) || (f.scope == served && on["shared"]) {
 			delete(on, f.name)
 		}
 	}

@@ -47,7 +47,7 @@ func (w *world) checkLedger(live bool, kinds []string) {
 		var out []byte
 		var err error
 		if live {
-			out, err = runCLI(nil, args)
+			out, err = w.runCLI(nil, args, w.readingTool()...)
 		} else {
 			out, err = w.runCommand(w.commandOptions(), nil, true, args...)
 		}

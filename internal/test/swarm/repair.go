@@ -5,7 +5,6 @@ import (
 	"io"
 	"strings"
 
-	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
@@ -34,7 +33,7 @@ func (w *world) repair(n, target name, m *machine, want error, command string, a
 	}
 	var stderr strings.Builder
 	args = append([]string{command, w.path(), w.storedName(n.Kind) + "/" + n.ID}, args...)
-	if code := cli.Run(ctx, args, nil, io.Discard, &stderr); (code == 0) != (want == nil) {
+	if code := w.runTool(args, nil, io.Discard, &stderr); (code == 0) != (want == nil) {
 		w.fail(fmt.Sprintf("live %s: want %s, got status %d", command, class(want), code), "%s", &stderr)
 	}
 	if want == nil {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/archive"
-	"github.com/liap-tui/savepoint/cli"
 )
 
 // liveErase erases the actor of an archived record as an operator does: it searches the archive,
@@ -32,7 +31,7 @@ func (w *world) liveErase(n name) {
 	w.intendNewBase(n)
 	var stderr strings.Builder
 	undo := []string{"compact", w.path(), w.storedName(n.Kind) + "/" + n.ID, "-undo"}
-	if code := cli.Run(ctx, undo, nil, io.Discard, &stderr); code != 0 {
+	if code := w.runTool(undo, nil, io.Discard, &stderr); code != 0 {
 		w.fail("live compact -undo has failed", "status %d: %s", code, &stderr)
 	}
 	w.retention.spared[n] = true
@@ -66,7 +65,7 @@ func (w *world) checkSearch(n name) {
 	w.log("the stock command searches the archive for %v", n)
 	var out, stderr strings.Builder
 	query := []string{"query", w.path(), "-archived", "-kind", w.storedName(n.Kind), "-n", "0", "-json"}
-	if code := cli.Run(ctx, query, nil, &out, &stderr); code > 1 { // Another game may lack its segments, as after a restore.
+	if code := w.runTool(query, nil, &out, &stderr, w.readingTool()...); code > 1 { // Another game may lack its segments, as after a restore.
 		w.fail("live query -archived has failed", "status %d: %s", code, &stderr)
 	}
 	var records []struct {

@@ -58,6 +58,8 @@ type Location struct {
 	Name    string // unique to the run
 	Shared  bool   // the database is opened with savepoint.Options.Shared
 	Doomed  bool   // the process is about to be killed, so any lease should be short
+
+	ReadOnly bool // the command-line tool reads the database while another process may own it
 }
 
 // Run runs the swarm. It must be the first thing that a top-level test does, because the test
