@@ -97,7 +97,7 @@ func (c *call) open(ctx context.Context, path string) (*database, error) {
 	d := &database{program: c.program}
 	var eng engine.Engine
 	if c.onShard() && path == c.args[0] {
-		eng, err = c.readShard(ctx, d)
+		eng, err = c.readShard(ctx, d, o)
 	} else {
 		eng, err = d.readFile(ctx, path, o)
 	}

@@ -50,11 +50,16 @@ func (c *call) repair(ctx context.Context, q *repair.Request, look func(*databas
 		} else if q.Op == repair.Set || q.Op == repair.Fork { // A recovery may store nothing, so it warns by itself.
 			c.warnOfUpgrade(head)
 		}
+		if d.follows && erases(q) {
+			if err := c.checkErasure(ctx, d, head); err != nil {
+				return err
+			}
+		}
 		if what, err = look(d, head); err == nil && what != "" && q.Op != repair.Unarchive { // It changes no state.
 			var r repair.Result
 			r, err = d.repairer().Repair(ctx, repair.Request{Op: repair.Check, Kind: q.Kind, ID: q.Target()})
 			q.Seen = head.Seq
-			if q.Op == repair.Purge || q.Op == repair.Redact || q.Op == repair.RedactEverywhere || q.Op == repair.RedactAsPlayed {
+			if erases(q) {
 				q.Game = r.Game
 			}
 		}
@@ -80,8 +85,17 @@ func (c *call) repair(ctx context.Context, q *repair.Request, look func(*databas
 		if _, err := c.machines(ctx, db, q.Kind); err != nil {
 			return err
 		}
+		if c.sharesShard(db) && q.Op != repair.Purge && q.Op != repair.Fork && q.Op != repair.Unarchive {
+			if _, kept := keepKindVersion(ctx, db, &savepoint.KindInfo{Name: q.Kind}); kept {
+				c.warn("the servers of a shared shard are not told of this change: if one has the game in memory, its saves fail until it calls Reload or restarts")
+			}
+		}
 		return execute(bridge.Of(db))
 	})
+}
+
+func erases(q *repair.Request) bool {
+	return q.Op == repair.Purge || q.Op == repair.Redact || q.Op == repair.RedactEverywhere || q.Op == repair.RedactAsPlayed
 }
 
 // warnOfUpgrade warns if this binary would store a machine's state in a newer version than it has.

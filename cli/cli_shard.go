@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/service/shardsocket"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
 )
 
 // OnShards lets the commands take the URL of a database server, such as PostgreSQL, in place of a
@@ -47,7 +48,7 @@ func (c *call) errNoShards() error {
 
 // readShard returns an engine that reads the shard. For a command that needs the owner, it reads
 // through the owner's socket if possible. The others put no load on that server.
-func (c *call) readShard(ctx context.Context, d *database) (engine.Engine, error) {
+func (c *call) readShard(ctx context.Context, d *database, o *savepoint.Options) (engine.Engine, error) {
 	follower, err := c.openShard(ctx, c.shard.url, c.shard.name, false)
 	if errors.Is(err, fs.ErrNotExist) {
 		c.remedies = append(c.remedies, remedy{fs.ErrNotExist, "name an existing shard with -shard"})
@@ -63,6 +64,9 @@ func (c *call) readShard(ctx context.Context, d *database) (engine.Engine, error
 	if d.live != nil {
 		_ = follower.Close() // It has only read.
 		return d.live, nil
+	}
+	if err := c.checkKeyStore(o); err != nil {
+		return nil, errors.Join(err, follower.Close())
 	}
 	d.follows = true
 	return follower, nil
@@ -83,7 +87,16 @@ func (c *call) writeShard(ctx context.Context, o *savepoint.Options, fn func(*sa
 		return errors.Join(err, eng.Close())
 	}
 	bridge.Of(db).LeaveRollbacks()
+	if db.OpenReport().Created {
+		c.note("the shard did not exist, and was created: check -shard if you did not expect that")
+	}
 	return errors.Join(fn(db), db.Close())
+}
+
+// sharesShard reports whether servers may write to db, which the command has opened for writing.
+func (c *call) sharesShard(db *savepoint.DB) bool {
+	_, alone := contract.As[engine.Owner](bridge.Of(db).Engine())
+	return c.onShard() && !alone
 }
 
 // takeShard opens the shard's engine for writing, which may wait for the lease of a dead owner.

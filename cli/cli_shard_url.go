@@ -14,8 +14,10 @@ var (
 	// the user, the hosts with the path, and the parameters. Package url rejects lists of hosts.
 	shardURL = regexp.MustCompile(`^([A-Za-z][A-Za-z0-9+.-]*://)(?:([^:@/?#\s"]*)(?::[^@/?#\s"]*)?@)?([^@?#\s"]*)(?:\?((?:[\w%.-]+=[^&@#\s"]*&?)*))?$`)
 
+	// otherAddress matches a list of settings, and a URL with a password but without a scheme.
+	otherAddress = regexp.MustCompile(`^password\s*=|=.*\s(host|dbname|user|password)\s*=|^[\w.-]{2,}:[^/]*@.*/`)
+
 	objectStoreURL  = regexp.MustCompile(`(?i)^["' ]*(s3|file):`)
-	settingsList    = regexp.MustCompile(`(^|\s)(host|dbname|user|password)\s*=`)
 	secretParameter = regexp.MustCompile(`(?i)passw|pwd|secret|token`)
 )
 
@@ -26,8 +28,8 @@ func (c *call) findShard() (err error) {
 	if !c.command.opens {
 		return nil
 	}
-	if _, err := os.Lstat(place); err != nil && !isURL(place) && settingsList.MatchString(place) {
-		return usageErrorf("%s: the database must be a path or a shard's URL, not a list of settings", c.command.name)
+	if _, err := os.Lstat(place); err != nil && !isURL(place) && otherAddress.MatchString(place) {
+		return usageErrorf("%s: the database must be a path or a shard's URL with its scheme, not a list of settings", c.command.name)
 	}
 	switch isShard := isURL(place) && !objectStoreURL.MatchString(place); {
 	case !isShard && c.shard.name != "":
@@ -48,7 +50,7 @@ func (c *call) findShard() (err error) {
 func withoutPassword(place string) (string, error) {
 	parts := shardURL.FindStringSubmatch(place)
 	if _, err := url.PathUnescape(place); parts == nil || err != nil {
-		return "", errors.New(`invalid URL: use the form scheme://user:password@host/database?name=value, and percent-encode spaces and any of @ / ? # & % " in its parts`)
+		return "", errors.New(`invalid URL: after the scheme, write user:password@host/database?name=value, and percent-encode spaces and any of @ / ? # & % " in its parts`)
 	}
 	scheme, user, hosts, query := parts[1], parts[2], parts[3], parts[4]
 	if user != "" {

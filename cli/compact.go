@@ -36,7 +36,7 @@ the packages keep and document do not.`,
 				return unarchive(ctx, c)
 			}
 			if o, err := c.settings(); err == nil && c.onShard() && o.Archive == nil {
-				return errors.New("nothing was changed: a shard has no default archive, so the records would be lost: pass the servers' Options.Archive to cli.Options")
+				return errors.New("nothing was changed: a shard has no default archive, so the records would be lost: " + passArchive)
 			}
 			c.command.shards = directly // No server compacts for the command.
 			return c.change(ctx, func(_ *database, head savepoint.Head, _ machines) (string, error) {

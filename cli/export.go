@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"runtime"
@@ -279,7 +280,11 @@ func (e *exporter) list(ctx context.Context, queue chan<- *exported) error {
 func (e *exporter) batch(ctx context.Context, heads []savepoint.Head, pieces chan<- []byte) error {
 	p := printer{exporter: e, ctx: ctx, pieces: pieces}
 	for i := range heads {
-		if err := p.machine(&heads[i]); err != nil {
+		start, sent := len(p.lines), p.sent
+		err := p.machine(&heads[i])
+		if e.d.mayChange() && errors.Is(err, savepoint.ErrNotFound) && p.sent == sent {
+			p.lines = p.lines[:start] // It was purged since it was listed.
+		} else if err != nil {
 			return err
 		}
 	}
@@ -292,6 +297,7 @@ type printer struct {
 	ctx    context.Context
 	pieces chan<- []byte
 	lines  []byte // output that has not been sent yet
+	sent   int    // counts the pieces
 
 	states jsonl.ChangeEncoder // follows the states of the current machine
 }
@@ -300,6 +306,7 @@ func (p *printer) send() error {
 	select {
 	case p.pieces <- p.lines:
 		p.lines = make([]byte, 0, pieceBytes)
+		p.sent++
 		return nil
 	case <-p.ctx.Done():
 		return context.Cause(p.ctx)
@@ -404,6 +411,9 @@ func (p *printer) snapshots(h *savepoint.Head) (*record.Head, []*record.Snapshot
 		all = append(all, s)
 		return nil
 	})
+	if err == nil && stored.Number == 0 {
+		err = fmt.Errorf("%w: %s/%s", savepoint.ErrNotFound, h.Kind, h.ID)
+	}
 	head := &record.Head{}
 	if err == nil {
 		err = head.Parse(stored.Bytes, log.Key)

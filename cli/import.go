@@ -42,6 +42,7 @@ have filtered or split. Check is not called, because the records were accepted
 before. Several exports may be concatenated. With -partial, it is up to you to
 keep the machines of a transaction together. A warning counts the records of
 transactions of which the import has evidently stored only one side.
+A shard has no such copy, so it accepts an export only with -partial.
 
 The exported states are kept, even if this binary's rules would lead to others.
 Unless a new minor version declares those rules, that is possible only if the
@@ -85,7 +86,7 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 	if partial && mapPath != "" {
 		return usageErrorf("-partial (for exports) and -map (for the logs of other programs) cannot be combined")
 	}
-	i := importer{c: c, names: map[machineName]bool{}}
+	i := importer{c: c, noExports: c.onShard() && !partial, names: map[machineName]bool{}}
 	exports := jsonl.Checker{Partial: partial}
 	read := func(in io.Reader, limits jsonl.Limits) iter.Seq2[*jsonl.Line, error] {
 		return exports.Check(jsonl.Lines(in, limits))
@@ -219,6 +220,8 @@ type importer struct {
 	read  term.Progress
 	now   func() time.Time
 
+	noExports bool // the database cannot import one atomically
+
 	populated map[string]bool // by kind: it had machines before the current run
 
 	snapshotOnly map[string]bool    // SnapshotOnly kinds that were registered with a strategy that keeps records
@@ -302,7 +305,12 @@ type waitingLine struct {
 const pending = 2048
 
 // advance reads the next line.
-func (i *importer) advance() { i.line, i.lineErr, _ = i.next() }
+func (i *importer) advance() {
+	i.line, i.lineErr, _ = i.next()
+	if i.noExports && i.lineErr == nil && i.line != nil && i.line.History {
+		i.lineErr = errors.New("a shard cannot import an export atomically: import it into a new file, which checks it, and then repeat this command with -partial until it succeeds, before any server starts")
+	}
+}
 
 // runAtomically imports all remaining lines, or none of them.
 //

@@ -87,6 +87,9 @@ func (c *call) connectArchive(d *database) error {
 	if d.live != nil {
 		return bridge.Of(d.DB).ReadArchive(&savepoint.Options{Archive: serverArchive{d.repairer()}})
 	}
+	if c.onShard() {
+		c.remedies = append(c.remedies, remedy{savepoint.ErrCompacted, passArchive})
+	}
 	c.remedies = append(c.remedies, archiveSettings)
 	return c.connectOwnArchive(d)
 }

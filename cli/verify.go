@@ -155,6 +155,9 @@ func (v *verification) machine(ctx context.Context, m verifier, h savepoint.Head
 	if errors.Is(err, savepoint.ErrUnavailable) || errors.Is(err, savepoint.ErrClosed) {
 		return err
 	}
+	if v.d.mayChange() && errors.Is(err, savepoint.ErrNotFound) { // It was purged since it was listed.
+		return nil
+	}
 	defer v.looked.Done.Add(1)
 	v.mu.Lock()
 	defer v.mu.Unlock()
