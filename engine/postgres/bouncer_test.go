@@ -19,7 +19,10 @@ import (
 
 // bouncer starts a pgbouncer in front of the server, or skips the test. It returns the URL.
 func bouncer(t *testing.T, mode string, pool int) string {
-	c := server(t)
+	return server(t).bouncer(t, "savepoint", mode, pool)
+}
+
+func (c *cluster) bouncer(t *testing.T, role, mode string, pool int) string {
 	path, err := exec.LookPath("pgbouncer")
 	if err != nil {
 		t.Skip("pgbouncer is not installed")
@@ -29,7 +32,7 @@ func bouncer(t *testing.T, mode string, pool int) string {
 	port := free.Addr().(*net.TCPAddr).Port
 	require.NoError(t, free.Close())
 	users, config := filepath.Join(c.dir, "users"), filepath.Join(c.dir, "pgbouncer.ini")
-	require.NoError(t, os.WriteFile(users, []byte(`"savepoint" ""`), 0o644))
+	require.NoError(t, os.WriteFile(users, fmt.Appendf(nil, `%q ""`, role), 0o644))
 	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, `[databases]
 postgres = host=127.0.0.1 port=%d
 [pgbouncer]
@@ -56,7 +59,7 @@ default_pool_size = %d
 		c, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
 		return err == nil && c.Close() == nil
 	}, time.Minute, 10*time.Millisecond)
-	return fmt.Sprintf("postgres://savepoint@127.0.0.1:%d/postgres?sslmode=disable", port)
+	return fmt.Sprintf("postgres://%s@127.0.0.1:%d/postgres?sslmode=disable", role, port)
 }
 
 // TestBouncer opens a shard several times through pgbouncer, which reuses the sessions of one

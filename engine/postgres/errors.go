@@ -49,6 +49,12 @@ func temporary(err error) bool {
 	return errors.Is(err, witness.ErrLagging) || strings.HasPrefix(code, "40") || slices.Contains([]string{codeNoLock, codeReadOnly, codeFenced, codeCanceled}, code)
 }
 
+// full reports whether the server, or a pgbouncer in front of it, has no room for a connection.
+func full(err error) bool {
+	code := codeOf(err)
+	return code == codeTooMany || code == codeProtocol && strings.Contains(err.Error(), "max_client_conn")
+}
+
 // explain wraps a database error with the corresponding error from package engine or io/fs. All of
 // the engine's errors pass through it.
 func (s *shard) explain(err error) error {
@@ -80,6 +86,6 @@ func (s *shard) explain(err error) error {
 
 // needs returns a hint for error messages, which says how large a pgbouncer's pool must be.
 func (s *shard) needs() string {
-	return fmt.Sprintf("if the URL points to pgbouncer, its pool (default_pool_size) needs %d connections for each shard, or one for each shard and %d for each process",
+	return fmt.Sprintf("if the URL points to pgbouncer, its pool (default_pool_size) needs %d connections for each shard, or one for each shard and %d for each process, and max_client_conn at least as many",
 		s.reads+2, poolFactor*s.reads+2)
 }

@@ -130,12 +130,13 @@ type holding struct {
 	addr             string
 	lease, left      time.Duration // left is negative once the lease has expired by the database's clock
 	writes, renewals int64
+	format           int
 }
 
 func (s *shard) holding(ctx context.Context, db RowQuerier) (h holding, err error) {
 	var lease, left int64
-	err = db.QueryRow(ctx, s.sql("SELECT owner, addr, lease, (extract(epoch FROM until - clock_timestamp()) * 1000000)::bigint, writes, renewals FROM @.state")).
-		Scan(&h.owner, &h.addr, &lease, &left, &h.writes, &h.renewals)
+	err = db.QueryRow(ctx, s.sql("SELECT owner, addr, lease, (extract(epoch FROM until - clock_timestamp()) * 1000000)::bigint, writes, renewals, format FROM @.state")).
+		Scan(&h.owner, &h.addr, &lease, &left, &h.writes, &h.renewals, &h.format)
 	h.lease, h.left = time.Duration(lease)*time.Microsecond, time.Duration(left)*time.Microsecond
 	return h, err
 }
@@ -147,21 +148,70 @@ func (h holding) String() string {
 	return fmt.Sprintf("the shard is owned by process %x at %q, whose lease expires in %v", *h.owner, h.addr, max(h.left, 0).Round(time.Millisecond))
 }
 
+// leasePoll is the pause between two readings of a lease that Open waits for.
+const leasePoll = 20 * time.Millisecond
+
+// awaitVacancy waits until the shard has no live owner, and returns ErrLocked if it still has one
+// at the time until. It uses the pool, so that waiting for many shards takes one connection. If it
+// cannot read the lease it returns nil, and the writer's own connection finds out why.
+func (w *writer) awaitVacancy(ctx context.Context, until time.Time) error {
+	for {
+		h, gone, err := w.lookFromPool(ctx)
+		if err != nil || gone || h.format != len(migrations) {
+			return ctx.Err()
+		}
+		if time.Now().After(until) {
+			return fmt.Errorf("%w: %s", engine.ErrLocked, h)
+		}
+		_ = pace.Rest(ctx, leasePoll)
+	}
+}
+
+// lookFromPool calls look with a connection for reads.
+func (w *writer) lookFromPool(ctx context.Context) (h holding, gone bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, w.shard.config.ConnConfig.ConnectTimeout)
+	defer cancel()
+	if err := w.pool.watching.acquire(ctx); err != nil {
+		return h, false, err
+	}
+	defer w.pool.watching.release()
+	c, err := w.pool.acquire(ctx)
+	if err != nil {
+		return h, false, err
+	}
+	defer w.pool.release(c)
+	return w.look(ctx, c.Conn())
+}
+
+// look reads the lease, and reports whether the shard has no live owner. It ends the session of an
+// owner that is presumed dead, because one that hangs would keep its connection forever. That only
+// makes room, and may fail for lack of a privilege: takeFrom is what stops the owner's writes.
+func (w *writer) look(ctx context.Context, c *pgx.Conn) (h holding, gone bool, err error) {
+	if h, err = w.shard.holding(ctx, c); err != nil || !w.rival.gone(h) {
+		return h, false, err
+	}
+	if h.owner != nil { // The counters are compared again, in case this process was the one that paused.
+		_, _ = c.Exec(ctx, w.shard.sql(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+			WHERE application_name = $1 AND datname = current_database() AND (SELECT writes = $2 AND renewals = $3 FROM @.state)`),
+			application(*h.owner), h.writes, h.renewals)
+	}
+	return h, true, nil
+}
+
 // take makes this engine the owner of the shard or, with Options.Shared, clears the owner so that
-// all engines may write. If other processes prevent that, take waits for at most the duration wait.
-// It reports whether the previous owner closed the shard cleanly.
-func (w *writer) take(ctx context.Context, addr string, wait time.Duration) (clean bool, err error) {
+// all engines may write. It returns ErrLocked if the shard has a live owner, or if other writers
+// are still in the way at the time until. It reports whether the previous owner closed the shard
+// cleanly.
+func (w *writer) take(ctx context.Context, addr string, until time.Time) (clean bool, err error) {
 	if err := w.acquire(ctx); err != nil {
 		return false, err
 	}
 	defer w.release()
-	began := time.Now()
 	for {
-		h, err := w.shard.holding(ctx, w.conn)
+		h, free, err := w.look(ctx, w.conn)
 		if err != nil {
 			return false, err
 		}
-		free := w.rival.gone(h)
 		if h.owner == nil && w.lease != nil {
 			if free, err = w.alone(ctx); err != nil {
 				return false, err
@@ -173,10 +223,10 @@ func (w *writer) take(ctx context.Context, addr string, wait time.Duration) (cle
 				return h.owner == nil, err
 			}
 		}
-		if time.Since(began) > wait {
+		if (h.owner != nil && !free) || time.Now().After(until) {
 			return false, fmt.Errorf("%w: %s", engine.ErrLocked, h)
 		}
-		_ = pace.Rest(ctx, 20*time.Millisecond)
+		_ = pace.Rest(ctx, leasePoll)
 	}
 }
 

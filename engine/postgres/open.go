@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -28,7 +29,8 @@ import (
 // engine.ErrForeign, engine.ErrNewer or fs.ErrPermission. If Options.ReadOnly is set and the shard
 // does not exist, the error matches fs.ErrNotExist.
 //
-// ctx applies only to Open, not to the lifetime of the engine.
+// ctx applies only to Open, not to the lifetime of the engine. While Open waits for a live owner
+// it only reads, so neither waiting nor canceling ctx affects that owner.
 func Open(ctx context.Context, url string, o Options) (engine.Engine, error) {
 	if err := o.complete(); err != nil {
 		return nil, fmt.Errorf("postgres: %w", err)
@@ -59,46 +61,16 @@ func (e *Engine) open(ctx context.Context, o *Options) (err error) {
 	began := time.Now()
 	w := newWriter(e.shard, o)
 	w.pool = e.pool
-	if o.ReadOnly { // Opening many followers concurrently must not take a connection for each.
-		if err := w.within(ctx, 0, e.pool.probing.acquire); err != nil {
-			return err
-		}
-		defer e.pool.probing.release()
-	}
-	c, err := w.dialFirst(ctx)
-	if err != nil {
+	if err := w.whileFull(ctx, func() error { return w.within(ctx, 0, w.startPool) }); err != nil {
 		return err
 	}
-	if err = e.pool.connect(e.shard.config); err == nil {
-		err = w.within(ctx, 0, func(ctx context.Context) (err error) {
-			defer w.unblock(ctx)()
-			if e.report.Created, err = e.shard.migrate(ctx, c, o.ReadOnly); err == nil {
-				err = e.shard.findAdditions(ctx, c)
-			}
-			if err == nil && !o.ReadOnly {
-				_ = e.shard.add(ctx, c, trimmedIdentity) // The first write may need it. Engine.upgrade retries.
-			}
-			return err
-		})
-	}
-	if err != nil || o.ReadOnly {
-		closeConn(c)
-	}
-	if err != nil {
-		return err
-	}
-	w.tracking = e.shard.added[changedColumn].Load() && e.shard.added[trackedColumn].Load()
-	e.report.Clean = true
 	if o.ReadOnly {
-		e.report.ReadOnly = fmt.Errorf("%w: the shard was opened with Options.ReadOnly", engine.ErrReadOnly)
-	} else if err = w.within(ctx, o.Wait, func(ctx context.Context) (err error) {
-		defer w.unblock(ctx)()
-		e.report.Clean, err = w.open(ctx, c, o)
-		return err
-	}); err != nil {
-		return err
+		err = w.whileFull(ctx, func() error { return e.openFollower(ctx, w) })
 	} else {
-		e.writer, e.reader.writer = w, w
+		err = e.openWriter(ctx, w, o)
+	}
+	if err != nil {
+		return err
 	}
 	e.news = newNotifier(e.reader)
 	e.background, e.cancel = context.WithCancel(context.Background())
@@ -113,22 +85,110 @@ func (e *Engine) open(ctx context.Context, o *Options) (err error) {
 	return nil
 }
 
-// dialFirst opens the first connection. If the server is full it retries, because the pools of
-// other processes close their additional connections within seconds.
-func (w *writer) dialFirst(ctx context.Context) (c *pgx.Conn, err error) {
-	until := time.Now().Add(w.timeout)
-	pauses := pace.Backoff{First: firstWait, Max: maxWait}
-	for {
-		err = w.within(ctx, 0, func(ctx context.Context) (err error) {
-			c, err = w.dial(ctx, true)
+// startPool checks the server's sessions and connects the pool, unless another engine has done so.
+// The check comes first, so that no setting leaks to other clients of a pgbouncer.
+func (w *writer) startPool(ctx context.Context) error {
+	if err := w.pool.starting.acquire(ctx); err != nil {
+		return err
+	}
+	defer w.pool.starting.release()
+	if w.pool.conns != nil {
+		return nil
+	}
+	if err := w.shard.checkSession(ctx); err != nil {
+		return err
+	}
+	return w.pool.connect(ctx, w.shard.config)
+}
+
+// openFollower checks the shard's tables on a temporary connection.
+func (e *Engine) openFollower(ctx context.Context, w *writer) error {
+	if err := w.within(ctx, 0, e.pool.probing.acquire); err != nil {
+		return err
+	}
+	defer e.pool.probing.release()
+	c, err := e.prepare(ctx, w, true)
+	if err != nil {
+		return err
+	}
+	closeConn(c)
+	e.report.Clean = true
+	e.report.ReadOnly = fmt.Errorf("%w: the shard was opened with Options.ReadOnly", engine.ErrReadOnly)
+	return nil
+}
+
+// openWriter waits until the shard has no live owner, and only then connects and takes it. If
+// another process is faster, it disconnects and waits again.
+func (e *Engine) openWriter(ctx context.Context, w *writer, o *Options) error {
+	until := time.Now().Add(o.Wait)
+	try := func() error {
+		if err := w.awaitVacancy(ctx, until); err != nil {
+			return err
+		}
+		c, err := e.prepare(ctx, w, false)
+		if err != nil {
+			return err
+		}
+		w.tracking = e.shard.added[changedColumn].Load() && e.shard.added[trackedColumn].Load()
+		return w.within(ctx, time.Until(until), func(ctx context.Context) (err error) {
+			defer w.unblock(ctx)()
+			e.report.Clean, err = w.open(ctx, c, o.Addr, until)
 			return err
 		})
-		if codeOf(err) != codeTooMany {
-			return c, err
+	}
+	pauses := pace.Backoff{First: firstWait, Max: maxWait}
+	for {
+		err := w.whileFull(ctx, try)
+		if err == nil {
+			e.writer, e.reader.writer = w, w
 		}
-		_ = pace.Rest(ctx, min(pauses.Next(), time.Until(until)))
-		if w.over(ctx, until) != nil {
-			return nil, err
+		if !errors.Is(err, engine.ErrLocked) || time.Now().After(until) {
+			return err
+		}
+		_ = pauses.Rest(ctx)
+	}
+}
+
+// prepare returns a new connection, on which it has checked or created the shard's tables.
+func (e *Engine) prepare(ctx context.Context, w *writer, readOnly bool) (c *pgx.Conn, err error) {
+	err = w.within(ctx, 0, func(ctx context.Context) (err error) {
+		c, err = w.dial(ctx, true)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = w.within(ctx, 0, func(ctx context.Context) (err error) {
+		defer w.unblock(ctx)()
+		if e.report.Created, err = e.shard.migrate(ctx, c, readOnly); err == nil {
+			err = e.shard.findAdditions(ctx, c)
+		}
+		if err == nil && !readOnly {
+			_ = e.shard.add(ctx, c, trimmedIdentity) // The first write may need it. Engine.upgrade retries.
+		}
+		return err
+	})
+	if err != nil {
+		closeConn(c)
+		return nil, err
+	}
+	return c, nil
+}
+
+// whileFull repeats try while the server has no free connection, because other processes close
+// their additional ones within seconds. It gives up when its pauses add up to Options.Timeout. The
+// time in try does not count, because try may wait for the shard's owner.
+func (w *writer) whileFull(ctx context.Context, try func() error) error {
+	pauses := pace.Backoff{First: firstWait, Max: maxWait}
+	for left := w.timeout; ; {
+		err := try()
+		if !full(err) {
+			return err
+		}
+		pause := min(pauses.Next(), left)
+		left -= pause
+		if pace.Rest(ctx, pause) != nil || left == 0 {
+			return err
 		}
 	}
 }
@@ -149,13 +209,13 @@ func (w *writer) within(ctx context.Context, more time.Duration, do func(context
 
 // open takes over the shard and starts a new era. It reports whether the previous owner closed the
 // shard cleanly.
-func (w *writer) open(ctx context.Context, c *pgx.Conn, o *Options) (clean bool, err error) {
+func (w *writer) open(ctx context.Context, c *pgx.Conn, addr string, until time.Time) (clean bool, err error) {
 	if _, _, err = w.use(ctx, c, false); err == nil {
-		if clean, err = w.take(ctx, o.Addr, o.Wait); err == nil {
+		if clean, err = w.take(ctx, addr, until); err == nil {
 			err = w.beginEra(ctx)
 		}
 		if err != nil {
-			w.close()
+			w.leave()
 		}
 	}
 	return clean, err

@@ -12,6 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/liap-tui/savepoint/internal/pace"
 )
 
 // A pool contains the connections that are shared by all engines of this process with the same URL:
@@ -30,12 +32,12 @@ type pool struct {
 
 	least, most int // minimum and maximum number of connections for reads
 
-	start    sync.Once
+	starting semaphore     // held while Open checks or sets conns
 	conns    *pgxpool.Pool // set by connect
-	startErr error
 
 	listener  listener
 	probing   semaphore // held while Open has a temporary connection for a follower
+	watching  semaphore // held while Open reads a lease, so that waiting does not grow the pool
 	upgrading semaphore // held while a shard has a temporary connection for its upgrade
 
 	mu       sync.Mutex
@@ -71,6 +73,7 @@ func joinPool(url string, s *shard) *pool {
 			key:   key,
 			id:    fmt.Sprintf("%s %08x ", readerPrefix, rand.Uint32()),
 			least: int(config.MinConns), most: poolFactor * int(config.MaxConns), share: 1,
+			starting: make(semaphore, 1), watching: make(semaphore, 1),
 			probing: make(semaphore, defaultReads), upgrading: make(semaphore, 1),
 		}
 		p.listener.latest = &p.latest
@@ -97,39 +100,45 @@ func (p *pool) leave(s *shard) {
 	}
 }
 
-// connect opens the first connection in the background. Only the first call has an effect.
-func (p *pool) connect(config *pgxpool.Config) error {
-	p.start.Do(func() {
-		config = config.Copy()
-		config.MaxConns = int32(p.most)
-		config.ShouldPing = func(ctx context.Context, _ pgxpool.ShouldPingParams) bool { return ctx.Value(again{}) != nil }
-		if config.PingTimeout == 0 {
-			config.PingTimeout = config.ConnConfig.ConnectTimeout
+// connect creates p.conns. It waits briefly for the first connection, because a read that came
+// before it would open a second one.
+func (p *pool) connect(ctx context.Context, config *pgxpool.Config) (err error) {
+	config = config.Copy()
+	config.MaxConns = int32(p.most)
+	config.ShouldPing = func(ctx context.Context, _ pgxpool.ShouldPingParams) bool { return ctx.Value(again{}) != nil }
+	if config.PingTimeout == 0 {
+		config.PingTimeout = config.ConnConfig.ConnectTimeout
+	}
+	config.BeforeConnect = func(ctx context.Context, c *pgx.ConnConfig) error {
+		fresh, err := p.latest.Load().connConfig(ctx)
+		if err == nil {
+			*c = *fresh
 		}
-		config.BeforeConnect = func(ctx context.Context, c *pgx.ConnConfig) error {
-			fresh, err := p.latest.Load().connConfig(ctx)
-			if err == nil {
-				*c = *fresh
-			}
-			return err
-		}
-		config.AfterConnect = func(ctx context.Context, c *pgx.Conn) error {
-			ctx, cancel := context.WithTimeout(ctx, deadAfter) // This outlives the read that asked for it.
-			defer cancel()
-			if p.latest.Load().primary {
-				if err := pgconn.ValidateConnectTargetSessionAttrsPrimary(ctx, c.PgConn()); err != nil {
-					return err
-				}
-			}
-			if err := set(ctx, c, with(readingSettings, map[string]string{"application_name": p.id + config.ConnConfig.RuntimeParams["application_name"]})); err != nil {
+		return err
+	}
+	config.AfterConnect = func(ctx context.Context, c *pgx.Conn) error {
+		ctx, cancel := context.WithTimeout(ctx, deadAfter) // This outlives the read that asked for it.
+		defer cancel()
+		if p.latest.Load().primary {
+			if err := pgconn.ValidateConnectTargetSessionAttrsPrimary(ctx, c.PgConn()); err != nil {
 				return err
 			}
-			p.measure(ctx, c)
-			return nil
 		}
-		p.conns, p.startErr = pgxpool.NewWithConfig(context.Background(), config)
-	})
-	return p.startErr
+		if err := set(ctx, c, with(readingSettings, map[string]string{"application_name": p.id + config.ConnConfig.RuntimeParams["application_name"]})); err != nil {
+			return err
+		}
+		p.measure(ctx, c)
+		return nil
+	}
+	if p.conns, err = pgxpool.NewWithConfig(context.Background(), config); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, stalledAfter)
+	defer cancel()
+	for p.established() == 0 && ctx.Err() == nil {
+		_ = pace.Rest(ctx, time.Millisecond)
+	}
+	return nil
 }
 
 // again is a context key that marks the retry of a read whose connection was lost. The pool's other

@@ -174,6 +174,8 @@ func TestConnections(t *testing.T) {
 		}
 		f.await(t, fleetShards+3, 80)
 	})
+	run("a hung owner", func(t *testing.T) { f.takeOver(t, f.urlAs("game", "postgres", ""), 3) })
+	run("a hung owner behind pgbouncer", func(t *testing.T) { f.takeOver(t, f.bouncer(t, "game", "session", fleetShards+18), 2) })
 	run("a full server", func(t *testing.T) {
 		e, err := postgres.Open(t.Context(), f.urlOf(0), postgres.Options{})
 		require.NoError(t, err)

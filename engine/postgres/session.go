@@ -82,21 +82,13 @@ func closeConn(c *pgx.Conn) {
 	_ = c.Close(ctx)
 }
 
-// dial opens a new connection for the writer, and applies its session settings. If first is set,
-// dial begins by verifying that the connection has its own server session, so that no setting leaks
-// to other clients of a pgbouncer.
+// dial opens a new connection for the writer, and applies its session settings. Open sets first.
 func (w *writer) dial(ctx context.Context, first bool) (*pgx.Conn, error) {
 	c, err := w.shard.dial(ctx, w.notice)
 	if err != nil {
 		return nil, err
 	}
-	if first {
-		err = w.shard.checkSession(ctx, c)
-	}
-	if err == nil {
-		err = w.begin(ctx, c, first)
-	}
-	if err != nil {
+	if err := w.begin(ctx, c, first); err != nil {
 		closeConn(c)
 		return nil, err
 	}
@@ -145,7 +137,12 @@ func ask(ctx context.Context, c *pgx.Conn, sql string) (row []string, err error)
 
 // checkSession returns an error if a connection's statements do not all reach the same session, as
 // with a pgbouncer that is not in session mode. One client's settings would then leak to others.
-func (s *shard) checkSession(ctx context.Context, c *pgx.Conn) error {
+func (s *shard) checkSession(ctx context.Context) error {
+	c, err := s.dial(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer closeConn(c)
 	const sql = "SELECT pg_backend_pid()"
 	first, err := ask(ctx, c, sql)
 	if err != nil || first[0] == strconv.FormatUint(uint64(c.PgConn().PID()), 10) {

@@ -166,11 +166,13 @@ func (w *writer) over(ctx context.Context, until time.Time) error {
 }
 
 // refused returns the error to report when the database rejects a write because another process
-// owns the shard. If the writer had a lease, refused also marks it as lost.
+// owns the shard. If the writer had a lease, refused also marks it as lost, and closes the
+// connection, for which the server may have no room beside that of the new owner.
 func (w *writer) refused() error {
 	if w.lease == nil {
 		return fmt.Errorf("%w: the shard is owned by another process, and only its owner may write", engine.ErrLocked)
 	}
+	closeConn(w.conn)
 	return w.lease.end(engine.ErrLost)
 }
 
@@ -375,10 +377,15 @@ func (w *writer) fence(b *pgx.Batch, positions, numbers uint64, r *receipt) {
 	})
 }
 
-// close stops further retries, releases the shard if the writer owns it, deletes the writer's row
-// in the table nodes, and closes the connection.
+// close stops further retries, and leaves the shard.
 func (w *writer) close() {
 	close(w.closing)
+	w.leave()
+}
+
+// leave releases the shard if the writer owns it, deletes the writer's row in the table nodes, and
+// closes the connection.
+func (w *writer) leave() {
 	ctx, cancel := context.WithTimeout(context.Background(), connectTimeout)
 	defer cancel()
 	if w.acquire(ctx) != nil {
