@@ -64,6 +64,9 @@ func (s *shard) explain(err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case isConnect && code == "" && strings.Contains(s.config.ConnConfig.Database, "@"):
+		// After a slash in the password, the rest of it is in the database's name, which err shows.
+		err = fmt.Errorf("%w: cannot connect, and the URL may be malformed: %s", engine.ErrUnavailable, urlForm)
 	case code == codeDiskFull:
 		err = fmt.Errorf("%w: %w", engine.ErrDiskFull, err)
 	case code == codeForbidden:

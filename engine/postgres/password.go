@@ -2,9 +2,13 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/liap-tui/savepoint/engine"
 )
@@ -33,6 +37,35 @@ func (s *shard) connConfig(ctx context.Context) (config *pgx.ConnConfig, err err
 	defer cancel()
 	if config.Password, err = s.password.Password(ctx); err != nil {
 		return nil, fmt.Errorf("%w: Options.Password: %w", engine.ErrUnavailable, err)
+	}
+	return config, nil
+}
+
+const urlForm = "write it as postgres://role:password@host/database, and percent-encode special characters in the password"
+
+var errMalformed = errors.New("the URL is malformed: " + urlForm)
+
+// parseURL parses a URL or a list of settings. Its errors do not quote the URL, because pgx cannot
+// find the password in a malformed one. It also rejects a URL whose password has run into the name
+// of the host or of a setting, which later errors would show.
+func parseURL(url string) (*pgxpool.Config, error) {
+	config, err := pgxpool.ParseConfig(url)
+	if parse, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
+		parse.ConnString = "URL"
+		if strings.Contains(parse.Error(), "failed to parse as") { // The cause may quote a part.
+			return nil, errMalformed
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if host := config.ConnConfig.Host; strings.LastIndex(host, "@") > 0 && host[0] != '/' {
+		return nil, errMalformed
+	}
+	for name := range config.ConnConfig.RuntimeParams {
+		if strings.ContainsAny(name, ":@") {
+			return nil, errMalformed
+		}
 	}
 	return config, nil
 }

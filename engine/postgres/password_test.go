@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -56,4 +57,27 @@ func TestPassword(t *testing.T) {
 	require.NoError(t, err)
 	go e.(engine.Listener).Listen(ctx, func(string) {})
 	awaitRow(t, fmt.Sprintf("SELECT listened > now() FROM %q.state", shard))
+}
+
+func TestPassword_NotInErrors(t *testing.T) {
+	p := newProxy(t, "")
+	p.away.Store(true)
+	t.Setenv("PGHOST", "127.0.0.1")
+	t.Setenv("PGPORT", fmt.Sprint(p.port()))
+	for _, url := range []string{
+		"postgres://game:secret@HOST/games",
+		"postgres://game:secret@HOST/games?sslmode=wrong",
+		"postgres://game:secret%zz@HOST/games",
+		"postgres://game:secret/secret@HOST/games",
+		"postgres://game:my@secret@HOST/games",
+		"postgres://HOST/secret@HOST/games", // The role and the password's start look like an address.
+		"postgres://HOST/games?password=my&secret",
+		"postgress://game:secret@HOST/games?sslmode=disable",
+		"password = secret port=wrong",
+		"password=my secret",
+	} {
+		_, err := postgres.Open(t.Context(), strings.ReplaceAll(url, "HOST", p.Addr().String()), postgres.Options{})
+		require.Error(t, err, url)
+		require.NotContains(t, err.Error(), "secret", url)
+	}
 }

@@ -43,9 +43,9 @@ const (
 )
 
 func newShard(url string, o *Options) (*shard, error) {
-	config, err := pgxpool.ParseConfig(url)
+	config, err := parseURL(url)
 	if err != nil {
-		return nil, err // The error does not contain the password.
+		return nil, err
 	}
 	if !strings.Contains(url, "pool_max_conns") {
 		config.MaxConns = defaultReads
