@@ -104,7 +104,7 @@ func (w *writer) examine(ctx context.Context, c *pgx.Conn, steps []engine.Step) 
 	heads = make(map[string]head, len(keys))
 	var b pgx.Batch
 	b.Queue("BEGIN")
-	b.Queue(w.shard.sql("SELECT pos FROM @.state FOR UPDATE")).QueryRow(func(row pgx.Row) error {
+	b.Queue(w.shard.sql(lockState)).QueryRow(func(row pgx.Row) error {
 		var pos int64
 		err := row.Scan(&pos)
 		given = uint64(pos)

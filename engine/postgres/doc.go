@@ -88,6 +88,11 @@
 // Followers share connections only with other followers, because an engine that writes never reads
 // from a standby. A slow search briefly opens one more connection to check on the server.
 //
+// Open waits for a shard's owner on the pool, and ends the connection of an owner that hangs before
+// it opens its own. For that, both must use the same role, or the new owner's must be a member of
+// pg_signal_backend. Otherwise allow two connections for each shard. A process that hangs keeps its
+// connections for reads.
+//
 // When reads have to wait, a process opens more connections for them: by default up to 4 for each
 // shard, and up to 16 in total. If the latency to the database is high, raise the limit for each
 // shard with pool_max_conns in the URL; the limit on the total is always four times pool_max_conns.
@@ -114,7 +119,9 @@
 // the pool large enough for the most connections that all processes can open. By default, a process
 // with n shards opens at most n+18 or 6*n connections, whichever is fewer. If the pool is too
 // small, connections have to wait: Open returns ErrUnavailable after Options.Timeout, and an owner
-// that has lost its connection may not get another one within its lease.
+// that has lost its connection may not get another one within its lease. In the sum, count an
+// owned shard once, and include processes that hang or wait. Keep max_client_conn (100 by default)
+// and max_connections above the size of the pool.
 //
 // # Standby
 //
@@ -148,10 +155,16 @@
 // savepoint.Options.Encryption applies only to files. Per-machine keys (Kind.Erasable) work as they
 // do with a file.
 //
+// Prefer pg_basebackup for a busy database, because pg_dump holds a snapshot; see Vacuum.
+//
 // # Vacuum
 //
-// The "state" table has a single row, which every write updates. Autovacuum keeps the table small
-// as long as no transaction stays open for hours. Check pg_stat_activity for such transactions.
+// While a snapshot is open anywhere in the database, PostgreSQL keeps the old version of each row
+// that is updated, and every write updates the single row of the table "state". An owner skips most
+// of those versions, so its writes slow down only by about one page read for every 3,000 writes to
+// the shard, and with the number of writes to the same machine and of changes of phase. Followers
+// and engines with Options.Shared read one more page for about every 60 writes. Check
+// pg_stat_activity for long transactions. A base backup holds no snapshot.
 //
 // # Queries
 //
@@ -194,8 +207,8 @@
 //
 // The engine needs no extension. It has not been tested with other databases that speak the
 // PostgreSQL protocol, such as YugabyteDB and CockroachDB. They would need PostgreSQL's transaction
-// isolation, PL/pgSQL functions, and data-modifying statements in WITH clauses. The single row that
-// every write to a shard updates may also be slow there.
+// isolation, PL/pgSQL functions, the column ctid, and data-modifying statements in WITH clauses.
+// The single row that every write to a shard updates may also be slow there.
 //
 // # Moving a file
 //

@@ -14,6 +14,9 @@ func (o *Owned) Hang() (resume func()) {
 	return o.writer.release
 }
 
+// Renew renews the lease.
+func (o *Owned) Renew(ctx context.Context) error { return o.writer.renewOnce(ctx) }
+
 // EndFrozenImmediately makes the engine end a frozen session as soon as it finds one in its way.
 func (e *Engine) EndFrozenImmediately() {
 	_ = e.writer.acquire(context.Background())

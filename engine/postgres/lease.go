@@ -113,7 +113,8 @@ func (w *writer) renewOnce(ctx context.Context) error {
 			_, err = c.Exec(ctx, w.shard.sql("UPDATE @.nodes SET seen = now() WHERE node = $1"), w.node)
 			return r, err
 		}
-		tag, err := c.Exec(ctx, w.shard.sql("UPDATE @.state SET until = now() + $1::bigint * interval '1 microsecond', renewals = renewals + 1 WHERE owner = $2"), w.lease.microseconds(), w.node)
+		renew := updateState("s", "until = now() + $1::bigint * interval '1 microsecond', renewals = renewals + 1", "owner = $2")
+		tag, err := c.Exec(ctx, w.shard.sql(renew+" SELECT 1 FROM s"), w.lease.microseconds(), w.node)
 		if err == nil && tag.RowsAffected() == 0 {
 			err = w.refused()
 		}

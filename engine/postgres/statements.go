@@ -80,7 +80,7 @@ func (s *shard) queueNew(b *pgx.Batch, p *plan, stage []*change) {
 			INSERT INTO @.machines (key, token, phase, head, seq, pos, kind, schema, deleted, crc, number)
 			SELECT t.key, t.token, t.phase, t.head, t.seq, s.pos - $12 + t.off, t.kind, t.schema, t.deleted, t.crc, s.number - $13 + t.number
 			FROM unnest($1::bytea[], $2::bytea[], $3::bytea[], $4::bytea[], $5::bigint[], $6::bigint[], $7::bigint[], $8::bigint[], $9::boolean[], $10::integer[], $11::bigint[])
-				AS t(key, token, phase, head, seq, off, kind, schema, deleted, crc, number), @.state s
+				AS t(key, token, phase, head, seq, off, kind, schema, deleted, crc, number), `+stateRow+` s
 			RETURNING kind, schema, phase, deleted
 		)
 		INSERT INTO @.counts AS c SELECT kind, schema, phase, deleted, count(*) FROM new GROUP BY 1, 2, 3, 4
@@ -124,7 +124,7 @@ func (s *shard) queueHeads(b *pgx.Batch, p *plan, stage []*change, tracking bool
 			FROM unnest($1::bytea[], $2::bytea[], $3::bytea[], $4::bytea[], $5::bigint[], $6::bigint[], $7::bigint[], $8::bigint[], $9::boolean[], $10::integer[],
 					$11::bigint[], $12::bytea[], $13::integer[], $14::integer[], $16::boolean[])
 				AS t(key, token, phase, head, seq, off, kind, schema, deleted, crc, expect, was, cut, dropped, with_event)
-				JOIN @.machines o ON o.key = t.key, @.state s
+				JOIN @.machines o ON o.key = t.key, `+stateRow+` s
 			WHERE m.key = t.key AND o.seq = t.expect AND (t.was = '' OR t.was = o.token)
 			RETURNING ROW(o.kind, o.schema, o.phase, o.deleted) IS DISTINCT FROM ROW(m.kind, m.schema, m.phase, m.deleted) AS moved,
 				o.kind AS k, o.schema AS v, o.phase AS p, o.deleted AS d, m.kind, m.schema, m.phase, m.deleted
@@ -173,7 +173,7 @@ func (e *events) insert(s *shard, b *pgx.Batch, positions uint64) {
 	b.Queue(s.sql(`INSERT INTO @.events (number, seq, pos, kind, origin, at, name, "from", "to", actor, bytes, crc)
 		SELECT m.number, t.seq, CASE WHEN $13::bigint > 0 THEN s.pos - $13::bigint + t.place ELSE t.place END, t.kind, t.origin, t.at, t.name, t.f, t.o, t.actor, t.bytes, t.crc
 		FROM unnest($1::bytea[], $2::bigint[], $3::bigint[], $4::bigint[], $5::smallint[], $6::bigint[], $7::bytea[], $8::bytea[], $9::bytea[], $10::bytea[], $11::bytea[], $12::integer[])
-			AS t(key, seq, place, kind, origin, at, name, f, o, actor, bytes, crc) JOIN @.machines m ON m.key = t.key, @.state s`),
+			AS t(key, seq, place, kind, origin, at, name, f, o, actor, bytes, crc) JOIN @.machines m ON m.key = t.key, `+stateRow+` s`),
 		e.keys, e.seqs, e.places, e.kinds, e.origins, e.times, e.names, e.froms, e.tos, e.actors, e.bytes, e.crcs, int64(positions))
 }
 

@@ -341,20 +341,14 @@ func (w *writer) resolveDoubt(ctx context.Context) error {
 // the count of writes. It defines a table s, which has one row if the writer with the ID $4 and the
 // epoch $5 may write, and is empty otherwise.
 func (w *writer) fenceText() string {
-	update := "UPDATE @.state SET pos = pos + $1, number = number + $2, writes = writes + 1, until = now() + $3::bigint * interval '1 microsecond'"
+	update := "pos = pos + $1, number = number + $2, writes = writes + 1, until = now() + $3::bigint * interval '1 microsecond'"
 	if w.tracking {
 		update += ", tracked = tracked + 1"
 	}
 	if w.lease != nil {
-		return `WITH s AS (
-			` + update + `
-			WHERE owner = $4 AND epoch = $5 RETURNING pos, listened > now() AS heard
-		)`
+		return updateState("s", update, "owner = $4 AND epoch = $5")
 	}
-	return `WITH f AS (
-			` + update + `
-			WHERE owner IS NULL RETURNING pos, listened > now() AS heard
-		), s AS (
+	return updateState("f", update, "owner IS NULL") + `, s AS (
 			UPDATE @.nodes SET writes = writes + 1, last_pos = f.pos, seen = now() FROM f WHERE node = $4 AND epoch = $5 RETURNING f.pos, f.heard
 		)`
 }
