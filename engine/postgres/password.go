@@ -43,7 +43,7 @@ func (s *shard) connConfig(ctx context.Context) (config *pgx.ConnConfig, err err
 
 const urlForm = "write it as postgres://role:password@host/database, and percent-encode special characters in the password"
 
-var errMalformed = errors.New("the URL is malformed: " + urlForm)
+var errMalformed = errors.New("cannot parse the URL: " + urlForm)
 
 // parseURL parses a URL or a list of settings. Its errors do not quote the URL, because pgx cannot
 // find the password in a malformed one. It also rejects a URL whose password has run into the name
