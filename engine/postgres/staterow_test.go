@@ -53,6 +53,13 @@ func TestStateRow_ChangedMeanwhile(t *testing.T) {
 		{"UPDATE %q.state SET listened = now()", nil, 2},
 		{"CLUSTER %q.state USING state_pkey", nil, 2},
 		{"UPDATE %q.state SET owner = gen_random_uuid(), epoch = epoch + 1", engine.ErrLost, 1},
+		// The row of another owner ends up at the very address that the writer remembers.
+		{`SET LOCAL search_path = %q; DO $$ DECLARE s state; was tid := (SELECT ctid FROM state); BEGIN
+			UPDATE state SET owner = gen_random_uuid() RETURNING * INTO s;
+			TRUNCATE state;
+			INSERT INTO state SELECT s.*;
+			WHILE (SELECT ctid FROM state) < was LOOP UPDATE state SET pos = pos; END LOOP;
+		END $$`, engine.ErrLost, 1},
 	} {
 		for _, memo := range []*engine.Memo{nil, {}} {
 			ctx, shard, other := t.Context(), newShard(), administrator(t)
