@@ -166,11 +166,13 @@ func (w *writer) over(ctx context.Context, until time.Time) error {
 }
 
 // refused returns the error to report when the database rejects a write because another process
-// owns the shard. If the writer had a lease, refused also marks it as lost.
+// owns the shard. If the writer had a lease, refused also marks it as lost, and closes the
+// connection, for which the server may have no room beside that of the new owner.
 func (w *writer) refused() error {
 	if w.lease == nil {
 		return fmt.Errorf("%w: the shard is owned by another process, and only its owner may write", engine.ErrLocked)
 	}
+	closeConn(w.conn)
 	return w.lease.end(engine.ErrLost)
 }
 
@@ -339,20 +341,14 @@ func (w *writer) resolveDoubt(ctx context.Context) error {
 // the count of writes. It defines a table s, which has one row if the writer with the ID $4 and the
 // epoch $5 may write, and is empty otherwise.
 func (w *writer) fenceText() string {
-	update := "UPDATE @.state SET pos = pos + $1, number = number + $2, writes = writes + 1, until = now() + $3::bigint * interval '1 microsecond'"
+	update := "pos = pos + $1, number = number + $2, writes = writes + 1, until = now() + $3::bigint * interval '1 microsecond'"
 	if w.tracking {
 		update += ", tracked = tracked + 1"
 	}
 	if w.lease != nil {
-		return `WITH s AS (
-			` + update + `
-			WHERE owner = $4 AND epoch = $5 RETURNING pos, listened > now() AS heard
-		)`
+		return updateState("s", update, "owner = $4 AND epoch = $5")
 	}
-	return `WITH f AS (
-			` + update + `
-			WHERE owner IS NULL RETURNING pos, listened > now() AS heard
-		), s AS (
+	return updateState("f", update, "owner IS NULL") + `, s AS (
 			UPDATE @.nodes SET writes = writes + 1, last_pos = f.pos, seen = now() FROM f WHERE node = $4 AND epoch = $5 RETURNING f.pos, f.heard
 		)`
 }
@@ -375,10 +371,15 @@ func (w *writer) fence(b *pgx.Batch, positions, numbers uint64, r *receipt) {
 	})
 }
 
-// close stops further retries, releases the shard if the writer owns it, deletes the writer's row
-// in the table nodes, and closes the connection.
+// close stops further retries, and leaves the shard.
 func (w *writer) close() {
 	close(w.closing)
+	w.leave()
+}
+
+// leave releases the shard if the writer owns it, deletes the writer's row in the table nodes, and
+// closes the connection.
+func (w *writer) leave() {
 	ctx, cancel := context.WithTimeout(context.Background(), connectTimeout)
 	defer cancel()
 	if w.acquire(ctx) != nil {
