@@ -34,6 +34,9 @@ func (db *DB) commitEnv() commitEnv {
 		stored: func(s *step, result *engine.Result) {
 			db.Metrics.stored(s, result)
 			db.reportStored(s)
+			if db.Options.Shared {
+				db.tellTimers(s.writes, result.Pos)
+			}
 			db.Mirrors.Stored(s.first)
 			db.Mirrors.Stored(s.writes)
 		},
@@ -44,6 +47,17 @@ func (db *DB) commitEnv() commitEnv {
 		notify:    db.Notifier.Committed,
 		machineOf: db.Kinds.MachineOf,
 		timeout:   db.Timeout,
+	}
+}
+
+// tellTimers tells the timers at which positions this process has stored records. A write without
+// records has not called Kind.Timer, and its position may be that of another process's record.
+func (db *DB) tellTimers(writes []engine.Write, positions []uint64) {
+	for i := range writes {
+		kind, id, _ := SplitKey(writes[i].Machine)
+		if k := db.Kinds.FindStored(kind); k != nil && len(writes[i].Events) > 0 {
+			k.Timers.Own.Stored(id, positions[i])
+		}
 	}
 }
 

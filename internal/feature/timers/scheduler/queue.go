@@ -23,6 +23,7 @@ import (
 // Checks that have fallen behind, for example after downtime, wait in a backlog. They are served in
 // rotation and alternate with the checks that are on time, so no machine can starve another.
 type Queue struct {
+	Own     OwnWrites
 	running atomic.Bool
 
 	mu          sync.Mutex

@@ -22,6 +22,8 @@ func (r *Run) scheduleAll(ctx context.Context) error {
 	follows := r.env.Shared && r.env.Feed != nil
 	var from uint64
 	if follows {
+		stop := r.queue.Own.track()
+		defer stop()
 		if err := r.retryUnavailable(ctx, func() error {
 			h, err := r.env.Feed.History(ctx)
 			from = h.Last
@@ -77,19 +79,20 @@ func (r *Run) scheduleMachines(ctx context.Context, ids []string) error {
 func (r *Run) follow(ctx context.Context, from uint64) error {
 	for {
 		news := r.env.Notifier.Subscribe("")
-		var ids []string
+		fed := map[string]uint64{}
 		err := r.retryUnavailable(ctx, func() (err error) {
 			from, err = r.env.Feed.Feed(ctx, from, 0, func(rec engine.Record) error {
 				if id, ok := strings.CutPrefix(rec.Machine, r.env.KeyPrefix); ok {
-					ids = append(ids, strings.Clone(id))
+					fed[strings.Clone(id)] = rec.Pos
 				}
 				return nil
 			})
 			return err
 		})
 		if err == nil {
+			ids := r.queue.Own.foreign(fed, from)
 			slices.Sort(ids)
-			err = r.scheduleMachines(ctx, slices.Compact(ids))
+			err = r.scheduleMachines(ctx, ids)
 		}
 		if err == nil {
 			err = pace.Rest(ctx, longestNap)
