@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
+	"github.com/liap-tui/savepoint/internal/run/budget"
 	"github.com/liap-tui/savepoint/internal/succession"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/report"
@@ -37,16 +38,18 @@ type Continuous struct {
 	opt    Options
 	log    *slog.Logger
 	client *continuous.Client
+	shares bool // Options.Memory was not set
 
 	mu         sync.Mutex
 	origin     engine.Origin
-	since      time.Time // when the database was opened
-	queue      []*packed // new changes are appended to the last one
-	spare      [][]byte  // buffers of stored segments, for reuse
-	lastFilled time.Time // when a segment last filled a quarter of its buffer
-	inFlight   uint64    // the first change taken from the queue but not yet stored; 0 if none
-	waiting    int64     // size in bytes of the changes not yet stored
-	largest    int64     // size of the largest change since waiting was 0, if it is large; see capacity
+	since      time.Time     // when the database was opened
+	queue      []*packed     // new changes are appended to the last one
+	spare      [][]byte      // buffers of stored segments, for reuse
+	lastFilled time.Time     // when a segment last filled a quarter of its buffer
+	inFlight   uint64        // the first change taken from the queue but not yet stored; 0 if none
+	waiting    int64         // size in bytes of the changes not yet stored
+	largest    int64         // size of the largest change since waiting was 0, if it is large; see capacity
+	claim      *budget.Claim // holds waiting during Run, if shares is set
 	stall      stall
 	oldest     time.Time // when the first of them was committed; zero if none
 	gapUpTo    uint64    // a full copy must include this change, because the log has a gap up to it
@@ -79,6 +82,7 @@ func New(path string, o Options, log *slog.Logger) *Continuous {
 	}
 	c := &Continuous{path: path, opt: o.WithDefaults(path), log: log, copyNow: make(chan struct{}, 1), started: make(chan struct{})}
 	c.client = continuous.NewClient(c.opt.Target).OnFailure(c.noteFailure)
+	c.shares = o.Memory == 0
 	c.flush = make(chan struct{}, 1)
 	c.stop = func() {}
 	c.client.OnLost = c.noteFailure
@@ -135,13 +139,15 @@ func (c *Continuous) Committed(change engine.Change) {
 	if c.waiting == 0 {
 		c.largest = 0
 	}
-	if size > c.opt.Memory/4 {
+	memory := c.claim.AtMost(c.opt.Memory)
+	if size > memory/4 {
 		c.largest = max(c.largest, size)
 	}
-	if c.waiting+size > c.capacity() {
+	if c.waiting+size > c.capacity(memory) {
 		for _, p := range c.queue {
 			c.waiting -= p.size
 		}
+		c.claim.Hold(c.waiting)
 		c.queue = nil
 		c.stats.Dropped++
 		c.needCopy(change.Number)
@@ -158,18 +164,19 @@ func (c *Continuous) Committed(change engine.Change) {
 	p.add(&change)
 	p.size += size
 	c.waiting += size
-	if len(c.queue) > 1 || p.size >= c.opt.Memory/4 { // Waiting longer could exhaust Options.Memory.
+	c.claim.Hold(c.waiting)
+	if len(c.queue) > 1 || p.size >= memory/4 { // Waiting longer could exhaust Options.Memory.
 		signal(c.flush)
 	}
 }
 
 // capacity returns how many bytes of changes may wait. Below the usual Options.Memory, one large
 // change does not count: it would leave a gap however fast the target is. The caller holds mu.
-func (c *Continuous) capacity() int64 {
-	if c.opt.Memory >= defaultMemory {
-		return c.opt.Memory
+func (c *Continuous) capacity(memory int64) int64 {
+	if memory >= defaultMemory {
+		return memory
 	}
-	return min(c.opt.Memory+c.largest, defaultMemory)
+	return min(memory+c.largest, defaultMemory)
 }
 
 // signal puts a value into a channel of capacity 1, unless it already holds one.
@@ -266,6 +273,7 @@ func (c *Continuous) noteStored(size int64) {
 	defer c.mu.Unlock()
 	c.stats.Error = ""
 	c.waiting -= size
+	c.claim.Hold(c.waiting)
 	c.inFlight = 0
 	c.oldest = time.Time{}
 	if len(c.queue) > 0 {
@@ -347,6 +355,10 @@ func (c *Continuous) Run(ctx context.Context, store engine.Backuper, rate int64)
 	defer stop()
 	c.mu.Lock()
 	c.stop = stop
+	if c.shares {
+		c.claim = budget.Backup.Claim()
+		defer c.endClaim()
+	}
 	c.mu.Unlock()
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
@@ -354,6 +366,14 @@ func (c *Continuous) Run(ctx context.Context, store engine.Backuper, rate int64)
 	tasks.Go(func() { c.watchOthers(ctx) })
 	tasks.Go(func() { c.writer.joins.run(ctx) })
 	c.writer.run(ctx)
+}
+
+// endClaim leaves the backup's share of the memory to the other databases of the process.
+func (c *Continuous) endClaim() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.claim.Hold(0)
+	c.claim = nil
 }
 
 // maxCopyAtClose is the size of the largest file that Close makes a full copy of. A larger one

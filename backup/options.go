@@ -97,6 +97,7 @@ type Options struct {
 	// or failing. If the limit is exceeded, the waiting changes are not uploaded, which leaves a
 	// gap in the backup's log. The backup then resumes with a new full copy. The default is 64 MiB,
 	// or an eighth of the memory limit of the process (GOMEMLIMIT or its cgroup) if that is less.
+	// The backups of one process that use the default share that eighth.
 	// A limit below 64 MiB may be exceeded by the size of one large change, up to 64 MiB in all.
 	Memory int64
 }

@@ -75,6 +75,7 @@ func (j *journalWriter) commit(steps []engine.Step, out []engine.Result) error {
 		return err
 	}
 	j.expose(place.LSN)
+	j.updateClaim()
 	shouldGrow := j.trackFillRate(journal.Span(place.Length))
 	if shouldGrow || j.checkpointDue() {
 		j.checkpointer.wake()

@@ -54,6 +54,7 @@ func (o *Options) WithDefaults() Options {
 	OrDefault(&d.MaxEvent, defaultMaxEvent)
 	OrDefault(&d.MaxState, defaultMaxState)
 	OrDefault(&d.Queue, defaultQueue)
+	d.DefaultQueueBytes = d.QueueBytes == 0
 	OrDefault(&d.QueueBytes, budget.Queue.AtMost(defaultQueueBytes))
 	OrDefault(&d.Waiting, defaultWaiting)
 	OrDefault(&d.RetainEvery, defaultRetainEvery)
@@ -64,6 +65,7 @@ func (o *Options) WithDefaults() Options {
 	d.DefaultEvery = d.Snapshot.Every == 0
 	d.Snapshot = d.Snapshot.Or(DefaultSnapshotPolicy)
 	d.Retention = d.Retention.Or(DefaultRetentionPolicy)
+	d.DefaultCacheBytes = d.Cache.Bytes == 0
 	d.Cache = d.Cache.WithDefaults()
 	if d.Now == nil {
 		d.Now = time.Now

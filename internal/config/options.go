@@ -66,12 +66,14 @@ type Options struct {
 
 // Provenance records where the values of Options came from.
 type Provenance struct {
-	origins       []origin // oldest first; see Sources
-	OnlyExisting  bool     // Archive receives no new segments
-	WallClock     bool     // Now is time.Now
-	DefaultKeep   bool     // Snapshot.Keep was not set
-	DefaultEvents bool     // Snapshot.Events was not set
-	DefaultEvery  bool     // Snapshot.Every was not set
+	origins           []origin // oldest first; see Sources
+	OnlyExisting      bool     // Archive receives no new segments
+	WallClock         bool     // Now is time.Now
+	DefaultKeep       bool     // Snapshot.Keep was not set
+	DefaultEvents     bool     // Snapshot.Events was not set
+	DefaultEvery      bool     // Snapshot.Every was not set
+	DefaultCacheBytes bool     // Cache.Bytes was not set
+	DefaultQueueBytes bool     // QueueBytes was not set
 }
 
 // Archives reports whether compaction may store the records that it removes in Options.Archive.

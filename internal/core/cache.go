@@ -11,6 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/run/budget"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -19,7 +20,8 @@ import (
 // while holding the cache's lock.
 type Cache struct {
 	opt   config.CacheOptions
-	limit int64 // limit on size: CacheOptions.Bytes minus GC headroom
+	limit int64         // limit on size: CacheOptions.Bytes minus GC headroom
+	claim *budget.Claim // nil unless the cache has joined the pool
 	start time.Time
 	late  atomic.Int64 // number of entries in lateSums, which count against the limit
 
@@ -82,7 +84,7 @@ func withoutGarbage(bytes int64) int64 {
 }
 
 // unlock releases c.mu, and then passes the machines in c.left, which were evicted under the lock,
-// to c.keepSums. swept reports whether the caller is sweep.
+// to c.keepSums. swept makes it store their digests without waiting for a full batch.
 func (c *Cache) unlock(swept bool) {
 	left := c.left
 	c.left = nil
@@ -90,6 +92,7 @@ func (c *Cache) unlock(swept bool) {
 		c.leaving.Add(1)
 		defer c.leaving.Add(-1)
 	}
+	c.updateClaim()
 	c.mu.Unlock()
 	if len(left) > 0 || swept {
 		c.keepSums(left, swept)
@@ -155,11 +158,12 @@ func (c *Cache) sweep() {
 	}
 }
 
-// Close stops the cache's timers.
+// Close stops the cache's timers, and leaves its share of the memory to other databases.
 func (c *Cache) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
+	c.leavePool()
 	if c.sweeper != nil {
 		c.sweeper.Stop()
 	}
@@ -185,7 +189,7 @@ func (c *Cache) Machines() []*Machine {
 func (c *Cache) remove(m *Machine) {
 	c.mu.Lock()
 	c.drop(m)
-	c.mu.Unlock()
+	c.unlock(false)
 }
 
 // drop removes m from its level and from its kind's table, and subtracts its size from the totals.
@@ -204,6 +208,7 @@ func (c *Cache) drop(m *Machine) {
 
 // resize updates the size of a machine after a use, and evicts machines if necessary.
 func (c *Cache) resize(m *Machine, size machineSize) {
+	defer c.trimPool()
 	c.mu.Lock()
 	defer c.unlock(false)
 	if m.slot.level == nil {
@@ -228,11 +233,13 @@ func (c *Cache) trimLater() {
 	if c.trimmer != nil || c.closed {
 		return
 	}
-	if c.withinBounds() && c.ended.recent.Len() <= keptEnded {
+	c.updateClaim()
+	if c.withinBounds() && c.claim.Excess() == 0 && c.ended.recent.Len() <= keptEnded {
 		c.trimPauses.Reset()
 		return
 	}
 	c.trimmer = time.AfterFunc(c.trimPauses.Next(), func() {
+		c.trimPool()
 		c.mu.Lock()
 		defer c.unlock(false)
 		c.trimmer = nil
@@ -285,10 +292,17 @@ func (c *Cache) enforceBounds() {
 		c.shrink(&c.encoded, c.evict, func() bool { return len(c.encoded.all) == 0 })
 		return
 	}
-	demotedEnough := func() bool { return c.liveSize <= c.limit/4 || c.size <= c.Room() }
+	c.shrinkTo(c.Room(), c.limit/4)
+}
+
+// shrinkTo reduces the cache to size bytes, and to the limits of its CacheOptions. It evicts
+// machines only once the decoded states are down to liveSize bytes. c.mu is held.
+func (c *Cache) shrinkTo(size, liveSize int64) {
+	demotedEnough := func() bool { return c.liveSize <= liveSize || c.size <= size }
+	fits := func() bool { return c.size <= size && c.withinBounds() }
 	c.shrink(&c.live, c.demote, demotedEnough)
-	c.shrink(&c.encoded, c.evict, c.withinBounds)
-	c.shrink(&c.live, c.evict, c.withinBounds)
+	c.shrink(&c.encoded, c.evict, fits)
+	c.shrink(&c.live, c.evict, fits)
 }
 
 // expire evicts machines that have been unused for longer than the TTL, up to the given number.
@@ -319,6 +333,7 @@ func (c *Cache) EvictAll() {
 	c.shrink(&c.live, c.evict, never)
 	c.shrink(&c.encoded, c.evict, never)
 	c.left = nil
+	c.updateClaim()
 }
 
 // EvictUnwritten evicts the machines with the given IDs, unless they are in use or have been
@@ -339,6 +354,7 @@ func (c *Cache) EvictUnwritten(k *Kind, ids []string) {
 			m.Unlock()
 		}
 	}
+	c.updateClaim()
 }
 
 // maxBusy is how many busy machines shrink tries before it gives up, because a caller is waiting.

@@ -8,6 +8,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core/quarantine"
 	"github.com/liap-tui/savepoint/internal/run/async"
+	"github.com/liap-tui/savepoint/internal/run/budget"
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/queue"
 	"github.com/liap-tui/savepoint/internal/run/task"
@@ -77,8 +78,15 @@ func (db *DB) Start() {
 	db.Health = health.New(db.Options.Health, db.Metrics.start)
 	db.Kinds.init(db)
 	db.Cache = newCache(db.Options.Cache, db.keepSums)
+	if db.Options.DefaultCacheBytes {
+		db.Cache.joinPool()
+	}
 	db.Hooks = hooks.New(db.Options.Hooks, db.Log)
 	db.committer.env = db.commitEnv()
 	db.committer.began = db.Metrics.start
-	db.queue = queue.New(db.Options.Queue, db.Options.QueueBytes, db.committer.commitGroup)
+	var claim *budget.Claim
+	if db.Options.DefaultQueueBytes {
+		claim = budget.Queue.Claim()
+	}
+	db.queue = queue.New(db.Options.Queue, db.Options.QueueBytes, claim, db.committer.commitGroup)
 }

@@ -75,13 +75,15 @@ func (a *ReadAhead) run(ctx context.Context, c *Client, plan []PlacedSegment) {
 	arrived := make(chan *Fetched, segmentRequests)
 	held := 0
 	estimate := SegmentSize
-	limit := int(budget.Backup.AtMost(int64(AheadBytes)))
+	limit := budget.ReadAhead.AtMost(int64(AheadBytes))
+	claim := budget.ReadAhead.Claim()
+	defer claim.Hold(0)
 	hasRoom := func() bool {
 		if len(window) == 0 {
 			return true
 		}
 		requests := len(window) - len(sizes) + 1 // including the next one
-		fitsInMemory := held+requests*estimate <= limit
+		fitsInMemory := int64(held+requests*estimate) <= claim.AtMost(limit)
 		return requests <= segmentRequests && len(window) < AheadSegments && fitsInMemory
 	}
 	for len(plan)+len(window) > 0 {
@@ -93,6 +95,7 @@ func (a *ReadAhead) run(ctx context.Context, c *Client, plan []PlacedSegment) {
 				arrived <- f
 			})
 		}
+		claim.Hold(int64(held + (len(window)-len(sizes))*estimate))
 		first := window[0]
 		var results chan<- *Fetched
 		if _, ok := sizes[first]; ok {

@@ -121,7 +121,9 @@ func (b *Backup) Subscriber() engine.Subscriber {
 	if o.Target == nil && o.Directory == "" {
 		return nil
 	}
+	memory := o.Memory
 	*o = o.WithDefaults(b.env.Path)
+	o.Memory = memory // New shares only the default with other databases.
 	b.continuous = backup.New(beside.Locate(b.env.Path).Home(), *o, b.env.Log)
 	return b.continuous
 }

@@ -12,28 +12,38 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// A Share is a part of the process's memory, in 32nds.
-type Share int64
+// A Share is a part of the process's memory. All databases use it together, each through a [Claim].
+type Share struct {
+	parts   int64        // in 32nds of the memory
+	held    atomic.Int64 // bytes, by all claims
+	holders atomic.Int64 // claims that hold any
+}
 
-// The shares of one database. The buffers are rarely full at the same time. What remains is for
-// checkpoints and for the application.
-const (
-	Cache    Share = 9 // includes the room for garbage
-	Memtable Share = 2 // up to twice as much during a checkpoint
-	Queue    Share = 1
-	Backup   Share = 4
+// The shares. The buffers are rarely full at the same time. What remains is for checkpoints and for
+// the application.
+var (
+	Cache     = &Share{parts: 9} // includes the room for garbage
+	Memtable  = &Share{parts: 2} // up to twice as much during a checkpoint
+	Queue     = &Share{parts: 1}
+	Backup    = &Share{parts: 4}
+	ReadAhead = &Share{parts: 4} // only while a backup is restored or checked
 )
 
 // leastLimit replaces any lower limit, under which the buffers would be too small to be useful.
 const leastLimit = 64 << 20
 
 // AtMost returns the share in bytes, or most if that is less or the memory is not limited.
-func (s Share) AtMost(most int64) int64 {
+func (s *Share) AtMost(most int64) int64 {
+	return min(most, max(processLimit(), leastLimit)/32*s.parts)
+}
+
+// processLimit returns the memory that the process may use, or math.MaxInt64.
+func processLimit() int64 {
 	limit := cgroupLimit()
 	if heap := debug.SetMemoryLimit(-1); heap == 0 || heap != ownHeapLimit.Load() {
 		limit = min(limit, heap)
 	}
-	return min(most, max(limit, leastLimit)/32*int64(s))
+	return limit
 }
 
 // smallContainer is the size below which LimitHeap acts.

@@ -13,6 +13,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/run/budget"
 )
 
 // Errors returned by Reserve.
@@ -31,6 +33,7 @@ const yields = 64
 type Queue[T any] struct {
 	maxItems int
 	maxBytes int64
+	claim    *budget.Claim // lowers maxBytes, but never to 0, so only free has to wake the callers
 	run      func(group []T, free func())
 
 	mu       sync.Mutex
@@ -52,8 +55,8 @@ type Queue[T any] struct {
 // New starts a committer that calls run for one group at a time. run owns the slice until it
 // returns. It may call free once, as soon as it knows the group's outcome and before it reports
 // that outcome. free releases the group's slots, which otherwise happens when run returns.
-func New[T any](maxItems int, maxBytes int64, run func(group []T, free func())) *Queue[T] {
-	q := &Queue[T]{maxItems: maxItems, maxBytes: maxBytes, run: run, done: make(chan struct{})}
+func New[T any](maxItems int, maxBytes int64, claim *budget.Claim, run func(group []T, free func())) *Queue[T] {
+	q := &Queue[T]{maxItems: maxItems, maxBytes: maxBytes, claim: claim, run: run, done: make(chan struct{})}
 	q.freed, q.work, q.idle = sync.NewCond(&q.mu), sync.NewCond(&q.mu), sync.NewCond(&q.mu)
 	go q.loop()
 	return q
@@ -104,7 +107,7 @@ func (q *Queue[T]) Await(ctx context.Context) error {
 }
 
 func (q *Queue[T]) fits() bool {
-	return !q.closed && q.reserved-q.lent < q.maxItems && q.bytes < q.maxBytes
+	return !q.closed && q.reserved-q.lent < q.maxItems && q.bytes < q.claim.AtMost(q.maxBytes)
 }
 
 // Lend lets another caller use the capacity of a reserved slot until Reclaim is called. The slot's
@@ -137,6 +140,7 @@ func (q *Queue[T]) Release() {
 func (q *Queue[T]) free(n int, bytes int64) {
 	q.reserved -= n
 	q.bytes -= bytes
+	q.claim.Hold(q.bytes)
 	if q.waiting > 0 {
 		q.freed.Broadcast()
 	}
@@ -155,6 +159,7 @@ func (q *Queue[T]) Push(item T, bytes int64) *Round {
 	}
 	q.items = append(q.items, item)
 	q.bytes += bytes
+	q.claim.Hold(q.bytes)
 	if (len(q.items) == 1 && !q.running) || len(q.items) == q.target {
 		q.work.Signal()
 	}

@@ -20,7 +20,7 @@ func TestQueue_OrderAndGroups(t *testing.T) {
 	var got []int
 	gate := make(chan struct{})
 	groups := 0
-	q := New(1000, 1<<20, func(g []int, _ func()) {
+	q := New(1000, 1<<20, nil, func(g []int, _ func()) {
 		<-gate
 		mu.Lock()
 		groups++
@@ -47,7 +47,7 @@ func TestQueue_OrderAndGroups(t *testing.T) {
 func TestQueue_WaitsForPlaces(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // the goroutines take turns
 	var groups [][]int
-	q := New(10, 1<<20, func(g []int, _ func()) { groups = append(groups, slices.Clone(g)) })
+	q := New(10, 1<<20, nil, func(g []int, _ func()) { groups = append(groups, slices.Clone(g)) })
 	require.NoError(t, q.Reserve(t.Context()))
 	require.NoError(t, q.Reserve(t.Context()))
 	go func() {
@@ -64,7 +64,7 @@ func TestQueue_WaitsForPlaces(t *testing.T) {
 func TestQueue_Bounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := make(chan struct{})
-		q := New(2, 100, func([]int, func()) { <-gate })
+		q := New(2, 100, nil, func([]int, func()) { <-gate })
 		require.NoError(t, q.Reserve(t.Context()))
 		require.NoError(t, q.Reserve(t.Context()))
 		require.ErrorIs(t, q.Reserve(t.Context()), ErrFull, "count")
@@ -97,7 +97,7 @@ func TestQueue_Bounds(t *testing.T) {
 func TestQueue_Lend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got []int
-		q := New(1, 1<<20, func(g []int, _ func()) { got = append(got, g...) })
+		q := New(1, 1<<20, nil, func(g []int, _ func()) { got = append(got, g...) })
 		require.NoError(t, q.Reserve(t.Context()))
 		require.ErrorIs(t, q.Reserve(t.Context()), ErrFull)
 		waited := make(chan error)
@@ -122,7 +122,7 @@ func TestQueue_Lend(t *testing.T) {
 
 func TestQueue_CloseReleasesWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := New(1, 100, func([]int, func()) {})
+		q := New(1, 100, nil, func([]int, func()) {})
 		require.NoError(t, q.Reserve(t.Context()))
 		res := make(chan error, 1)
 		go func() { res <- q.Await(t.Context()) }()
@@ -144,7 +144,7 @@ func TestQueue_CloseReleasesWaiters(t *testing.T) {
 func TestQueue_Concurrent(t *testing.T) {
 	var sum, most atomic.Int64
 	var inside atomic.Int32
-	q := New(64, 1<<10, func(g []int, _ func()) {
+	q := New(64, 1<<10, nil, func(g []int, _ func()) {
 		assert.Equal(t, int32(1), inside.Add(1))
 		defer inside.Add(-1)
 		most.Store(max(most.Load(), int64(len(g))))
@@ -181,7 +181,7 @@ func TestQueue_Concurrent(t *testing.T) {
 func TestQueue_PlacesAreFreeBeforeTheResult(t *testing.T) {
 	answers := make(chan int)
 	var q *Queue[int]
-	q = New(1, 100, func(g []int, free func()) {
+	q = New(1, 100, nil, func(g []int, free func()) {
 		free()
 		free() // a second call has no effect
 		items, bytes := q.Len()
@@ -203,7 +203,7 @@ func TestQueue_PlacesAreFreeBeforeTheResult(t *testing.T) {
 func TestQueue_Allocs(t *testing.T) {
 	for _, items := range []int{1, 500} {
 		begun, gate, ended := make(chan struct{}), make(chan struct{}), make(chan int)
-		q := New(1000, 1<<20, func(g []int, free func()) {
+		q := New(1000, 1<<20, nil, func(g []int, free func()) {
 			begun <- struct{}{}
 			<-gate
 			free()
@@ -239,7 +239,7 @@ func TestQueue_AwaitsWokenWriters(t *testing.T) {
 	for _, comesBack := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			groups := make(chan []int)
-			q := New(10, 1<<20, func(g []int, _ func()) { groups <- slices.Clone(g) })
+			q := New(10, 1<<20, nil, func(g []int, _ func()) { groups <- slices.Clone(g) })
 			defer q.Close()
 			push := func(item int) *Round {
 				require.NoError(t, q.Reserve(t.Context()))
@@ -265,7 +265,7 @@ func TestQueue_AwaitsWokenWriters(t *testing.T) {
 
 func TestQueue_LoneWriterNeverWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := New(10, 1<<20, func([]int, func()) {})
+		q := New(10, 1<<20, nil, func([]int, func()) {})
 		defer q.Close()
 		start := time.Now()
 		for i := range 3 * restGroups {
