@@ -172,7 +172,7 @@ func (cp *copier) digests(ctx context.Context, from, to transfer.Source, machine
 		source transfer.Source
 		digest *string
 	}{{"source", from, &want}, {"target", to, &have}} {
-		sum, err := transfer.Digest(ctx, countedSource{side.source, &done})
+		sum, err := transfer.Digest(ctx, countLoads(side.source, &done))
 		if err != nil {
 			return "", "", fmt.Errorf("%s: %w", side.name, err)
 		}
@@ -181,7 +181,15 @@ func (cp *copier) digests(ctx context.Context, from, to transfer.Source, machine
 	return want, have, nil
 }
 
-// countedSource counts the machines that are loaded.
+// countLoads returns a source that counts the machines that are loaded from s.
+func countLoads(s transfer.Source, read *term.Progress) transfer.Source {
+	counted := countedSource{s, read}
+	if bulk, is := s.(engine.BulkLoader); is {
+		return countedBulk{counted, bulk}
+	}
+	return counted
+}
+
 type countedSource struct {
 	transfer.Source
 	read *term.Progress
@@ -191,6 +199,19 @@ type countedSource struct {
 func (s countedSource) Load(ctx context.Context, machine string, r engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	defer s.read.Done.Add(1)
 	return s.Source.Load(ctx, machine, r, fn)
+}
+
+type countedBulk struct {
+	countedSource
+	bulk engine.BulkLoader
+}
+
+// LoadAll implements engine.BulkLoader.
+func (s countedBulk) LoadAll(ctx context.Context, item func(engine.Item) error, end func(string, engine.Head, uint32, uint64) error) error {
+	return s.bulk.LoadAll(ctx, item, func(machine string, h engine.Head, kind uint32, schema uint64) error {
+		s.read.Done.Add(1)
+		return end(machine, h, kind, schema)
+	})
 }
 
 // source opens a database for reading. done releases it.

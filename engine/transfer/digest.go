@@ -16,30 +16,19 @@ import (
 // recognizes its target.
 func Digest(ctx context.Context, e Source) (sum [32]byte, err error) {
 	d := digest{sha256.New()}
-	var machines []string
-	if err := e.Scan(ctx, "", "", 0, func(machine string, h engine.Head) error {
-		machines = append(machines, machine)
-		return h.Err
-	}); err != nil {
-		return sum, err
-	}
-	for _, machine := range machines {
-		h, err := e.Load(ctx, machine, engine.LoadRange{Snapshot: engine.EverySnapshot, SnapshotTo: engine.All, Events: true, To: engine.All}, func(it engine.Item) error {
-			d.numbers(uint64(it.Part), it.Seq, it.Pos)
-			d.bytes(it.Bytes)
-			return it.Err
-		})
-		if err != nil {
-			return sum, err
-		}
-		kind, schema, err := e.Written(ctx, machine)
-		if err != nil {
-			return sum, err
-		}
+	err = loadAll(ctx, e, func(it engine.Item) error {
+		d.numbers(uint64(it.Part), it.Seq, it.Pos)
+		d.bytes(it.Bytes)
+		return it.Err
+	}, func(machine string, h engine.Head, kind uint32, schema uint64) error {
 		d.bytes([]byte(machine))
 		d.numbers(h.Seq, h.Pos, uint64(kind), schema)
 		d.bytes(h.Token[:])
 		d.bytes(h.Bytes)
+		return h.Err
+	})
+	if err != nil {
+		return sum, err
 	}
 	names, err := notesOf(ctx, e)
 	if err != nil {
@@ -54,6 +43,34 @@ func Digest(ctx context.Context, e Source) (sum [32]byte, err error) {
 		d.bytes(value)
 	}
 	return [32]byte(d.Sum(nil)), nil
+}
+
+// loadAll reads all machines as an [engine.BulkLoader] does, one at a time if e is not one.
+func loadAll(ctx context.Context, e Source, item func(engine.Item) error, end func(string, engine.Head, uint32, uint64) error) error {
+	if bulk, is := e.(engine.BulkLoader); is {
+		return bulk.LoadAll(ctx, item, end)
+	}
+	var machines []string
+	if err := e.Scan(ctx, "", "", 0, func(machine string, h engine.Head) error {
+		machines = append(machines, machine)
+		return h.Err
+	}); err != nil {
+		return err
+	}
+	for _, machine := range machines {
+		h, err := e.Load(ctx, machine, engine.LoadRange{Snapshot: engine.EverySnapshot, SnapshotTo: engine.All, Events: true, To: engine.All}, item)
+		if err != nil {
+			return err
+		}
+		kind, schema, err := e.Written(ctx, machine)
+		if err != nil {
+			return err
+		}
+		if err := end(machine, h, kind, schema); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 type digest struct{ hash.Hash }

@@ -16,6 +16,7 @@ type head struct {
 	engine.Head
 	created  int64
 	rewrites uint32 // how often records were removed or replaced
+	whole    bool   // no record can have been trimmed
 }
 
 func headOf(machine string, stored engine.Head) head {
@@ -26,6 +27,7 @@ func headOf(machine string, stored engine.Head) head {
 		var token record.HeadToken
 		token.Set(stored.Token, parsed.Digest)
 		h.created, h.rewrites = parsed.Created, token.Rewrites()
+		h.whole = parsed.Base == 0 && h.rewrites == 0
 	}
 	return h
 }
@@ -84,8 +86,15 @@ func readHeads(ctx context.Context, e Source, into map[string]head) (engine.Hist
 }
 
 // findTrimmed finds the machines whose oldest records were trimmed (removed) in the source, and
-// records them in c.lost.
+// records them in c.lost. That takes the entire feed, so it first checks that the copy needs them.
 func (c *copying) findTrimmed(ctx context.Context) error {
+	needed := false
+	for machine, h := range c.heads {
+		needed = needed || (!h.whole && !same(h.Head, c.kept(machine)))
+	}
+	if !needed {
+		return nil
+	}
 	_, err := c.from.Feed(ctx, 0, 0, func(r engine.Record) error {
 		if errors.Is(r.Err, engine.ErrTrimmed) {
 			r.Bytes = nil
