@@ -2,7 +2,10 @@ package bridge
 
 import (
 	"context"
+	"iter"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/service/projection"
 )
 
 // Results is what package leaderboard needs from a database. The kinds must be registered.
@@ -15,6 +18,14 @@ type Results interface {
 	PhaseOf(kind string, state any) (string, error)
 	// KeepsEvents reports whether the strategy of a kind stores records.
 	KeepsEvents(kind string) bool
+	// Tips reads the durable heads of several machines together, and returns them by ID. It omits
+	// the machines that do not exist, and fails if a head is corrupt.
+	Tips(ctx context.Context, kind string, ids []string) (map[string]Tip, error)
+	// Labeled prepares a series of lists by label. It looks for the writes of other processes once,
+	// whereas Store.List does so at each call.
+	Labeled(ctx context.Context, kind string) (LabelLister, error)
+	// Sweeps returns the stored record of the sweeps of the leaderboard whose projection has the name.
+	Sweeps(kind, name string) projection.Sweeps
 	// Lives returns the lives of a machine, starting with the one that record from belongs to. It
 	// runs none of the application's code.
 	Lives(ctx context.Context, kind, id string, from uint64) (Lives, error)
@@ -23,6 +34,16 @@ type Results interface {
 	// phase is as stored.
 	SnapshotState(ctx context.Context, kind, id string, seq uint64) (any, error)
 }
+
+// A Tip has the fields of a savepoint.Head that identify the latest record of a machine.
+type Tip struct {
+	Created time.Time
+	Seq     uint64
+}
+
+// A LabelLister lists the IDs of the machines with a label, and reads page heads at a time. It omits
+// corrupt machines.
+type LabelLister func(label string, page int) iter.Seq2[string, error]
 
 // Lives describes the games that have been played under the ID of one machine.
 type Lives struct {

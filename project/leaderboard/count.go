@@ -53,12 +53,32 @@ func (b *Board) updateScoresOnce(ctx context.Context, id string) error {
 	if err != nil || head.Seq == 0 {
 		return err
 	}
+	game := bridge.Tip{Created: head.Created, Seq: head.Seq}
+	return b.readOutcomes(ctx, id, game, true, func(o outcome) error { return b.store(ctx, o) })
+}
+
+// An outcome is the result of one of the games under an ID.
+type outcome struct {
+	id       string
+	markerID string
+	lives    *bridge.Lives
+	life     bridge.Life // one of lives
+	winner   Player
+	lost     []error // why earlier games cannot be counted
+}
+
+// readOutcomes calls found for each game under an ID that its marker does not cover, oldest first.
+// mayBeMarked is false if the caller knows that there is no marker.
+func (b *Board) readOutcomes(ctx context.Context, id string, head bridge.Tip, mayBeMarked bool, found func(outcome) error) error {
 	markerID := b.markerID(id, head.Created)
-	marker, err := b.markers.Load(ctx, markerID)
-	if unlessGone(err) != nil {
-		return err
+	var counted uint64
+	if mayBeMarked {
+		marker, err := b.markers.Load(ctx, markerID)
+		if unlessGone(err) != nil {
+			return err
+		}
+		counted = marker.Value.Seq
 	}
-	counted := marker.Value.Seq
 	if counted >= head.Seq {
 		return nil
 	}
@@ -85,15 +105,10 @@ func (b *Board) updateScoresOnce(ctx context.Context, id string) error {
 		if err != nil {
 			return err
 		}
-		// Earlier games are lost only once the marker passes them. Reporting them before would let a
-		// visitor fill the log.
-		for _, why := range lost {
-			b.skip(id, why)
-		}
-		lost = nil
-		if err := b.moveWin(ctx, markerID, &lives, life, winner); err != nil {
+		if err := found(outcome{id, markerID, &lives, life, winner, lost}); err != nil {
 			return err
 		}
+		lost = nil
 	}
 	return nil
 }
@@ -126,37 +141,63 @@ func (b *Board) hasChanged(ctx context.Context, id string, lives bridge.Lives) b
 	return err == nil && (base != lives.Base || !head.(savepoint.Head).Created.Equal(lives.Created))
 }
 
-// moveWin moves the win of a game from the player in its marker to its winner, in one transaction.
-// life is one of lives.
-func (b *Board) moveWin(ctx context.Context, markerID string, lives *bridge.Lives, life bridge.Life, winner Player) error {
-	to := b.scoreID(winner.ID)
-	if to != "" {
-		b.rising.begin(to)
-		defer b.rising.end(to)
+// store applies outcomes to their markers and to the scores, in one transaction.
+func (b *Board) store(ctx context.Context, outcomes ...outcome) error {
+	for _, o := range outcomes {
+		if id := b.scoreID(o.winner.ID); id != "" {
+			b.rising.begin(id)
+			defer b.rising.end(id)
+		}
 	}
-	return b.db.Update(ctx, func(tx *savepoint.Tx) error {
-		m, err := b.markers.In(tx, markerID)
-		if err != nil || m.State().Seq >= life.Last {
+	err := b.db.Update(ctx, func(tx *savepoint.Tx) error {
+		for _, o := range outcomes { // No score is locked while a marker is read or waited for.
+			if _, err := b.markers.In(tx, o.markerID); err != nil {
+				return err
+			}
+		}
+		for _, o := range outcomes {
+			if err := b.moveWin(tx, o); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil && isFaultOfGame(ctx, err) { // After other errors, the write may have been stored.
+		return err
+	}
+	// Earlier games are lost only once the marker passes them. Reporting them before would let a
+	// visitor fill the log.
+	for _, o := range outcomes {
+		for _, why := range o.lost {
+			b.skip(o.id, why)
+		}
+	}
+	return err
+}
+
+// moveWin moves the win of a game from the player in its marker to its winner.
+func (b *Board) moveWin(tx *savepoint.Tx, o outcome) error {
+	m, err := b.markers.In(tx, o.markerID)
+	if err != nil || m.State().Seq >= o.life.Last {
+		return err
+	}
+	marker := *m.State()
+	from, to := marker.Winner, b.scoreID(o.winner.ID)
+	earlierGame := marker.Seq < o.life.First
+	// If the records that would tell are gone, neither take a win away nor repeat it.
+	mayBeEarlierGame := o.lives.RemovedBefore > 0 && marker.Seq < o.lives.Base
+	if earlierGame || (mayBeEarlierGame && from != to) {
+		from = ""
+	}
+	if from != to {
+		if err := b.addWins(tx, from, "", -1); err != nil {
 			return err
 		}
-		marker := *m.State()
-		from := marker.Winner
-		earlierGame := marker.Seq < life.First
-		// If the records that would tell are gone, neither take a win away nor repeat it.
-		mayBeEarlierGame := lives.RemovedBefore > 0 && marker.Seq < lives.Base
-		if earlierGame || (mayBeEarlierGame && from != to) {
-			from = ""
+		if err := b.addWins(tx, to, o.winner.Name, +1); err != nil {
+			return err
 		}
-		if from != to {
-			if err := b.addWins(tx, from, "", -1); err != nil {
-				return err
-			}
-			if err := b.addWins(tx, to, winner.Name, +1); err != nil {
-				return err
-			}
-		}
-		return m.Save(Marker{Seq: life.Last, Winner: to})
-	})
+	}
+	return m.Save(Marker{Seq: o.life.Last, Winner: to})
 }
 
 // addWins changes the score with an ID, unless the ID is empty. An empty name keeps the stored one.

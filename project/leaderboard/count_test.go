@@ -259,6 +259,8 @@ func TestRun_PassesABrokenGame(t *testing.T) {
 
 func TestRun_Crash(t *testing.T) {
 	const crashed = 7
+	defer func(n int) { countBatch = n }(countBatch)
+	countBatch = 2
 	if path := os.Getenv("LEAGUE_FILE"); path != "" {
 		fatal, _ := strconv.Atoi(os.Getenv("LEAGUE_WINS"))
 		l := openWithScores(t, setup{}, path, func(s *Score) { // It runs within the transaction.

@@ -47,6 +47,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/service/projection"
 )
 
 // A Player is the winner of a game.
@@ -73,6 +74,11 @@ type Board struct {
 	scores  *savepoint.Store[Score]
 	markers *savepoint.Store[Marker]
 	rising  risingScores
+
+	sweeps projection.Sweeps
+	// counting is held during a batch. The sweep and the projection of a new leaderboard meet the same
+	// games, and would otherwise both read them.
+	counting chan struct{}
 }
 
 // New returns the leaderboard of games, and registers the two [Kinds] in which it is stored. If
@@ -91,6 +97,9 @@ func New[S any](games *savepoint.Store[S], winner func(*S) Player, names *Names)
 	b := &Board{db: db, inner: bridge.Of(db), names: names.withDefaults(), games: games}
 	b.log = b.inner.Logger()
 	b.final = b.inner.FinalPhases(games.Kind())
+	b.sweeps = b.inner.Sweeps(games.Kind(), b.names.Projection)
+	b.sweeps.Rules += b.names.Markers
+	b.counting = make(chan struct{}, 1)
 	r := results[S]{games: games, final: b.final, winner: winner}
 	b.resultAt = r.at
 	b.resultInSnapshot = r.inSnapshot

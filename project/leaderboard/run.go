@@ -3,6 +3,7 @@ package leaderboard
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,9 +14,9 @@ import (
 	"github.com/liap-tui/savepoint/project/internal/fault"
 )
 
-// Run counts the games as they finish, until ctx is done or the database is closed. When it starts,
-// and once a day, it also removes the markers of purged games. Start it in a goroutine, in each
-// process that shares the database.
+// Run counts the games as they finish, until ctx is done or the database is closed. Once a day, it
+// also looks for games that it has missed, and removes the markers of purged games. Start it in a
+// goroutine, in each process that shares the database.
 //
 // Run always returns an error, as [project.Run] does. If it cannot continue, it reports that in the
 // database's log and in DB.Health.
@@ -59,34 +60,19 @@ func (b *Board) newAside(ctx context.Context) func(savepoint.AnyRecord, error) e
 
 // handle updates the scores for each game whose result the records may have changed.
 func (b *Board) handle(ctx context.Context, records []savepoint.AnyRecord) error {
-	updated := map[string]bool{}
+	var ids []string
 	for _, r := range records {
-		if updated[r.ID] || !b.mayChangeResult(&r.Meta) {
-			continue
+		if b.mayChangeResult(&r.Meta) && !slices.Contains(ids, r.ID) {
+			ids = append(ids, r.ID)
 		}
-		if err := b.updateScoresOrSkip(ctx, r.ID); err != nil {
-			return err
-		}
-		updated[r.ID] = true
 	}
-	return nil
+	return b.updateScoresOrSkip(ctx, ids...)
 }
 
 // mayChangeResult reports whether a record may finish a game, or change a finished one.
 func (b *Board) mayChangeResult(r *savepoint.Meta) bool {
 	unsure := r.Upcast || r.Reason == record.Migrated // A migration or a rollback has another version's phases.
 	return b.mayBeFinal(r.From, unsure) || b.mayBeFinal(r.To, unsure)
-}
-
-// updateScoresOrSkip is like updateScores, but reports a game that cannot be counted instead of
-// failing.
-func (b *Board) updateScoresOrSkip(ctx context.Context, id string) error {
-	err := b.updateScores(ctx, id)
-	if err != nil && isFaultOfGame(ctx, err) {
-		b.skip(id, err)
-		return nil
-	}
-	return err
 }
 
 // isFaultOfGame reports whether err concerns one game, so that it is better to continue with the

@@ -21,16 +21,13 @@ const sweepEvery = 24 * time.Hour
 // purgeBatch is the number of markers whose purges share a commit. Moves wait during a purge.
 var purgeBatch = threshold.New("leaderboard.purgeBatch", 256, 1)
 
-// sweepDaily calls sweep until ctx is done.
+// sweepDaily calls sweep until ctx is done. It continues the schedule of the previous process.
 func (b *Board) sweepDaily(ctx context.Context) {
-	for {
-		err := b.sweep(ctx)
+	for wait := b.sweeps.DueIn(ctx, sweepEvery); pace.Rest(ctx, wait) == nil; wait = sweepEvery {
+		err := b.sweeps.Do(ctx, b.sweep)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, savepoint.ErrClosed) {
 			b.log.Warn("a leaderboard cannot compare its markers with the games; it tries again in a day",
 				"name", b.names.Projection, "error", err)
-		}
-		if pace.Rest(ctx, sweepEvery) != nil {
-			return
 		}
 	}
 }
@@ -57,10 +54,12 @@ func (b *Board) sweep(ctx context.Context) error {
 	}
 	// Oldest first, so that a score ends with the player's latest name.
 	slices.SortFunc(missed, func(x, y savepoint.Head) int { return x.Updated.Compare(y.Updated) })
+	var ids []string
 	for _, game := range missed {
-		if err := b.updateScoresOrSkip(ctx, game.ID); err != nil {
-			return err
-		}
+		ids = append(ids, game.ID)
+	}
+	if err := b.updateScoresOrSkip(ctx, ids...); err != nil {
+		return err
 	}
 	if err := b.spareUnregistered(ctx, unused); err != nil {
 		return err

@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"strconv"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // A Standing is one row of a leaderboard. It has no player ID, so you can send it to any visitor.
@@ -49,12 +49,17 @@ type ranking struct {
 	viewer string
 	best   []Standing
 	seen   map[string]bool // the IDs of the scores in best
+
+	labeled bridge.LabelLister
 }
 
 // fill adds the best scores, and those that may have risen past the search.
-func (r *ranking) fill(ctx context.Context) error {
+func (r *ranking) fill(ctx context.Context) (err error) {
 	stop := r.rising.watch()
 	defer stop()
+	if r.labeled, err = r.inner.Labeled(ctx, r.scores.Kind()); err != nil {
+		return err
+	}
 	if err := r.search(ctx, ""); err != nil {
 		return err
 	}
@@ -74,7 +79,7 @@ func (r *ranking) search(ctx context.Context, prefix string) error {
 	if len(prefix) == labelDigits {
 		return r.collect(ctx, prefix)
 	}
-	for _, err := range r.labeled(ctx, prefix, 1) { // One score shows that there are any.
+	for _, err := range r.labeled(prefix, 1) { // One score shows that there are any.
 		for digit := 9; digit >= 0 && err == nil; digit-- {
 			err = r.search(ctx, prefix+strconv.Itoa(digit))
 		}
@@ -86,7 +91,7 @@ func (r *ranking) search(ctx context.Context, prefix string) error {
 // collect adds the scores with a label of full length, until there are enough.
 func (r *ranking) collect(ctx context.Context, label string) error {
 	tied := label != strconv.Itoa(maxLabeled)
-	for id, err := range r.labeled(ctx, label, r.n-len(r.best)) {
+	for id, err := range r.labeled(label, r.n-len(r.best)) {
 		if err != nil {
 			return err
 		}
@@ -114,28 +119,6 @@ func (r *ranking) add(ctx context.Context, id string) error {
 		r.best = append(r.best, Standing{Name: score.Value.Name, Wins: score.Value.Wins, You: id == r.viewer})
 	}
 	return nil
-}
-
-// labeled returns the IDs of the scores with a label, which it lists in pages of the given size.
-func (b *Board) labeled(ctx context.Context, label string, page int) iter.Seq2[string, error] {
-	return func(yield func(string, error) bool) {
-		for o := (savepoint.ListOptions{Label: label, Limit: page}); ; {
-			listed, after := 0, o.After
-			for head, err := range b.scores.List(ctx, o) {
-				listed++
-				o.After = head.ID
-				if head.ID != "" && isCorrupt(err) {
-					continue
-				}
-				if !yield(head.ID, err) || err != nil {
-					return
-				}
-			}
-			if listed < page || o.After == after {
-				return
-			}
-		}
-	}
 }
 
 func isCorrupt(err error) bool {

@@ -3,6 +3,7 @@ package history
 import (
 	"context"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -25,23 +26,29 @@ func LivesFrom(ctx context.Context, db *core.DB, k *core.Kind, id string, from u
 
 // livesOf is one attempt of LivesFrom.
 func livesOf(ctx context.Context, l core.StoredLog, from uint64) (bridge.Lives, error) {
-	top, h, err := l.ReadHead(ctx)
-	if err != nil {
-		return bridge.Lives{}, err
-	}
-	seen := core.LogVersionOf(&top, &h)
 	w := lifeWalk{kind: l.Kind}
-	hidesLives := false
-	if h.Base > 0 && from <= h.Base {
-		base, err := l.Base(ctx, h.Base)
-		if err != nil {
-			return bridge.Lives{}, l.Explain(ctx, seen, err)
-		}
-		hidesLives = w.startAt(base) > 0 && from < h.Base
+	top, h, err := l.Read(ctx, machinelog.Records(max(from, 1)-1, engine.All), func(e *machinelog.Entry) error {
+		w.follow(e)
+		return nil
+	})
+	if err != nil {
+		return bridge.Lives{}, l.Explain(ctx, core.LogVersion{}, err)
 	}
+	lives := bridge.Lives{Created: core.TimeOf(h.Created), Base: h.Base, All: append(w.ended, w.current)}
+	if h.Base == 0 || from > h.Base {
+		return lives, nil
+	}
+
+	// Some of the records have been compacted, so the walk starts again at the base.
+	seen := core.LogVersionOf(&top, &h)
+	base, err := l.Base(ctx, h.Base)
+	if err != nil {
+		return bridge.Lives{}, l.Explain(ctx, seen, err)
+	}
+	w = lifeWalk{kind: l.Kind}
+	hidesLives := w.startAt(base) > 0 && from < h.Base
 	oldest := top.Pos
-	after := max(h.Base, max(from, 1)-1)
-	_, err = l.Walk(ctx, machinelog.Records(after, top.Seq), func(e *machinelog.Entry) error {
+	_, err = l.Walk(ctx, machinelog.Records(h.Base, top.Seq), func(e *machinelog.Entry) error {
 		if e.Err == nil {
 			oldest = min(oldest, e.Pos)
 		}
@@ -51,7 +58,7 @@ func livesOf(ctx context.Context, l core.StoredLog, from uint64) (bridge.Lives, 
 	if err != nil {
 		return bridge.Lives{}, l.Explain(ctx, seen, core.WrapEngineError(l.Kind, l.ID, err))
 	}
-	lives := bridge.Lives{Created: core.TimeOf(h.Created), Base: h.Base, All: append(w.ended, w.current)}
+	lives.All = append(w.ended, w.current)
 	if hidesLives {
 		lives.RemovedBefore = oldest
 	}
