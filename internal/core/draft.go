@@ -22,7 +22,8 @@ import (
 //  4. Complete: add the snapshots that are due (draft_policy.go), and the labels, the timer and the
 //     head (draft_complete.go).
 //  5. Queue: make the result the machine's latest state, and hand it to the committer. Or, if any
-//     stage has failed, roll the machine back (draft_queue.go).
+//     stage has failed, roll the machine back (draft_queue.go). A snapshot for which the step had
+//     no room follows it (draft_overflow.go).
 //
 // Only the core changes the fields of a draft or a machine. Features read them, and call methods.
 type Draft struct {
@@ -68,8 +69,10 @@ type draftRecords struct {
 	events  []engine.Event // the records of this step, for the engine
 	payload []byte         // the encoded event being appended; the next one overwrites it
 	delta   []byte         // its Envelope.Delta; likewise
-	size    int64          // size of the step so far, including first and snapshots
+	size    int64          // size of the step so far, including snapshots
 	step    *step          // owns the memory of records, events and the head
+
+	firstSize int64 // size of the step of Draft.first
 }
 
 // has reports whether fn returns true for the engine.Terms of any of the step's records.

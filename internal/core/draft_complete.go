@@ -36,7 +36,7 @@ func (d *Draft) complete(ctx context.Context, w *engine.Write) error {
 	superseded := back && !d.Head.Deleted && k.Strategy == savepoint.SnapshotOnly
 	reason, due := d.snapshotDue()
 	if due && !superseded && d.acceptsDueSnapshot() {
-		if err := d.Snapshot(reason, tagsFor(reason)); err != nil {
+		if err := d.snapshotOrOverflow(reason); err != nil {
 			return err
 		}
 	}
@@ -281,7 +281,8 @@ func (db *DB) Fits(w *engine.Write, size int64, before ...engine.Write) error {
 			savepoint.ErrTooLarge, size, limits.MaxStep)
 		recorded := func(w engine.Write) bool { return slices.ContainsFunc(w.Events, record.IsRecorded) }
 		if recorded(*w) || slices.ContainsFunc(before, recorded) {
-			return explainTooLarge(err)
+			return fmt.Errorf("%w: raise that limit, split the write, or build a large state in Apply instead of Kind.New",
+				explainTooLarge(err))
 		}
 		return err
 	}

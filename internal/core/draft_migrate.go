@@ -38,6 +38,8 @@ func (d *Draft) Migrate() error {
 		return err
 	}
 	d.first = &first
+	d.made.firstSize = d.made.size
+	d.made.size = 0
 	d.made.events = nil
 	d.snaps.made = nil
 	d.snaps.drop = nil
@@ -72,7 +74,7 @@ func (d *Draft) MigrateHere(opts ...savepoint.WriteOption) error {
 	if d.back != nil { // Snapshots of alternating versions would never be pruned.
 		return nil
 	}
-	return d.Snapshot(record.Migrated, nil)
+	return d.snapshotOrOverflow(record.Migrated)
 }
 
 // KeepOlder adds a snapshot of the machine's state before its migration, in the older version's
@@ -147,7 +149,7 @@ func (d *Draft) EndWithOlder(env *record.Envelope) error {
 	}
 	if d.Machine.Kind.Strategy != savepoint.EventSourced {
 		d.snaps.saved = false
-		d.StateSnapshot(env.Version, env.Payload, cmp.Or(d.snaps.because, record.Migrated), nil)
+		d.stateSnapshotOrOverflow(env.Version, env.Payload, cmp.Or(d.snaps.because, record.Migrated))
 	}
 	return nil
 }

@@ -168,7 +168,7 @@ func (d *Draft) AppendRecorded(env *record.Envelope, state []byte) error {
 // version of its event.
 func (d *Draft) SnapshotRecordedIfDue() {
 	if reason, due := d.snapshotDue(); due {
-		d.StateSnapshot(d.Head.Version, d.recorded, reason, tagsFor(reason))
+		d.stateSnapshotOrOverflow(d.Head.Version, d.recorded, reason)
 	}
 	d.SkipPolicySnapshot()
 }

@@ -101,10 +101,10 @@ func (d *Draft) storeResult() error {
 		}
 		return nil
 	}
-	if !wantsSnapshot || !d.hasRoomForResult() {
-		return nil
+	if wantsSnapshot && (d.hasRoomForResult() || d.mayOverflow(d.stateSize())) {
+		return d.snapshotOrOverflow(record.SnapshotPhase)
 	}
-	return d.Snapshot(record.SnapshotPhase, nil)
+	return nil
 }
 
 // A stepUsage is what the drafts of one step hold before they are completed.
@@ -128,16 +128,24 @@ const WriteOverhead = 1 << 10
 
 // hasRoomForResult reports whether a snapshot takes at most half of the draft's share of the room
 // that the engine's limits leave in its step.
-func (d *Draft) hasRoomForResult() bool {
+func (d *Draft) hasRoomForResult() bool { return d.hasRoom(len(d.snaps.encoded), 2) }
+
+// hasRoom reports whether that share has room for n snapshots of a state of size bytes.
+func (d *Draft) hasRoom(size, n int) bool {
 	limits := d.DB.Engine.Limits()
 	used := d.snaps.step
 	if used == nil {
 		used = stepUsageOf(d)
 	}
-	size := int64(len(d.snaps.encoded)) + sizeOfKeys(d.Machine.Keys) + WriteOverhead
-	bytesFit := limits.MaxStep == 0 || used.bytes+2*size*int64(used.machines) <= int64(limits.MaxStep)
-	itemsFit := limits.MaxItems == 0 || used.items+2*used.machines <= limits.MaxItems
+	n *= used.machines
+	bytesFit := limits.MaxStep == 0 || used.bytes+int64(n)*d.snapshotSize(size) <= int64(limits.MaxStep)
+	itemsFit := limits.MaxItems == 0 || used.items+n <= limits.MaxItems
 	return bytesFit && itemsFit
+}
+
+// snapshotSize estimates the bytes that the snapshot of a state of size bytes adds to a write.
+func (d *Draft) snapshotSize(size int) int64 {
+	return int64(size) + sizeOfKeys(d.Machine.Keys) + WriteOverhead
 }
 
 // intervalOver reports whether Every has elapsed since the latest snapshot. It also reports true if

@@ -66,7 +66,7 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 	s.setWrite(ack, m)
 	s.acks = m.takeUnsaved()
 	d.addMigrationTo(s)
-	db.push(s, d.made.size)
+	db.push(s, d.made.firstSize+d.made.size)
 	if d.key.earlier != nil { // the step only makes the earlier write durable
 		return d.key.earlier, nil
 	}
@@ -188,7 +188,7 @@ func (d *Draft) publish(ack *Ack) {
 	if m.snaps == nil && mayChangeSnapshots {
 		m.unindexed = true
 	}
-	m.grown += d.made.size
+	m.grown += d.made.firstSize + d.made.size
 	for _, b := range rest {
 		m.encoded.tail.add(b)
 	}

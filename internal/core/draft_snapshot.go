@@ -30,6 +30,8 @@ type draftSnapshots struct {
 
 	step    *stepUsage      // of the draft's transaction, or nil
 	outcome *record.Outcome // set while the snapshot that it belongs to is added
+
+	overflow overflow
 }
 
 // CanSnapshot reports whether the live state may be stored as a snapshot of the draft's latest
@@ -511,10 +513,10 @@ func (d *Draft) storeOutcome(before []byte) {
 	if !savepoint.KeepsEvents(k.Strategy) { // SnapshotOnly stores it anyway.
 		return
 	}
+	d.ensureBase()
 	if !d.makeRoomForOutcome(len(enc)) {
 		return
 	}
-	d.ensureBase()
 	d.snaps.outcome = &record.Outcome{Events: k.NondeterministicEvents()}
 	defer func() { d.snaps.outcome = nil }()
 	if before != nil {

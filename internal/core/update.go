@@ -225,6 +225,9 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 	var drafts []*Draft // those that take part in the step
 	var absent []engine.Write
 	var size int64
+	for _, d := range tx.drafts {
+		d.ensureBase()
+	}
 	usage := stepUsageOf(tx.drafts...)
 	for _, d := range tx.drafts {
 		d.reclaimFromCallback()
@@ -256,6 +259,7 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 	for i, d := range drafts {
 		d.publishQueued(s.ack, &s.writes[i], !d.Empty())
 		d.addMigrationTo(s)
+		size += d.made.firstSize
 		s.acks = append(s.acks, d.Machine.takeUnsaved()...)
 		s.parts = append(s.parts, part{&d.Machine.commitState, d.Machine.Seq})
 	}
@@ -263,6 +267,9 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 	first := drafts[0].Machine
 	ack.describe(first.Kind, first.ID, &s.writes[0], &first.Head)
 	tx.db.push(s, size)
+	for _, d := range drafts {
+		d.queueOverflow(ctx)
+	}
 	return ack, nil
 }
 

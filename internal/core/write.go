@@ -170,6 +170,9 @@ func (w *write) newDraft() *Draft {
 // queue hands the draft to the committer.
 func (w *write) queue(ctx context.Context) (err error) {
 	w.ack, err = w.draft.queue(ctx, w.op, w.start)
+	if err == nil {
+		w.draft.queueOverflow(ctx)
+	}
 	return err
 }
 
