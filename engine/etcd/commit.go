@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
 )
 
 const maxKey = 1024
+
+const raiseLimits = "raise etcd.Options.MaxRequestBytes (for bytes) or MaxTxnOps (for items), and the matching limits of the cluster and the client"
 
 // Limits implements engine.Engine.
 func (s *shardEngine) Limits() engine.Limits {
@@ -16,18 +19,21 @@ func (s *shardEngine) Limits() engine.Limits {
 }
 
 // CheckLimits is like Limits().Check, but does not count the restored events and dropped snapshots
-// of a write with Restore as items: they are stored in blocks, and removed in ranges.
+// of a write with Restore as items: they are stored in blocks, and removed in ranges. Nor does it
+// count the bytes of unchanged events.
 func (s *shardEngine) CheckLimits(step *engine.Step) error {
 	limits, restored := s.Limits(), 0
-	for i := range step.Writes {
-		if w := &step.Writes[i]; len(w.Restore) > 0 {
+	counted := engine.Step{Writes: slices.Clone(step.Writes)}
+	for i := range counted.Writes {
+		if w := &counted.Writes[i]; len(w.Restore) > 0 {
+			w.Restore = changedEvents(w)
 			limits.MaxItems += len(w.Restore) + len(w.Drop)
 			restored += len(w.Restore)
 		}
 	}
-	err := limits.Check(step)
+	err := limits.Check(&counted)
 	if err != nil && restored > 0 {
-		return fmt.Errorf("cannot rewrite the oldest %d records of the log in one etcd transaction: %w: raise etcd.Options.MaxRequestBytes (for bytes) or MaxTxnOps (for items), and the matching limits of the cluster and the client", restored, err)
+		return fmt.Errorf("cannot rewrite %d records of the log in one etcd transaction: %w: %s", restored, err, raiseLimits)
 	}
 	return err
 }

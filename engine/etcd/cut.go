@@ -51,27 +51,33 @@ func (t *txn) cut(ctx context.Context, w *engine.Write, old *head, c *cut) error
 	there := len(r.Responses[0].GetResponseRange().Kvs) > 0
 	if len(w.Restore) == 0 {
 		if there {
-			c.ops = append(c.ops, t.s.remove(of(eventKey, number), of(eventKey, number, to+1)))
-			c.cost.add(1, 2*opBytes)
+			c.removeBlocks(t.s, number, 0, to+1)
 		}
 		return nil
+	}
+	kept, err := t.s.keptRuns(ctx, w, old)
+	if err != nil {
+		return nothingStored(err)
 	}
 	events := make([]event, len(w.Restore))
 	for i := range w.Restore {
 		o := &w.Restore[i]
 		events[i] = event{o.Seq, o.Pos, o.Bytes}
 	}
-	if there {
-		from := uint64(0)
-		for last := range blocks(number, events) { // Delete the keys between the blocks that are about to be stored.
-			if from < last {
-				c.ops = append(c.ops, t.s.remove(of(eventKey, number, from), of(eventKey, number, last)))
-				c.cost.add(1, 2*opBytes)
+	from := uint64(0)
+	for _, run := range append(kept, keptRun{after: to, last: to}) {
+		before := events[:len(events)-len(eventsAfter(events, run.after))]
+		for last, value := range blocks(number, before) {
+			if there { // etcd rejects a put in a deleted range.
+				c.removeBlocks(t.s, number, from, last)
 			}
+			c.put(t.s, of(eventKey, number, last), value)
 			from = last + 1
 		}
+		c.removeBlocks(t.s, number, from, run.after+1)
+		from = run.last + 1
+		events = eventsAfter(events, run.last)
 	}
-	c.putBlocks(t.s, number, events)
 	c.dropSnapshots(t.s, w, old)
 	return c.place(ctx, t, w, number)
 }
@@ -97,6 +103,14 @@ func (c *cut) dropSnapshots(s *shardEngine, w *engine.Write, old *head) {
 	}
 }
 
+// removeBlocks removes the blocks whose last seq is in [from, to).
+func (c *cut) removeBlocks(s *shardEngine, number, from, to uint64) {
+	if from < to {
+		c.ops = append(c.ops, s.remove(of(eventKey, number, from), of(eventKey, number, to)))
+		c.cost.add(1, 2*opBytes)
+	}
+}
+
 func (c *cut) putBlocks(s *shardEngine, number uint64, events []event) {
 	for last, value := range blocks(number, events) {
 		c.put(s, of(eventKey, number, last), value)
@@ -114,12 +128,13 @@ func eventsAfter(events []event, seq uint64) []event {
 // place makes the events in w.Restore visible to Feed and Query again. It adds each event to the
 // span that covers its position, unless the span still lists it.
 func (c *cut) place(ctx context.Context, t *txn, w *engine.Write, number uint64) error {
-	stored, err := t.s.spansOf(ctx, w.Restore)
+	events := changedEvents(w)
+	stored, err := t.s.spansOf(ctx, events)
 	if err != nil {
 		return nothingStored(err)
 	}
-	for i := range w.Restore {
-		o := &w.Restore[i]
+	for i := range events {
+		o := &events[i]
 		sp := c.spanOf(t, o.Pos, stored[o.Pos])
 		if sp.damage == nil && !sp.has(number, o.Seq, o.Pos) {
 			changed := *sp // Modify a copy, because t may be committed without this step.

@@ -51,8 +51,10 @@
 // index only for times. To filter by anything else, such as the actor, it reads every event in the
 // requested range of positions.
 //
-// Store.Redact rewrites a machine's log up to the last record that changes. Those records do not
-// count as items, but must fit into the size limit of one step.
+// Store.Redact rewrites the records that change, together with those that were stored in the same
+// block. They do not count as items, but must fit into the size limit of one step. A recorded move
+// changes if the state after it does. If the changes are in more than about 24 separate places,
+// some of the records between them are rewritten too.
 //
 // # Cluster requirements
 //

@@ -99,8 +99,8 @@ func (t *txn) add(ctx context.Context, step *engine.Step, out *engine.Result) (f
 		return false, nil
 	}
 	if t.cost.ops+total.ops > t.s.opt.MaxTxnOps || t.cost.bytes+total.bytes > t.s.opt.MaxRequestBytes {
-		out.Err = fmt.Errorf("%w: the step needs %d operations and %d bytes, but the limit per transaction is %d operations and %d bytes", engine.ErrTooLarge,
-			t.cost.ops+total.ops, t.cost.bytes+total.bytes, t.s.opt.MaxTxnOps, t.s.opt.MaxRequestBytes)
+		out.Err = fmt.Errorf("%w: the step needs %d operations and %d bytes, but the limit per transaction is %d operations and %d bytes: %s", engine.ErrTooLarge,
+			t.cost.ops+total.ops, t.cost.bytes+total.bytes, t.s.opt.MaxTxnOps, t.s.opt.MaxRequestBytes, raiseLimits)
 		return true, nil
 	}
 	t.cost.add(total.ops, total.bytes)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/etcd"
+	"github.com/liap-tui/savepoint/keystore"
 )
 
 // Redact works on a game with more records and snapshots than a transaction has operations.
@@ -45,6 +47,82 @@ func TestLimits_Redact(t *testing.T) {
 	require.NoError(t, err)
 	for _, kv := range all.Kvs {
 		require.NotContains(t, string(kv.Value), "a secret", "%q", kv.Key)
+	}
+}
+
+type board struct{ Notice string }
+
+type pinned struct{ Text string }
+
+func (e pinned) Apply(b *board, _ savepoint.Meta) error {
+	b.Notice = e.Text
+	return nil
+}
+
+// A redaction leaves the blocks that it does not change, so the log may be larger than a write.
+func TestLimits_RedactLongLog(t *testing.T) {
+	t.Parallel()
+	var scattered []uint64
+	for seq := uint64(1); seq < 420; seq += 6 {
+		scattered = append(scattered, seq)
+	}
+	for name, c := range map[string]struct {
+		moves, size int
+		secrets     []uint64
+		erasable    bool
+	}{
+		"large":     {60, 20_000, []uint64{2, 30, 31, 58}, false},
+		"erasable":  {60, 20_000, []uint64{60}, true},
+		"scattered": {420, 10, scattered, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx, client, opt := t.Context(), connect(t, single.addr), etcd.Options{Shard: fmt.Sprint("shard ", shards.Add(1))}
+			o := &savepoint.Options{Engine: openOn(t, client, opt)}
+			if c.erasable {
+				o.KeyStore = keystore.Dir(t.TempDir())
+			}
+			db, err := savepoint.Open("boards", o)
+			require.NoError(t, err)
+			defer db.Close()
+			boards, err := savepoint.Register(db, savepoint.Kind[board]{
+				Name: "board", Events: savepoint.Events[board]{"pinned": pinned{}}, Recorded: true, Erasable: c.erasable,
+			})
+			require.NoError(t, err)
+			var want []savepoint.Event[board]
+			for range c.moves / 3 { // Each write is a block.
+				_, err := boards.Update(ctx, "g", func(m *savepoint.Machine[board]) error {
+					for range 3 {
+						ev := pinned{strings.Repeat(fmt.Sprint(len(want)%10), c.size)}
+						want = append(want, ev)
+						if slices.Contains(c.secrets, uint64(len(want))) {
+							ev = pinned{"a secret"}
+							want[len(want)-1] = pinned{"gone"}
+						}
+						require.NoError(t, m.Append(ev))
+					}
+					return nil
+				})
+				require.NoError(t, err)
+			}
+			require.NoError(t, boards.Redact(ctx, "g", c.secrets, func(r *savepoint.Record[board]) error {
+				r.Event = pinned{"gone"}
+				return nil
+			}))
+			page, err := boards.Query(ctx, savepoint.Query{Limit: 500})
+			require.NoError(t, err)
+			require.Len(t, page.Records, c.moves)
+			for _, r := range page.Records {
+				require.True(t, want[r.Seq-1] == r.Event, "record %d", r.Seq)
+			}
+			rep, err := boards.Verify(ctx, "g")
+			require.NoError(t, err)
+			require.Empty(t, rep.Divergences)
+			all, err := client.Get(ctx, opt.Shard+"\x00", clientv3.WithPrefix())
+			require.NoError(t, err)
+			for _, kv := range all.Kvs {
+				require.False(t, strings.Contains(string(kv.Value), "a secret"), "%q", kv.Key)
+			}
+		})
 	}
 }
 
@@ -88,10 +166,11 @@ func TestLimits_RedactTooLarge(t *testing.T) {
 		require.NoError(t, err)
 	}
 	erase := func(r *savepoint.Record[chat]) error { r.Event = posted{}; return nil }
-	err = chats.Redact(ctx, "g", []uint64{9}, erase)
+	blur := func(r *savepoint.Record[chat]) error { r.Event = posted{make([]byte, 200_000)}; return nil }
+	err = chats.Redact(ctx, "g", []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9}, blur)
 	require.ErrorIs(t, err, savepoint.ErrTooLarge)
 	require.ErrorContains(t, err, "MaxRequestBytes")
-	require.NoError(t, chats.Redact(ctx, "g", []uint64{1}, erase))
+	require.NoError(t, chats.Redact(ctx, "g", []uint64{9}, erase))
 	state, err := chats.Load(ctx, "g")
 	require.NoError(t, err)
 	require.Equal(t, 8*200_000, state.Value.Bytes)

@@ -142,6 +142,7 @@ func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 				e.now.Salt = core.NewSalt()
 			}
 			e.Bytes = e.now.Append(nil)
+			e.rewritten = true
 			r.last = e.Seq
 		}
 	}

@@ -135,6 +135,7 @@ type redactedRecord struct {
 	recorded  []byte     // the redacted state, if this is the last of consecutive recorded events
 	withdrawn bool       // a newer version has written it, with an event or a field that this release lacks
 	agrees    bool       // the redaction leaves the stored state after it as it is; see unaffected.go
+	rewritten bool       // Bytes differs from what is stored
 }
 
 // at returns record seq, or nil if it is not in the log.
@@ -275,7 +276,7 @@ func (r *redactedReplay) commit(ctx context.Context, m *core.Machine, started ti
 	}
 	w, err := r.buildWrite(ctx)
 	if err == nil {
-		err = archiving.FitsRestore(db, &w)
+		err = r.fit(&w)
 	}
 	if err == nil { // Only the engine can reject the write now.
 		err = db.Mirrors.Forget(ctx, db.CommitContext, m.Key)
@@ -323,7 +324,32 @@ func (r *redactor) buildWrite(ctx context.Context) (w engine.Write, err error) {
 		records = append(records, r.at(seq).Record)
 	}
 	w.Restore, _, err = log.Restorable(ctx, records)
+	for i := range w.Restore {
+		e := r.at(w.Restore[i].Seq)
+		w.Restore[i].Unchanged = e != nil && !e.rewritten
+	}
 	return w, err
+}
+
+// fit returns an error if w exceeds the engine's limits. To avoid that, it removes snapshots that
+// only repeat a recorded state instead of rewriting them, oldest first.
+func (r *redactor) fit(w *engine.Write) error {
+	redundant := func(stored engine.Snapshot) bool {
+		s := r.snaps[stored.Seq]
+		return len(s.Delta) > 0 && s.Seq >= r.first && s.Reason == reasonRedacted && !r.servesRollback(s)
+	}
+	for {
+		err := archiving.FitsRestore(r.db, w)
+		i := slices.IndexFunc(w.Snapshots, redundant)
+		if err == nil || i < 0 {
+			return err
+		}
+		seq := w.Snapshots[i].Seq
+		w.Snapshots = slices.Delete(w.Snapshots, i, i+1)
+		w.Drop = append(w.Drop, seq)
+		delete(r.snaps, seq)
+		r.head.Snapshot = slices.Max(slices.Collect(maps.Keys(r.snaps)))
+	}
 }
 
 // needsApply reports whether e is an unrecorded move.

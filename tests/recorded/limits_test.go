@@ -1,0 +1,221 @@
+package recorded_test
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
+)
+
+// writeLimit is the size of a write in these tests. The sizes of states are percentages of it.
+const writeLimit = 100_000
+
+type mural struct {
+	Pixels  []byte
+	Caption string
+}
+
+// sprayed replaces all pixels.
+type sprayed struct{ Percent int }
+
+type captioned struct{ Text string }
+
+func (e sprayed) Apply(c *mural, m savepoint.Meta) error {
+	c.Pixels = make([]byte, e.Percent*writeLimit/100)
+	_, err := rand.NewChaCha8([32]byte{byte(m.Seq)}).Read(c.Pixels)
+	return err
+}
+
+func (e captioned) Apply(c *mural, _ savepoint.Meta) error {
+	c.Caption = e.Text
+	return nil
+}
+
+// A gallery runs one release after another on an engine with small writes.
+type gallery struct {
+	*savepoint.Store[mural]
+
+	t      *testing.T
+	engine *memory.Engine
+	clock  *dbtest.Clock
+	kind   savepoint.Kind[mural] // of the next release
+}
+
+func newGallery(t *testing.T) *gallery {
+	return &gallery{
+		t:      t,
+		engine: memory.NewLimited(engine.Limits{AtomicAcross: true, MaxStep: writeLimit, MaxItems: 96}),
+		clock:  dbtest.NewClock(),
+		kind: savepoint.Kind[mural]{
+			Name:     "mural",
+			Version:  savepoint.V(1, 0, 0),
+			Recorded: true,
+			Events:   savepoint.Events[mural]{"sprayed": sprayed{}, "captioned": captioned{}},
+		},
+	}
+}
+
+func (g *gallery) restart() *gallery {
+	g.t.Helper()
+	if g.Store != nil {
+		require.NoError(g.t, g.DB().Close())
+	}
+	g.Store = dbtest.OpenKind(g.t, "gallery", savepoint.Options{Engine: g.engine.Share(), Now: g.clock.Now}, g.kind)
+	return g
+}
+
+func (g *gallery) upgrade() *gallery {
+	same := func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
+	g.kind.Version = savepoint.V(2, 0, 0)
+	g.kind.Migrations = []savepoint.Migration{{From: savepoint.V(1, 0, 0), To: g.kind.Version, Up: same, Down: same}}
+	return g.restart()
+}
+
+func (g *gallery) play(moves ...savepoint.Event[mural]) *gallery {
+	g.t.Helper()
+	dbtest.AppendAll(g.t, g.Store, "g", moves...)
+	return g
+}
+
+// requireStored checks that the next release finds the same game, with a snapshot at each of seqs.
+func (g *gallery) requireStored(seqs ...uint64) {
+	g.t.Helper()
+	want := dbtest.Load(g.t, g.Store, "g").Value
+	require.Equal(g.t, want, dbtest.Load(g.t, g.restart().Store, "g").Value)
+	var stored []uint64
+	for s, err := range g.Snapshots(g.t.Context(), "g", savepoint.SnapshotRange{}) {
+		require.NoError(g.t, err)
+		stored = append(stored, s.Seq)
+	}
+	require.Subset(g.t, stored, seqs)
+	rep, err := g.Verify(g.t.Context(), "g")
+	require.NoError(g.t, err)
+	require.Empty(g.t, rep.Divergences)
+}
+
+func TestLimits_SnapshotDueAtFirstRecordedMove(t *testing.T) {
+	for name, trigger := range map[string]func(*savepoint.Kind[mural]){
+		"Events":       func(k *savepoint.Kind[mural]) { k.Snapshot.Events = 1 },
+		"Every":        func(k *savepoint.Kind[mural]) { k.Snapshot.Every = time.Minute },
+		"OnPhase":      func(k *savepoint.Kind[mural]) { k.Snapshot.OnPhase = savepoint.On },
+		"SnapshotWhen": func(k *savepoint.Kind[mural]) { k.SnapshotWhen = func(*mural) bool { return true } },
+		"result": func(k *savepoint.Kind[mural]) {
+			k.Snapshot.Events = -1
+			k.Snapshot.Every = 24 * time.Hour
+			k.Final = []string{"done"}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newGallery(t)
+			g.kind.Phase = func(c *mural) string { return c.Caption }
+			g.kind.Recorded = false
+			g.restart().play(sprayed{60})
+			g.kind.Recorded = true
+			trigger(&g.kind)
+			g.restart().clock.Turn(time.Hour)
+			g.play(captioned{"done"}).requireStored(2)
+		})
+	}
+}
+
+func TestLimits_EveryMoveChangesEverything(t *testing.T) {
+	g := newGallery(t)
+	g.kind.Snapshot.Events = 2
+	g.restart()
+	for range 6 {
+		g.Go(t.Context(), "g", sprayed{90})
+	}
+	require.NoError(t, g.DB().Flush(t.Context()))
+	g.requireStored(4, 6)
+}
+
+// Recorded moves leave the default interval's snapshot to the next full state.
+func TestLimits_FullState(t *testing.T) {
+	g := newGallery(t).restart().play(sprayed{60}, captioned{"a"})
+	g.clock.Turn(time.Hour)
+	dbtest.Must(t)(g.Update(t.Context(), "g", func(m *savepoint.Machine[mural]) error {
+		return m.RevertTo(savepoint.AtSeq(1))
+	}))
+	g.play(captioned{"b"}).clock.Turn(time.Hour)
+	dbtest.Must(t)(g.Save(t.Context(), "g", mural{Pixels: make([]byte, writeLimit*6/10)}))
+	g.play(captioned{"c"}).requireStored(3, 5)
+}
+
+func TestLimits_Fork(t *testing.T) {
+	g := newGallery(t)
+	g.kind.Snapshot.Events = 1
+	dbtest.AppendAll(t, g.restart().Store, "original", sprayed{45})
+	dbtest.Must(t)(g.Fork(t.Context(), "original", savepoint.AtSeq(1), "g"))
+	g.play(captioned{"a"}).requireStored(3)
+}
+
+func TestLimits_Transaction(t *testing.T) {
+	g := newGallery(t)
+	g.kind.Snapshot.Events = 1
+	err := g.restart().DB().Update(t.Context(), func(tx *savepoint.Tx) error {
+		for _, id := range []string{"g", "h"} {
+			m, err := g.In(tx, id)
+			require.NoError(t, err)
+			require.NoError(t, m.Append(sprayed{40}))
+		}
+		return nil
+	})
+	require.NoError(t, err)
+	g.requireStored(1)
+}
+
+// Close stores no snapshot of a recorded state, so the migration has to.
+func TestLimits_Migration(t *testing.T) {
+	newGallery(t).restart().play(sprayed{45}).upgrade().play(captioned{"a"}).requireStored(1, 3)
+
+	g := newGallery(t).restart().play(sprayed{45}).upgrade()
+	dbtest.Must(t)(g.Migrate(t.Context(), savepoint.MigrateOptions{}))
+	g.requireStored(1, 2)
+}
+
+func TestLimits_MoveDuringRollback(t *testing.T) {
+	g := newGallery(t).restart().play(sprayed{30})
+	older := g.kind
+	g.upgrade().play(captioned{"a"})
+	dbtest.Must(t)(g.Migrate(t.Context(), savepoint.MigrateOptions{To: older.Version}))
+	g.play(captioned{"b"})
+	g.kind = older
+	g.requireStored(7)
+}
+
+func TestLimits_RedactionBeforeSnapshots(t *testing.T) {
+	g := newGallery(t)
+	g.kind.Snapshot.Events = 1
+	g.restart().play(captioned{guest}, captioned{"a"}, sprayed{60}, captioned{"b"}, captioned{"c"})
+	require.NoError(t, g.Redact(t.Context(), "g", []uint64{1}, func(r *savepoint.Record[mural]) error {
+		r.Event = captioned{"erased"}
+		return nil
+	}))
+	g.requireStored(5)
+}
+
+func TestLimits_Import(t *testing.T) {
+	s := newStudio(t).deploy(0, withRule(largeBanner)).join().roll(2)
+	text := s.exportText()
+	for minor := range 2 {
+		e := memory.NewLimited(engine.Limits{AtomicAcross: true, MaxStep: 300_000})
+		s.exportInto(text, minor, withRule(largeBanner), func(r *release) {
+			r.options.Engine = e.Share()
+			r.kind.Snapshot.Events = 1
+		}).requireReplay(1)
+	}
+}
+
+// The first recorded state cannot refer to the base, and both must be stored together.
+func TestLimits_LargeNew(t *testing.T) {
+	g := newGallery(t)
+	g.kind.New = func() mural { return mural{Pixels: make([]byte, writeLimit*6/10)} }
+	_, err := g.restart().Append(t.Context(), "g", captioned{"a"})
+	dbtest.AssertError(t, err, savepoint.ErrTooLarge, "Kind.New")
+}
