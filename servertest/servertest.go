@@ -73,10 +73,13 @@ func (s *servers) serve(k savepoint.Kind[ledger]) server {
 	return server{db, store}
 }
 
-// two returns two servers with the same kind.
+// two returns two servers with the same kind. Only b sets Kind.Recorded, as during the deploy that
+// turns it on, so each test has moves of both forms.
 func (s *servers) two() (a, b server) {
 	k := kindOf("ledger", savepoint.Hybrid)
-	return s.serve(k), s.serve(k)
+	a = s.serve(k)
+	k.Recorded = true
+	return a, s.serve(k)
 }
 
 // requireSound opens another server, and fails the test unless the machine loads there with n

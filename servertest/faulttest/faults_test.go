@@ -25,6 +25,8 @@ import (
 
 var released = flag.String("released", "", "run the first server with this test `binary`, built against an earlier release")
 
+var recorded = flag.String("recorded", "postgres-owner,etcd-shared", "set Kind.Recorded in these `runs`")
+
 const (
 	serverVariable = "SAVEPOINT_FAULTTEST_SERVER" // a config in JSON, which makes this binary a server
 	poll           = 200 * time.Millisecond
@@ -50,6 +52,7 @@ func TestFaults(t *testing.T) {
 			wg.Go(func() {
 				t.Run(engine+"-"+mode, func(t *testing.T) {
 					r := &run{T: t, engine: engine, shared: mode == "shared"}
+					r.recorded = slices.Contains(strings.Split(*recorded, ","), engine+"-"+mode)
 					r.setUp(start)
 					r.test(long.Seed(t))
 				})
@@ -67,13 +70,14 @@ func TestFaults(t *testing.T) {
 // A run is one store with three servers and their players.
 type run struct {
 	*testing.T
-	ctx     context.Context
-	abort   context.CancelCauseFunc
-	engine  string
-	shared  bool
-	logs    string // the directory with the output of all processes
-	store   store
-	servers []*server
+	ctx      context.Context
+	abort    context.CancelCauseFunc
+	engine   string
+	shared   bool
+	recorded bool
+	logs     string // the directory with the output of all processes
+	store    store
+	servers  []*server
 
 	clock, sent atomic.Int64
 	finishing   atomic.Bool
@@ -160,7 +164,7 @@ func (r *run) setUp(start func(*run) store) {
 }
 
 func (r *run) test(seed uint64) {
-	r.Log("seed", seed)
+	r.Log("seed", seed, "recorded", r.recorded)
 	r.progress()
 	var players sync.WaitGroup
 	for i := range uint64(2) {

@@ -89,7 +89,7 @@ func (r *run) addServer(program string) {
 }
 
 func (r *run) start(s *server) {
-	text, err := json.Marshal(config{r.engine, r.shared, s.network.addrs})
+	text, err := json.Marshal(config{r.engine, r.shared, s.network.addrs, r.recorded})
 	require.NoError(r, err)
 	notices, stdout, err := os.Pipe()
 	require.NoError(r, err)

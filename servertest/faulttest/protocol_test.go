@@ -4,9 +4,10 @@ package faulttest
 
 // A config tells a server process which shard to open.
 type config struct {
-	Engine string
-	Shared bool
-	Addrs  []string
+	Engine   string
+	Shared   bool
+	Addrs    []string
+	Recorded bool
 }
 
 type op string

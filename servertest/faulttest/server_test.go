@@ -65,11 +65,11 @@ func (s *shard) open(ctx context.Context, c config, readOnly bool) (err error) {
 	if s.db, err = savepoint.Open("games", &savepoint.Options{Engine: e, Shared: c.Shared || readOnly, ReadOnly: readOnly}); err != nil {
 		return errors.Join(err, e.Close())
 	}
-	if s.games, err = savepoint.Register(s.db, gameKind); err != nil {
+	if s.games, err = savepoint.Register(s.db, withRecorded(gameKind, c.Recorded)); err != nil {
 		return err
 	}
 	s.views = view.New(s.games, func(g *game, _ string) game { return *g })
-	s.totals, err = savepoint.Register(s.db, totalsKind)
+	s.totals, err = savepoint.Register(s.db, withRecorded(totalsKind, c.Recorded))
 	return err
 }
 
