@@ -1,7 +1,9 @@
 package recorded_test
 
 import (
+	"context"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -45,6 +47,25 @@ type gallery struct {
 	engine *memory.Engine
 	clock  *dbtest.Clock
 	kind   savepoint.Kind[mural] // of the next release
+
+	losesSnapshot atomic.Bool // the next write that only stores a snapshot fails
+}
+
+// A lossyEngine implements gallery.losesSnapshot.
+type lossyEngine struct {
+	engine.Engine
+	loses *atomic.Bool
+}
+
+func (e lossyEngine) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+	for i, s := range steps {
+		if w := s.Writes[0]; len(w.Events) == 0 && len(w.Snapshots) > 0 && e.loses.Swap(false) {
+			out[i].Err = engine.ErrDiskFull
+		} else if err := e.Engine.Commit(ctx, steps[i:i+1], out[i:i+1]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func newGallery(t *testing.T) *gallery {
@@ -66,7 +87,8 @@ func (g *gallery) restart() *gallery {
 	if g.Store != nil {
 		require.NoError(g.t, g.DB().Close())
 	}
-	g.Store = dbtest.OpenKind(g.t, "gallery", savepoint.Options{Engine: g.engine.Share(), Now: g.clock.Now}, g.kind)
+	e := lossyEngine{g.engine.Share(), &g.losesSnapshot}
+	g.Store = dbtest.OpenKind(g.t, "gallery", savepoint.Options{Engine: e, Now: g.clock.Now}, g.kind)
 	return g
 }
 
@@ -187,6 +209,26 @@ func TestLimits_MoveDuringRollback(t *testing.T) {
 	g.play(captioned{"b"})
 	g.kind = older
 	g.requireStored(7)
+}
+
+func TestLimits_SnapshotIsLost(t *testing.T) {
+	g := newGallery(t).restart().play(sprayed{33})
+	older := g.kind
+	playAndLose := func(text string) {
+		g.losesSnapshot.Store(true)
+		g.play(captioned{text})
+		_ = g.DB().Flush(t.Context()) // Like a load that overlaps it, this may report the failure.
+		require.Equal(t, text, dbtest.Load(t, g.Store, "g").Value.Caption)
+		require.False(t, g.losesSnapshot.Load())
+	}
+	g.upgrade()
+	playAndLose("after a migration")
+	g.play(sprayed{30}).requireStored()
+
+	dbtest.Must(t)(g.Migrate(t.Context(), savepoint.MigrateOptions{To: older.Version}))
+	playAndLose("during a rollback")
+	g.kind = older
+	g.requireStored()
 }
 
 func TestLimits_RedactionBeforeSnapshots(t *testing.T) {
