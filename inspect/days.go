@@ -12,12 +12,16 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/analysis"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/report"
 )
 
 // countTime limits the time that the Days view spends counting records, so that opening the view
 // does not read an entire large file. The query parameter "all" removes the limit.
 const countTime = 2 * time.Second
+
+// countPage is the number of machines whose records the Days view reads together.
+var countPage = threshold.New("inspect.countPage", 256, 1)
 
 // counts holds the results of package analysis for one kind.
 type counts struct {
@@ -108,6 +112,7 @@ func (h *handler) recordsOf(ctx context.Context, c *counts, since time.Time) ite
 			return errors.Is(err, savepoint.ErrNotFound) || yield(rec, err) // ErrNotFound: purged since it was listed
 		}
 		first := h.firstPosition(ctx, c.Kind, since)
+		var page []savepoint.Head
 		for head, err := range h.db.List(ctx, c.Kind, savepoint.ListOptions{Deleted: true, Since: since}) {
 			if err != nil && head.ID != "" { // One unreadable machine does not end the count.
 				c.Lost++
@@ -119,18 +124,53 @@ func (h *handler) recordsOf(ctx context.Context, c *counts, since time.Time) ite
 				}
 				continue
 			}
-			var want savepoint.EventRange
-			if first > 0 && head.Created.Before(since) {
-				// The pause before a record counts only if the record before it is read too.
-				want.After = max(1, h.seqBefore(ctx, &head, first)) - 1
+			page = append(page, head)
+			if len(page) < countPage {
+				continue
 			}
-			for rec, err := range h.db.Events(ctx, c.Kind, head.ID, want) {
-				if !pass(rec, err) {
-					return
+			if !h.passRecords(ctx, page, since, first, pass) {
+				return
+			}
+			page = page[:0]
+		}
+		if len(page) > 0 {
+			h.passRecords(ctx, page, since, first, pass)
+		}
+	}
+}
+
+// passRecords passes the records of some machines of one kind to pass, and reports whether it wants
+// more. It may skip records before the position first, which is that of the time since.
+func (h *handler) passRecords(
+	ctx context.Context, page []savepoint.Head, since time.Time, first uint64,
+	pass func(savepoint.AnyRecord, error) bool,
+) bool {
+	ids := make([]string, len(page))
+	for i := range page {
+		ids[i] = page[i].ID
+	}
+	shortLog := bridge.Of(h.db).ShortLogs(ctx, page[0].Kind, ids)
+	for _, head := range page {
+		if records, ok := shortLog(head.ID); ok {
+			for _, rec := range records.([]savepoint.AnyRecord) {
+				if !pass(rec, nil) {
+					return false
 				}
+			}
+			continue
+		}
+		var want savepoint.EventRange
+		if first > 0 && head.Created.Before(since) {
+			// The pause before a record counts only if the record before it is read too.
+			want.After = max(1, h.seqBefore(ctx, &head, first)) - 1
+		}
+		for rec, err := range h.db.Events(ctx, head.Kind, head.ID, want) {
+			if !pass(rec, err) {
+				return false
 			}
 		}
 	}
+	return true
 }
 
 // firstPosition returns the position of a kind's first record since a time, or 0 if it is unknown.
