@@ -77,7 +77,7 @@ func TestLogs_Days(t *testing.T) {
 	must(plain.Compact(ctx, "2", savepoint.AtSeq(4)))
 	must(plain.Delete(ctx, "3"))
 	queries := []string{"kind=tally", "kind=tally&since=2020-01-02", "kind=erasable"}
-	for _, query := range queries[:2] {
+	for _, query := range queries {
 		days(query) // prepares the statements
 		_, trips := days(query)
 		require.Less(t, trips, int64(30), query)

@@ -74,7 +74,7 @@ func (s ShortLogs) Records(id string) (records []savepoint.AnyRecord, ok bool) {
 	var previous int64
 	for i, r := range l.records {
 		var env record.Envelope
-		if record.EncryptedEvent(r.Bytes) || env.Parse(r.Bytes, nil) != nil {
+		if env.Parse(r.Bytes, nil) != nil {
 			return nil, false
 		}
 		rec, err := s.db.DecodeRecord(s.kind.Name, id, r.Seq, r.Pos, &env)
