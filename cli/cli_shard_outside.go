@@ -29,15 +29,19 @@ func (c *call) checkKeyStore(o *savepoint.Options) error {
 // would come too late, because the command cannot purge a machine twice.
 func (c *call) checkErasure(ctx context.Context, d *database, head savepoint.Head) error {
 	o, err := c.settings()
-	if err != nil || o.Archive != nil {
+	if err != nil {
 		return err
 	}
-	if d.archivedUpTo(ctx, head) > 0 {
+	if o.Archive == nil && d.archivedUpTo(ctx, head) > 0 {
 		return fmt.Errorf("nothing was changed, because %s/%s may have archived records: %s, or an empty one if there is none", head.Kind, head.ID, passArchive)
 	}
 	claim, err := d.engine.Note(ctx, record.NoteOutside)
-	if len(claim) > 0 && o.KeyStore == nil && len(o.Mirrors) == 0 {
+	if len(claim) == 0 || len(o.Mirrors) > 0 {
+		return err
+	}
+	if o.Archive == nil && o.KeyStore == nil {
 		return errors.New("nothing was changed, because the shard has been used with an archive, a key store or mirrors: pass them to cli.Options, or an empty archive if they are gone")
 	}
-	return err
+	c.warn("this command has no mirrors: if the servers have any, pass them to cli.Options, or they keep their copy of the machine")
+	return nil
 }

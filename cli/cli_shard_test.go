@@ -206,6 +206,7 @@ func TestShard_CompactNeedsAnArchive(t *testing.T) {
 	s.options.Archive = archive.Dir(t.TempDir())
 	assert.Contains(t, s.run(0, "compact ann"), "2 records moved")
 	assert.Contains(t, s.run(0, "compact ann -undo"), "2 records moved")
+	assert.Contains(t, s.run(2, "purge ann"), "has no mirrors")
 }
 
 func TestShard_Slips(t *testing.T) {
