@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -17,7 +19,8 @@ const usage = `usage: cluster server|gateway|play [flags]; -help lists the flags
        cluster <command> <url> -shard <name> [arguments]; "cluster help" lists the commands`
 
 func main() {
-	if len(os.Args) > 1 && !slices.Contains([]string{"server", "gateway", "play", "shard"}, os.Args[1]) {
+	roles := []string{"server", "gateway", "play", "shard"}
+	if len(os.Args) > 1 && !slices.Contains(roles, os.Args[1]) && !strings.HasPrefix(os.Args[1], "-") {
 		operate()
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -33,7 +36,7 @@ func run(ctx context.Context, args []string) error {
 		return errors.New(usage)
 	}
 	f := flag.NewFlagSet("cluster "+args[0], flag.ExitOnError)
-	db := f.String("db", os.Getenv("DATABASE_URL"), "server, gateway: the PostgreSQL `URL`; the default is $DATABASE_URL")
+	db := f.String("db", "", "server, gateway: the PostgreSQL `URL`; the default is $DATABASE_URL")
 	addr := f.String("addr", "127.0.0.1:7000", "server, gateway: the `address` to listen on; play: the gateway's address")
 	lease := f.Duration("lease", 5*time.Second, "server: how long the games of a killed server wait before another server takes over")
 	players := f.Int("players", 100, "play: the number of players, each in a separate game")
@@ -41,6 +44,7 @@ func run(ctx context.Context, args []string) error {
 	if err := f.Parse(args[1:]); err != nil {
 		return err
 	}
+	*db = cmp.Or(*db, os.Getenv("DATABASE_URL")) // As the flag's default, -help would show its password.
 	switch args[0] {
 	case "server":
 		return serve(ctx, *db, *addr, *lease)

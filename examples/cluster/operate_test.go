@@ -41,6 +41,10 @@ func TestCluster_Operate(t *testing.T) {
 	onShard := func(name string, args ...string) string {
 		return command(t, append([]string{name, url, "-shard", shard}, args...)...)
 	}
+	onShard("recover", id, "-to", "5", "-yes") // The server has yet to deal.
+	crowd = enter(t, strings.TrimPrefix(front.URL, "http://"), 1)
+	crowd.awaitMoves(t, 2)
+	crowd.leave()
 	onShard("set", id, "Players[1].Name=Robin", "-yes")
 	assert.Contains(t, onShard("show", id), "Robin")
 	assert.Contains(t, onShard("verify"), "0 machines with differences")
@@ -51,4 +55,9 @@ func TestCluster_Operate(t *testing.T) {
 	assert.Contains(t, onShard("export"), id)
 	onShard("purge", id, "-yes")
 	assert.NotContains(t, onShard("export"), id)
+}
+
+func TestCluster_HelpHidesThePassword(t *testing.T) {
+	t.Setenv("DATABASE_URL", "postgres://game:opensesame@db.example/games")
+	assert.NotContains(t, command(t, "server", "-help"), "opensesame")
 }

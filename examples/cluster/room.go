@@ -32,6 +32,16 @@ func (r room) enter(ctx context.Context) error {
 	return err
 }
 
+// resume makes the moves that are due before the player's next one. That is needed only after an
+// operator has taken the game back to a bot's turn.
+func (r room) resume(ctx context.Context) error {
+	_, err := r.game.Update(ctx, goOn)
+	return err
+}
+
+// awaitsServer reports whether the next move is that of a bot or of the server.
+func awaitsServer(g *game.Game) bool { return g.ToMove != seat && g.Phase != game.GameOver }
+
 // move applies the player's move, and all moves that follow until it is the player's turn again.
 // They are stored atomically. Repeating a move has no effect. If the rules forbid the move, refused
 // is the reason.
@@ -60,7 +70,7 @@ func goOn(m *machine) error {
 		return err
 	}
 	random := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
-	for g := m.State(); g.ToMove != seat && g.Phase != game.GameOver; g = m.State() {
+	for g := m.State(); awaitsServer(g); g = m.State() {
 		if err := m.Append(stored.Event(game.Next(g, random))); err != nil {
 			return err
 		}

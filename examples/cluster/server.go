@@ -65,6 +65,12 @@ func talk(ctx context.Context, conn *websocket.Conn, r room) error {
 		if err != nil {
 			return err
 		}
+		if awaitsServer(&v.Game) {
+			if err := r.resume(ctx); err != nil {
+				return err
+			}
+			continue
+		}
 		if refused != nil {
 			v.Refused = refused.Error()
 		}
