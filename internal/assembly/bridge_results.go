@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -63,7 +64,25 @@ func (b Bridge) Labeled(ctx context.Context, kind string) (bridge.LabelLister, e
 	}, nil
 }
 
-func (b Bridge) Sweeps(kind, name string) projection.Sweeps {
-	k := b.DB.Kinds.Find(kind)
-	return projection.Sweeps{Notes: b.DB.Notes, Name: name, Rules: fmt.Sprintln(k.Name, k.PackedVersion, k.Final)}
+func (b Bridge) Sweeps(games, markers, name string) projection.Sweeps {
+	k, m := b.DB.Kinds.Find(games), b.DB.Kinds.Find(markers)
+	balance := func(ctx context.Context) (n int64, err error) {
+		counts, err := b.DB.Engine.Counts(ctx)
+		for _, c := range counts {
+			mayBeFinal := k.Final[c.Phase] || c.Phase == engine.OtherPhases || k.Upcasts(c.Schema)
+			if c.Kind == k.Number && mayBeFinal {
+				n += c.Machines
+			} else if c.Kind == m.Number {
+				n -= c.Machines
+			}
+		}
+		return n, err
+	}
+	return projection.Sweeps{
+		Notes:      b.DB.Notes,
+		Name:       name,
+		Rules:      fmt.Sprintln(k.Name, k.PackedVersion, k.Final, markers),
+		Balance:    balance,
+		PurgeAfter: k.Retention.PurgeAfter,
+	}
 }

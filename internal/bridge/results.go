@@ -25,7 +25,7 @@ type Results interface {
 	// whereas Store.List does so at each call.
 	Labeled(ctx context.Context, kind string) (LabelLister, error)
 	// Sweeps returns the stored record of the sweeps of the leaderboard whose projection has the name.
-	Sweeps(kind, name string) projection.Sweeps
+	Sweeps(games, markers, name string) projection.Sweeps
 	// Lives returns the lives of a machine, starting with the one that record from belongs to. It
 	// runs none of the application's code.
 	Lives(ctx context.Context, kind, id string, from uint64) (Lives, error)

@@ -92,6 +92,9 @@ func (c *countedLists) List(ctx context.Context, o savepoint.ListOptions) iter.S
 func TestRun_SweepsOnlyWhenDue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := tempFile(t)
+		earlier := openLeague(t, path)
+		earlier.play("unfinished, with a marker", "pass ann count undo count")
+		earlier.close()
 		sweeps := func(s setup, uptime time.Duration) int {
 			l := s.open(t, path)
 			defer l.close()
@@ -99,6 +102,8 @@ func TestRun_SweepsOnlyWhenDue(t *testing.T) {
 			l.games = lists
 			l.run()
 			l.play(fmt.Sprint(time.Now().Unix()), "ann")
+			l.play(fmt.Sprint("deleted", time.Now().Unix()), "ann delete")
+			l.play(fmt.Sprint("playing", time.Now().Unix()), "pass")
 			time.Sleep(uptime)
 			synctest.Wait()
 			return lists.n

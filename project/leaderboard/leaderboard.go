@@ -97,8 +97,6 @@ func New[S any](games *savepoint.Store[S], winner func(*S) Player, names *Names)
 	b := &Board{db: db, inner: bridge.Of(db), names: names.withDefaults(), games: games}
 	b.log = b.inner.Logger()
 	b.final = b.inner.FinalPhases(games.Kind())
-	b.sweeps = b.inner.Sweeps(games.Kind(), b.names.Projection)
-	b.sweeps.Rules += b.names.Markers
 	b.counting = make(chan struct{}, 1)
 	r := results[S]{games: games, final: b.final, winner: winner}
 	b.resultAt = r.at
@@ -109,6 +107,7 @@ func New[S any](games *savepoint.Store[S], winner func(*S) Player, names *Names)
 	if err := claimNames(db, b.names, b.register); err != nil {
 		return nil, b.wrap(err)
 	}
+	b.sweeps = b.inner.Sweeps(games.Kind(), b.names.Markers, b.names.Projection)
 	return b, nil
 }
 

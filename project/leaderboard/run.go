@@ -15,8 +15,9 @@ import (
 )
 
 // Run counts the games as they finish, until ctx is done or the database is closed. Once a day, it
-// also looks for games that it has missed, and removes the markers of purged games. Start it in a
-// goroutine, in each process that shares the database.
+// also looks for games that it has missed, and removes the markers of purged games. It does so when
+// it starts too, if the numbers of finished games and markers suggest that there are any. Start it
+// in a goroutine, in each process that shares the database.
 //
 // Run always returns an error, as [project.Run] does. If it cannot continue, it reports that in the
 // database's log and in DB.Health.
