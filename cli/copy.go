@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/engine/transfer"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/internal/sys/beside"
 )
@@ -184,7 +185,7 @@ func (cp *copier) digests(ctx context.Context, from, to transfer.Source, machine
 // countLoads returns a source that counts the machines that are loaded from s.
 func countLoads(s transfer.Source, read *term.Progress) transfer.Source {
 	counted := countedSource{s, read}
-	if bulk, is := s.(engine.BulkLoader); is {
+	if bulk, is := contract.As[engine.BulkLoader](s); is {
 		return countedBulk{counted, bulk}
 	}
 	return counted
@@ -206,9 +207,9 @@ type countedBulk struct {
 	bulk engine.BulkLoader
 }
 
-// LoadAll implements engine.BulkLoader.
-func (s countedBulk) LoadAll(ctx context.Context, item func(engine.Item) error, end func(string, engine.Head, uint32, uint64) error) error {
-	return s.bulk.LoadAll(ctx, item, func(machine string, h engine.Head, kind uint32, schema uint64) error {
+// LoadMany implements engine.BulkLoader.
+func (s countedBulk) LoadMany(ctx context.Context, machines []string, snapshots bool, item func(engine.Item) error, end func(string, engine.Head, uint32, uint64) error) error {
+	return s.bulk.LoadMany(ctx, machines, snapshots, item, func(machine string, h engine.Head, kind uint32, schema uint64) error {
 		s.read.Done.Add(1)
 		return end(machine, h, kind, schema)
 	})

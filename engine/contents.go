@@ -12,13 +12,15 @@ type Contents interface {
 	Written(ctx context.Context, machine string) (kind uint32, schema uint64, err error)
 }
 
-// A BulkLoader is an Engine that can read all of its machines in fewer round trips than one Load
-// per machine.
+// A BulkLoader is an Engine that can read many machines in fewer round trips than one Load per
+// machine. A struct that embeds a BulkLoader may override Load, so savepoint reads it only with Load.
 type BulkLoader interface {
-	// LoadAll visits the machines in the order of Scan. For each, it calls item with the snapshots
-	// and then the events, both in seq order. It then calls end with the head, whose Bytes are
-	// borrowed, and the results of [Contents.Written]. Corrupt items and heads have Err set. The
-	// parts of a machine that is written to during the call may come from different times. The rules
-	// for callbacks, Stop and ctx are described on [Engine].
-	LoadAll(ctx context.Context, item func(Item) error, end func(machine string, h Head, kind uint32, schema uint64) error) error
+	// LoadMany visits each of the given machines that exists. The keys in machines are unique and
+	// sorted in byte order, and are visited in that order. For each, it calls item with the snapshots,
+	// if they are requested, and then the events, both in seq order. It then calls end with the head,
+	// as Scan delivers it, and the results of [Contents.Written]. Corrupt items have Err set.
+	//
+	// If a machine is written to after some of its items were delivered, LoadMany may fail with
+	// ErrChanged. The rules for callbacks, Stop and ctx are described on [Engine].
+	LoadMany(ctx context.Context, machines []string, snapshots bool, item func(Item) error, end func(machine string, h Head, kind uint32, schema uint64) error) error
 }

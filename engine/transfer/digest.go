@@ -5,8 +5,10 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"hash"
+	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
 )
 
 // Digest returns the SHA-256 of an engine's entire contents: its machines in key order, with their
@@ -47,15 +49,16 @@ func Digest(ctx context.Context, e Source) (sum [32]byte, err error) {
 
 // loadAll reads all machines as an [engine.BulkLoader] does, one at a time if e is not one.
 func loadAll(ctx context.Context, e Source, item func(engine.Item) error, end func(string, engine.Head, uint32, uint64) error) error {
-	if bulk, is := e.(engine.BulkLoader); is {
-		return bulk.LoadAll(ctx, item, end)
-	}
 	var machines []string
 	if err := e.Scan(ctx, "", "", 0, func(machine string, h engine.Head) error {
 		machines = append(machines, machine)
 		return h.Err
 	}); err != nil {
 		return err
+	}
+	slices.Sort(machines)
+	if bulk, is := contract.As[engine.BulkLoader](e); is {
+		return bulk.LoadMany(ctx, machines, true, item, end)
 	}
 	for _, machine := range machines {
 		h, err := e.Load(ctx, machine, engine.LoadRange{Snapshot: engine.EverySnapshot, SnapshotTo: engine.All, Events: true, To: engine.All}, item)

@@ -108,7 +108,7 @@ func (b Bridge) Records(ctx context.Context, kind, id string, from uint64, fn fu
 
 func (b Bridge) ShortLogs(ctx context.Context, kind string, ids []string) func(string) (any, bool) {
 	logs := feed.ReadShortLogs(ctx, b.DB, b.DB.Kinds.FindOrStub(kind), ids)
-	return func(id string) (any, bool) { return logs.Records(id) }
+	return func(id string) (any, bool) { return logs.Records(ctx, id) }
 }
 
 func (b Bridge) Outages(ctx context.Context) scheduler.Outages {

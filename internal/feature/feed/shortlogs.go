@@ -3,6 +3,7 @@ package feed
 import (
 	"bytes"
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -22,19 +23,14 @@ var shortLogBytes = threshold.New[uint64]("savepoint.shortLogBytes", 64<<10, 64)
 type ShortLogs struct {
 	db   *core.DB
 	kind *core.Kind
-	logs map[string]*shortLog // by key
-}
-
-type shortLog struct {
-	base, seq uint64 // from the head
-	records   []engine.Record
+	logs map[string][]engine.Item // by key; still encrypted if the machine is erasable
 }
 
 // ReadShortLogs reads those logs of the given machines that are short and have no gaps. It reads
-// nothing unless the engine is a [contract.LogReader].
+// nothing unless the engine is an [engine.BulkLoader].
 func ReadShortLogs(ctx context.Context, db *core.DB, k *core.Kind, ids []string) ShortLogs {
-	s := ShortLogs{db, k, map[string]*shortLog{}}
-	reader, ok := contract.As[contract.LogReader](db.Engine)
+	s := ShortLogs{db, k, map[string][]engine.Item{}}
+	reader, ok := contract.As[engine.BulkLoader](db.Engine)
 	if !ok || !savepoint.KeepsEvents(k.Strategy) {
 		return s
 	}
@@ -43,38 +39,46 @@ func ReadShortLogs(ctx context.Context, db *core.DB, k *core.Kind, ids []string)
 		keys[i] = k.KeyOf(id)
 	}
 	slices.Sort(keys)
-	after := map[string]uint64{}
+	type version struct {
+		base  uint64
+		token [16]byte
+	}
+	short := map[string]version{}
 	for h, err := range heads.Lookup(ctx, db.Engine, keys) {
 		if err == nil && h.Err == nil && h.Head.Bytes <= shortLogBytes && len(h.Head.Gaps) == 0 {
-			s.logs[h.Key] = &shortLog{base: h.Head.Base, seq: h.Raw.Seq}
-			after[h.Key] = h.Head.Base
+			short[h.Key] = version{h.Head.Base, h.Raw.Token}
 		}
 	}
-	_ = reader.Logs(ctx, after, func(r engine.Record) error { // An error leaves logs incomplete.
-		if l := s.logs[r.Machine]; l != nil && r.Err == nil && r.Seq == l.next() && r.Seq <= l.seq {
-			r.Bytes = bytes.Clone(r.Bytes)
-			l.records = append(l.records, r)
+	var log []engine.Item
+	_ = reader.LoadMany(ctx, slices.Sorted(maps.Keys(short)), false, func(it engine.Item) error {
+		it.Bytes = bytes.Clone(it.Bytes)
+		log = append(log, it)
+		return nil
+	}, func(key string, h engine.Head, _ uint32, _ uint64) error {
+		was := short[key]
+		log = slices.DeleteFunc(log, func(it engine.Item) bool { return it.Err != nil || it.Seq <= was.base })
+		if h.Token == was.token && h.Seq == was.base+uint64(len(log)) {
+			s.logs[key] = log
 		}
+		log = nil
 		return nil
 	})
 	return s
 }
 
-// next returns the seq of the first record that l lacks.
-func (l *shortLog) next() uint64 { return l.base + uint64(len(l.records)) + 1 }
-
 // Records returns a machine's durable records as DB.Events does, except that the first one lacks
 // Meta.Took. ok is false unless all of them were read and are intact.
-func (s ShortLogs) Records(id string) (records []savepoint.AnyRecord, ok bool) {
-	l := s.logs[s.kind.KeyOf(id)]
-	if l == nil || l.next() <= l.seq {
-		return nil, false
-	}
-	records = make([]savepoint.AnyRecord, len(l.records))
+func (s ShortLogs) Records(ctx context.Context, id string) (records []savepoint.AnyRecord, ok bool) {
+	key := s.kind.KeyOf(id)
+	log, ok := s.logs[key]
+	records = make([]savepoint.AnyRecord, len(log))
 	var previous int64
-	for i, r := range l.records {
+	for i, r := range log {
+		if s.db.Shredding != nil { // Reading the head has cached the key.
+			r.Bytes, r.Err = s.db.Shredding.OpenEvent(ctx, key, r.Seq, r.Bytes)
+		}
 		var env record.Envelope
-		if env.Parse(r.Bytes, nil) != nil {
+		if r.Err != nil || env.Parse(r.Bytes, nil) != nil {
 			return nil, false
 		}
 		rec, err := s.db.DecodeRecord(s.kind.Name, id, r.Seq, r.Pos, &env)
@@ -87,5 +91,5 @@ func (s ShortLogs) Records(id string) (records []savepoint.AnyRecord, ok bool) {
 		records[i] = rec
 		previous = env.Time
 	}
-	return records, true
+	return records, ok
 }

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/keystore"
@@ -158,8 +157,6 @@ func (e *Engine) Around(want, ability any) any {
 		return feeder{ability.(engine.Feeder), e}
 	case *engine.Querier:
 		return querier{ability.(engine.Querier), e}
-	case *contract.LogReader:
-		return logReader{ability.(contract.LogReader), e}
 	case *engine.HeadReader:
 		return headReader{ability.(engine.HeadReader), e}
 	}

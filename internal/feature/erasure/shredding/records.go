@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -82,27 +81,6 @@ func (f feeder) Feed(ctx context.Context, after uint64, limit int, fn func(engin
 		}
 		limit = max(limit-passed, 0)
 	}
-}
-
-// logReader wraps the inner engine's LogReader and decrypts the records.
-type logReader struct {
-	contract.LogReader
-	e *Engine
-}
-
-// Logs implements contract.LogReader.
-func (l logReader) Logs(ctx context.Context, after map[string]uint64, fn func(engine.Record) error) error {
-	var records []engine.Record
-	err := l.LogReader.Logs(ctx, after, collect(&records))
-	ahead := l.e.readAheadFor(records)
-	for _, r := range records {
-		if err := l.e.pass(ctx, ahead, r, new(int), fn); errors.Is(err, engine.Stop) {
-			return nil
-		} else if err != nil {
-			return err
-		}
-	}
-	return err
 }
 
 // querier wraps the inner engine's Querier and decrypts the records.

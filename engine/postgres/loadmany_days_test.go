@@ -16,15 +16,18 @@ import (
 	"github.com/liap-tui/savepoint/keystore"
 )
 
-// withoutLogs is an engine whose field hides the method Logs.
-type withoutLogs struct {
-	*postgres.Owned
-	Logs struct{}
+// daysOf returns the inspector's Days view.
+func daysOf(t *testing.T, db *savepoint.DB, query string) string {
+	w := httptest.NewRecorder()
+	page := inspect.Handler(db, inspect.Options{Allow: func(*http.Request) bool { return true }})
+	page.ServeHTTP(w, httptest.NewRequest("GET", "/days?all&"+query, nil))
+	require.Equal(t, http.StatusOK, w.Code, w.Body)
+	return w.Body.String()
 }
 
-// TestLogs_Days checks that the inspector's Days view needs no round trip for each machine, and
+// TestLoadMany_Days checks that the inspector's Days view needs no round trip for each machine, and
 // counts the same as when it reads the machines one by one.
-func TestLogs_Days(t *testing.T) {
+func TestLoadMany_Days(t *testing.T) {
 	ctx, shard, p := t.Context(), newShard(), newProxy(t, server(t).address())
 	must := func(_ any, err error) { t.Helper(); require.NoError(t, err) }
 	var minutes atomic.Int64
@@ -43,7 +46,7 @@ func TestLogs_Days(t *testing.T) {
 		}
 		e := p.open(t, postgres.Options{Shard: shard, Lease: time.Hour})
 		if !together {
-			e = withoutLogs{Owned: e.(*postgres.Owned)}
+			e = struct{ *postgres.Owned }{e.(*postgres.Owned)} // A wrapper is read with Load.
 		}
 		db, plain = tallies(t, e, o)
 		var err error
@@ -51,11 +54,8 @@ func TestLogs_Days(t *testing.T) {
 		require.NoError(t, err)
 	}
 	days := func(query string) (body string, trips int64) {
-		before, w := p.trips.Load(), httptest.NewRecorder()
-		page := inspect.Handler(db, inspect.Options{Allow: func(*http.Request) bool { return true }})
-		page.ServeHTTP(w, httptest.NewRequest("GET", "/days?all&"+query, nil))
-		require.Equal(t, http.StatusOK, w.Code, w.Body)
-		return w.Body.String(), p.trips.Load() - before
+		before := p.trips.Load()
+		return daysOf(t, db, query), p.trips.Load() - before
 	}
 
 	restart(true)
