@@ -271,6 +271,8 @@ func (d *Draft) engineWrite(w *engine.Write) {
 	}
 }
 
+const raiseLimit = "raise the limit if the engine has an option for it, such as etcd.Options.MaxRequestBytes"
+
 // Fits returns an error if a step exceeds the engine's limits. size is the step's size in bytes,
 // excluding w's head, and before lists the writes that precede w in the step.
 func (db *DB) Fits(w *engine.Write, size int64, before ...engine.Write) error {
@@ -281,10 +283,10 @@ func (db *DB) Fits(w *engine.Write, size int64, before ...engine.Write) error {
 			savepoint.ErrTooLarge, size, limits.MaxStep)
 		recorded := func(w engine.Write) bool { return slices.ContainsFunc(w.Events, record.IsRecorded) }
 		if recorded(*w) || slices.ContainsFunc(before, recorded) {
-			return fmt.Errorf("%w: raise that limit, split the write, or build a large state in Apply instead of Kind.New",
-				explainTooLarge(err))
+			return fmt.Errorf("%w, in full at a machine's first such event and after a save or an undo: make a small move in a write of its own first, build a large state in Apply instead of Kind.New, or %s",
+				explainTooLarge(err), raiseLimit)
 		}
-		return err
+		return fmt.Errorf("%w: write less at once, or %s", err, raiseLimit)
 	}
 	if limits.MaxItems == 0 {
 		return nil

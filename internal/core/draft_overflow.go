@@ -51,9 +51,19 @@ func (d *Draft) overflows(size int) bool {
 func (d *Draft) mayOverflow(size int) bool {
 	k := d.Machine.Kind
 	recorded := savepoint.KeepsEvents(k.Strategy) && (k.Recorded || d.Head.Recorded)
-	essential := d.snaps.revised || d.Machine.dependsOn != ""
+	beginsChain := d.Head.Recorded && !d.Machine.Head.Recorded // A load can start from that record.
+	essential := d.snaps.revised || (d.Machine.dependsOn != "" && !beginsChain)
 	fitsAlone := d.snapshotSize(size) <= int64(d.DB.Engine.Limits().MaxStep)
 	return recorded && !essential && fitsAlone
+}
+
+// countBaseIfRecorded adds a new machine's base before the room for other snapshots is estimated.
+// The estimates are cautious, so with unrecorded moves this would cost snapshots that fit, and that
+// no record can replace.
+func (d *Draft) countBaseIfRecorded() {
+	if d.Machine.Kind.Recorded {
+		d.ensureBase()
+	}
 }
 
 // queueOverflow queues the overflow write, if there is one, after the draft's step was queued.
@@ -80,7 +90,7 @@ func (d *Draft) pushOverflow(ctx context.Context) error {
 	case o.state != nil:
 		next.StateSnapshot(o.version, o.state, o.reason, nil)
 	case o.seq == d.Seq:
-		err = next.Snapshot(o.reason, nil)
+		err = next.Snapshot(o.reason, tagsFor(o.reason))
 	default: // Records have followed a migration.
 		err = next.Snapshot(record.SnapshotEvents, nil)
 	}

@@ -513,10 +513,11 @@ func (d *Draft) storeOutcome(before []byte) {
 	if !savepoint.KeepsEvents(k.Strategy) { // SnapshotOnly stores it anyway.
 		return
 	}
-	d.ensureBase()
+	d.countBaseIfRecorded()
 	if !d.makeRoomForOutcome(len(enc)) {
 		return
 	}
+	d.ensureBase()
 	d.snaps.outcome = &record.Outcome{Events: k.NondeterministicEvents()}
 	defer func() { d.snaps.outcome = nil }()
 	if before != nil {

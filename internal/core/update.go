@@ -226,7 +226,7 @@ func (tx *Tx) queue(ctx context.Context, start time.Time, fn func(*Tx) error) (*
 	var absent []engine.Write
 	var size int64
 	for _, d := range tx.drafts {
-		d.ensureBase()
+		d.countBaseIfRecorded()
 	}
 	usage := stepUsageOf(tx.drafts...)
 	for _, d := range tx.drafts {

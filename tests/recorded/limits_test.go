@@ -2,7 +2,10 @@ package recorded_test
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/mirror"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -39,14 +43,25 @@ func (e captioned) Apply(c *mural, _ savepoint.Meta) error {
 	return nil
 }
 
+// autographed is not deterministic.
+type autographed struct{}
+
+var autographs atomic.Int64
+
+func (autographed) Apply(c *mural, _ savepoint.Meta) error {
+	c.Caption = fmt.Sprint(autographs.Add(1))
+	return nil
+}
+
 // A gallery runs one release after another on an engine with small writes.
 type gallery struct {
 	*savepoint.Store[mural]
 
-	t      *testing.T
-	engine *memory.Engine
-	clock  *dbtest.Clock
-	kind   savepoint.Kind[mural] // of the next release
+	t       *testing.T
+	engine  *memory.Engine
+	clock   *dbtest.Clock
+	kind    savepoint.Kind[mural] // of the next release
+	options savepoint.Options     // likewise
 
 	losesSnapshot atomic.Bool // the next write that only stores a snapshot fails
 }
@@ -77,7 +92,7 @@ func newGallery(t *testing.T) *gallery {
 			Name:     "mural",
 			Version:  savepoint.V(1, 0, 0),
 			Recorded: true,
-			Events:   savepoint.Events[mural]{"sprayed": sprayed{}, "captioned": captioned{}},
+			Events:   savepoint.Events[mural]{"sprayed": sprayed{}, "captioned": captioned{}, "autographed": autographed{}},
 		},
 	}
 }
@@ -87,8 +102,9 @@ func (g *gallery) restart() *gallery {
 	if g.Store != nil {
 		require.NoError(g.t, g.DB().Close())
 	}
-	e := lossyEngine{g.engine.Share(), &g.losesSnapshot}
-	g.Store = dbtest.OpenKind(g.t, "gallery", savepoint.Options{Engine: e, Now: g.clock.Now}, g.kind)
+	g.options.Engine = lossyEngine{g.engine.Share(), &g.losesSnapshot}
+	g.options.Now = g.clock.Now
+	g.Store = dbtest.OpenKind(g.t, "gallery", g.options, g.kind)
 	return g
 }
 
@@ -260,4 +276,77 @@ func TestLimits_LargeNew(t *testing.T) {
 	g.kind.New = func() mural { return mural{Pixels: make([]byte, writeLimit*6/10)} }
 	_, err := g.restart().Append(t.Context(), "g", captioned{"a"})
 	dbtest.AssertError(t, err, savepoint.ErrTooLarge, "Kind.New")
+}
+
+// A large base does not displace a snapshot that fits, and that unrecorded moves depend on.
+func TestLimits_SnapshotBesideBase(t *testing.T) {
+	start := func(t *testing.T) *gallery {
+		g := newGallery(t)
+		g.kind.Recorded = false
+		g.kind.Snapshot.OnClose = savepoint.Off
+		g.kind.New = func() mural { return mural{Pixels: make([]byte, writeLimit*4/10)} }
+		g.kind.Phase = func(c *mural) string { return fmt.Sprint(c.Caption == "done") }
+		g.kind.Final = []string{"true"}
+		return g.restart()
+	}
+	t.Run("outcome", func(t *testing.T) {
+		g := start(t).play(autographed{})
+		want := dbtest.Load(t, g.Store, "g").Value.Caption
+		require.Equal(t, want, dbtest.Load(t, g.restart().Store, "g").Value.Caption)
+	})
+	t.Run("result", func(t *testing.T) {
+		g := start(t)
+		require.NoError(t, g.DB().Update(t.Context(), func(tx *savepoint.Tx) error {
+			m, err := g.In(tx, "g")
+			require.NoError(t, err)
+			return m.Append(captioned{"done"})
+		}))
+		g.requireStored(1)
+	})
+}
+
+func TestLimits_LargeFirstMove(t *testing.T) {
+	g := newGallery(t).restart()
+	dbtest.Must(t)(g.Save(t.Context(), "g", mural{Pixels: make([]byte, writeLimit*6/10)}))
+	large := captioned{strings.Repeat("a", writeLimit/4)}
+	_, err := g.Append(t.Context(), "g", large)
+	dbtest.AssertError(t, err, savepoint.ErrTooLarge, "small move")
+	g.play(captioned{"a"}, large).requireStored()
+}
+
+// A garblingEngine corrupts all events, and loses all snapshots but the base.
+type garblingEngine struct{ engine.Engine }
+
+func (e garblingEngine) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+	var garbled []engine.Step
+	for _, s := range steps {
+		w := s.Writes[0]
+		w.Events = slices.Repeat([]engine.Event{{Bytes: []byte("garbage")}}, len(w.Events))
+		w.Snapshots = slices.DeleteFunc(slices.Clone(w.Snapshots), func(s engine.Snapshot) bool { return s.Seq > 0 })
+		garbled = append(garbled, engine.Step{Writes: []engine.Write{w}})
+	}
+	return e.Engine.Commit(ctx, garbled, out)
+}
+
+// The first recorded move makes a game independent of its mirror, even without a snapshot.
+func TestLimits_LoadedFromMirror(t *testing.T) {
+	for _, losesSnapshot := range []bool{false, true} {
+		g := newGallery(t)
+		g.kind.Recorded = false
+		g.options.Mirrors = []mirror.Mirror{mirror.Dir(t.TempDir())}
+		g.options.Engine = garblingEngine{g.engine.Share()}
+		g.Store = dbtest.OpenKind(t, "gallery", g.options, g.kind)
+		g.play(sprayed{60})
+		g.kind.Recorded = true
+		g.kind.Snapshot.OnClose = savepoint.Off
+		want := dbtest.Load(t, g.restart().Store, "g").Value
+		require.NotZero(t, g.DB().Stats().Mirrors.Rebuilt)
+
+		g.losesSnapshot.Store(losesSnapshot)
+		want.Caption = "a"
+		g.play(captioned{want.Caption})
+		_ = g.DB().Flush(t.Context()) // This may report the failure.
+		g.options.Mirrors = nil
+		require.Equal(t, want, dbtest.Load(t, g.restart().Store, "g").Value)
+	}
 }

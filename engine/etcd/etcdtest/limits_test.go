@@ -170,6 +170,7 @@ func TestLimits_RedactTooLarge(t *testing.T) {
 	err = chats.Redact(ctx, "g", []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9}, blur)
 	require.ErrorIs(t, err, savepoint.ErrTooLarge)
 	require.ErrorContains(t, err, "MaxRequestBytes")
+	require.ErrorContains(t, err, "fewer records")
 	require.NoError(t, chats.Redact(ctx, "g", []uint64{9}, erase))
 	state, err := chats.Load(ctx, "g")
 	require.NoError(t, err)

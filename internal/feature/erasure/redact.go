@@ -59,6 +59,9 @@ func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Reda
 			break
 		}
 	}
+	if errors.Is(err, engine.ErrTooLarge) && len(what.Seqs) > 1 {
+		err = fmt.Errorf("%w; it may also help to redact fewer records in each call", err)
+	}
 	if err == nil && r.head != nil {
 		archiveErr := redactArchive(ctx, db, k, id, r.first, r.mayDropKeys(), proof)
 		mirrorErr := ForgetMirroredBefore(ctx, db, k.KeyOf(id), proof)
