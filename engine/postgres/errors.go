@@ -59,12 +59,12 @@ func full(err error) bool {
 // the engine's errors pass through it.
 func (s *shard) explain(err error) error {
 	code := codeOf(err)
-	_, isConnect := errors.AsType[*pgconn.ConnectError](err)
+	connect, isConnect := errors.AsType[*pgconn.ConnectError](err)
 	is := func(prefix string) bool { return strings.HasPrefix(code, prefix) }
 	switch {
 	case err == nil:
 		return nil
-	case isConnect && code == "" && strings.Contains(s.config.ConnConfig.Database, "@"):
+	case isConnect && code == "" && strings.Contains(connect.Config.Database, "@"):
 		// After a slash in the password, the rest of it is in the database's name, which err shows.
 		err = fmt.Errorf("%w: cannot connect, and the URL may be malformed: %s", engine.ErrUnavailable, urlForm)
 	case code == codeDiskFull:
