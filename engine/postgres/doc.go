@@ -163,8 +163,9 @@
 // that is updated, and every write updates the single row of the table "state". An owner skips most
 // of those versions, so its writes slow down only by about one page read for every 3,000 writes to
 // the shard, and with the number of writes to the same machine and of changes of phase. Followers
-// and engines with Options.Shared read one more page for about every 60 writes. Check
-// pg_stat_activity for long transactions. A base backup holds no snapshot.
+// and engines with Options.Shared read one more page for about every 60 writes, as does an owner
+// before PostgreSQL 14. Check pg_stat_activity for long transactions. A base backup holds no
+// snapshot.
 //
 // # Queries
 //

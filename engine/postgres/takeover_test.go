@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -80,4 +81,65 @@ func TestTakeover_Canceled(t *testing.T) {
 	cancel()
 	waiting.Wait()
 	require.Equal(t, before, observe())
+}
+
+// A former owner has given up its connection, and does not need another to refuse a write.
+func TestTakeover_FormerOwnerCannotConnect(t *testing.T) {
+	shard, p := newShard(), newProxy(t, server(t).address())
+	former := p.open(t, postgres.Options{Shard: shard, Lease: time.Hour})
+	defer former.Close()
+	execute(t, shard, "UPDATE @.state SET owner = gen_random_uuid()")
+	p.away.Store(true)
+	for range 2 {
+		require.ErrorIs(t, commit(t.Context(), former, appendTo("m", 0, 1)), engine.ErrLost)
+	}
+}
+
+// An owner that waits for the standby cannot renew its lease, but does not hang. Ending its session
+// would show followers a write that the standby lacks.
+func TestTakeover_OwnerAwaitsStandby(t *testing.T) {
+	t.Parallel()
+	server(t) // or skip
+	ctx := t.Context()
+	c, err := newCluster(inMemory())
+	require.NoError(t, err)
+	t.Cleanup(c.remove)
+	admin, err := pgx.Connect(ctx, c.url("&synchronous_commit=local"))
+	require.NoError(t, err)
+	defer admin.Close(ctx)
+	run := func(statements ...string) {
+		for _, sql := range statements {
+			_, err := admin.Exec(ctx, sql)
+			require.NoError(t, err)
+		}
+	}
+	waiting := func(n int) (pids []int) {
+		require.Eventually(t, func() bool {
+			err := admin.QueryRow(ctx, "SELECT ARRAY(SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep')").Scan(&pids)
+			return err == nil && len(pids) == n
+		}, time.Minute, 10*time.Millisecond)
+		return pids
+	}
+	o := postgres.Options{Lease: time.Hour}
+	owner, err := postgres.Open(ctx, c.url(""), o)
+	require.NoError(t, err)
+	defer owner.Close()
+	run("UPDATE savepoint.state SET lease = 200000", "ALTER SYSTEM SET synchronous_standby_names = 'absent'", "SELECT pg_reload_conf()")
+	defer run("ALTER SYSTEM RESET synchronous_standby_names", "SELECT pg_reload_conf()")
+
+	during, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	running.Go(func() {
+		for during.Err() == nil { // The setting takes effect a little later.
+			_ = owner.SetNote(during, "n", []byte("x"))
+		}
+	})
+	session := waiting(1)[0]
+	running.Go(func() {
+		_, err := postgres.Open(during, c.url(""), o)
+		assert.Error(t, err)
+	})
+	require.Contains(t, waiting(2), session)
 }

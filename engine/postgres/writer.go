@@ -106,6 +106,9 @@ func (w *writer) transact(ctx context.Context, size int, try attempt) (receipt, 
 		return receipt{}, cmp.Or(ctx.Err(), fmt.Errorf("%w: %w", engine.ErrUnavailable, failure))
 	}
 	defer w.release()
+	if w.lease != nil && errors.Is(w.lease.held(), engine.ErrLost) { // There may be no room to reconnect.
+		return receipt{}, w.lease.why
+	}
 	until := time.Now().Add(w.timeout)
 	sent := false // the transaction was sent, but no response arrived
 	// Each pause is shortened by firstWait, so that the first retry is immediate.
