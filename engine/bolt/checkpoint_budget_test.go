@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/engine"
 )
 
 // A limit of 64 MiB leaves 4 MiB for the memtables of all files with the default journal.
@@ -31,4 +33,8 @@ func TestCheckpoint_FilesShareTheMemoryLimit(t *testing.T) {
 
 	require.NoError(t, second.journal.checkpointInParts())
 	assert.False(t, first.journal.checkpointDue(), "an empty memtable takes nothing")
+
+	commitBolt(t, second, writeOf("b", 0, 1))
+	commitBolt(t, second, engine.Write{Machine: "b", Expect: 1, Purge: true})
+	assert.EqualValues(t, 4<<20, first.journal.claim.AtMost(8<<20), "a purge empties the memtable too")
 }

@@ -340,6 +340,7 @@ func (j *journalWriter) transactDirect(steps []engine.Step, out []engine.Result)
 		return err
 	}
 	e.memtable.Reset()
+	j.updateClaim()
 	j.heads.clear()
 	j.cacheHeadsAndCounters(&b.ledger)
 	e.counts.set(counts)

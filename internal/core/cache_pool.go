@@ -10,7 +10,7 @@ import (
 
 // pool holds the caches that share budget.Cache: those of the default size, in a process with a
 // memory limit. When they exceed it together, the one with the least recently used machine shrinks.
-// A busy database can therefore take all the memory from idle ones.
+// A busy database can therefore take most of the memory from idle ones.
 //
 // No goroutine holds the locks of two caches, or takes one while it holds pool.mu.
 var pool struct {
@@ -55,14 +55,23 @@ func (c *Cache) updateClaim() {
 // leaves the rest to trimLater. c.mu is not held.
 func (c *Cache) trimPool() {
 	for c.claim.Excess() > 0 {
-		if stalest := stalestCache(); stalest == nil || !stalest.yieldTo(c.claim) {
+		if stalest := stalestCache(c.claim); stalest == nil || !stalest.yieldTo(c) {
 			return
 		}
 	}
 }
 
-// stalestCache returns the cache that has the pool's least recently used machine, or nil.
-func stalestCache() (stalest *Cache) {
+// spare returns how many bytes the pool may take from the cache. It leaves a quarter of an equal
+// part, because a stalled database can fill the pool with machines that cannot be evicted. c.mu is
+// held.
+func (c *Cache) spare(claim *budget.Claim) int64 {
+	kept := min(claim.EqualPart()/4, c.opt.Bytes)
+	return c.size - kept*c.limit/c.opt.Bytes
+}
+
+// stalestCache returns the cache that has the least recently used machine, among those with bytes
+// to spare, or nil.
+func stalestCache(claim *budget.Claim) (stalest *Cache) {
 	pool.mu.Lock()
 	caches := pool.caches
 	pool.mu.Unlock()
@@ -70,7 +79,7 @@ func stalestCache() (stalest *Cache) {
 	for _, c := range caches {
 		c.mu.Lock()
 		for _, m := range []*Machine{c.live.oldest(), c.encoded.oldest()} {
-			if m == nil {
+			if m == nil || c.spare(claim) <= 0 {
 				continue
 			}
 			used := c.start.Add(time.Duration(m.slot.used.Load()))
@@ -83,16 +92,25 @@ func stalestCache() (stalest *Cache) {
 	return stalest
 }
 
-// yieldTo shrinks the cache by the excess of a claim, and reports whether it has freed anything.
-func (c *Cache) yieldTo(claim *budget.Claim) bool {
+// yieldTo shrinks the cache by the pool's excess on behalf of taker, which may be c itself. It
+// reports whether it has freed anything.
+func (c *Cache) yieldTo(taker *Cache) bool {
 	c.mu.Lock()
 	before := c.size
-	if excess := claim.Excess(); excess > 0 && !c.closed {
-		size := c.size - excess*c.limit/c.opt.Bytes - poolSlack
+	if excess := taker.claim.Excess(); excess > 0 && !c.closed {
+		size := c.size - min(excess*c.limit/c.opt.Bytes+poolSlack, c.spare(taker.claim))
 		c.shrinkTo(size, size/4)
 	}
 	freed := c.size < before
-	emptied := freed && c.size == 0 // Its late digests no longer count, so they are stored.
-	c.unlock(emptied)
+	if left := c.left; len(left) > 0 && c != taker {
+		// keepSums calls the application, for which another database must not wait.
+		c.left = nil
+		c.leaving.Add(1)
+		go func() {
+			defer c.leaving.Add(-1)
+			c.keepSums(left, false)
+		}()
+	}
+	c.unlock(false)
 	return freed
 }

@@ -109,18 +109,66 @@ func TestMemoryLimit_WhichCacheShrinks(t *testing.T) {
 	})
 }
 
+// stallCommits makes the commits of e wait until the test ends.
+func stallCommits(t *testing.T, e *faulty.Engine) {
+	e.Inject(faulty.Fault{Before: func(c faulty.Call) error {
+		if c.Method == "Commit" {
+			<-t.Context().Done()
+		}
+		return nil
+	}})
+}
+
+// dried is a small move. Its Apply waits while drying is locked.
+type dried struct{}
+
+var drying sync.RWMutex
+
+func (dried) Apply(*mural, savepoint.Meta) error {
+	drying.RLock()
+	defer drying.RUnlock()
+	return nil
+}
+
+// Games with queued moves cannot be evicted, however much of the memory they take.
+func TestMemoryLimit_StalledCacheStarvesNoOther(t *testing.T) {
+	const games, size = 40, cacheRoom / 32
+	e := faulty.New()
+	stalled, healthy := openLimited(t, savepoint.Options{Engine: e}), openLimited(t, savepoint.Options{})
+	for g := range games {
+		dbtest.AppendAll(t, stalled, fmt.Sprint(g), coated{make([]byte, size)})
+	}
+	stallCommits(t, e)
+	for g := range games {
+		stalled.Go(t.Context(), fmt.Sprint(g), dried{})
+	}
+	require.Greater(t, cachedBytes(stalled), int64(cacheRoom))
+	for move := range 100 {
+		dbtest.AppendAll(t, healthy, fmt.Sprint(move%10), dried{})
+	}
+	assert.Zero(t, displacedFrom(healthy))
+}
+
+// The digest of an evicted game takes a replay, which calls the application.
+func TestMemoryLimit_StuckApplyBlocksNoOther(t *testing.T) {
+	stuck, healthy := openLimited(t, savepoint.Options{}), openLimited(t, savepoint.Options{})
+	for g := range 50 {
+		dbtest.AppendAll(t, stuck, fmt.Sprint(g), coated{make([]byte, 64<<10)})
+		dbtest.AppendAll(t, stuck, fmt.Sprint(g), dried{})
+	}
+	drying.Lock()
+	rescue := time.AfterFunc(20*time.Second, drying.Unlock)
+	coatUntil(t, healthy, cacheRoom)
+	require.True(t, rescue.Stop(), "a move has waited for the other database")
+	drying.Unlock()
+	assert.Positive(t, dbtest.CacheStats(stuck.DB()).Evicted)
+}
+
 func TestMemoryLimit_QueuesShare(t *testing.T) {
-	resume := make(chan struct{})
-	defer close(resume)
 	accepted := func(queueBytes int64) (moves int) {
 		e := faulty.New()
 		s := openLimited(t, savepoint.Options{Engine: e, QueueBytes: queueBytes})
-		e.Inject(faulty.Fault{Before: func(c faulty.Call) error {
-			if c.Method == "Commit" {
-				<-resume
-			}
-			return nil
-		}})
+		stallCommits(t, e)
 		for ; ; moves++ {
 			ack := s.Go(t.Context(), fmt.Sprint(moves), coated{make([]byte, 32<<10)}, savepoint.NoWait())
 			select {

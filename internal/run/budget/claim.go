@@ -46,13 +46,17 @@ func (c *Claim) AtMost(most int64) int64 {
 	if c == nil {
 		return most
 	}
-	own := c.held.Load()
+	others := c.share.held.Load() - c.held.Load()
+	return min(most, max(c.size-others, c.EqualPart()))
+}
+
+// EqualPart returns the share divided among c, which is not nil, and the others that hold any.
+func (c *Claim) EqualPart() int64 {
 	holders := c.share.holders.Load()
-	if own == 0 {
+	if c.held.Load() == 0 {
 		holders++
 	}
-	others := c.share.held.Load() - own
-	return min(most, max(c.size-others, c.size/max(holders, 1)))
+	return c.size / max(holders, 1)
 }
 
 // Excess returns by how many bytes several claims together exceed the share. It is 0 if there is
