@@ -5,7 +5,11 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
+
+// largestShare bounds the size of every share that is claimed.
+var largestShare = threshold.New[int64]("budget.largestShare", math.MaxInt64, 64<<10)
 
 // A Claim is what one cache or buffer holds of a Share. Nothing is reserved, so an empty buffer
 // costs the others nothing. A nil Claim stands for a buffer that does not share its memory.
@@ -21,7 +25,7 @@ func (s *Share) Claim() *Claim {
 	if processLimit() == math.MaxInt64 || pace.InBubble() {
 		return nil
 	}
-	return &Claim{share: s, size: s.AtMost(math.MaxInt64)}
+	return &Claim{share: s, size: s.AtMost(largestShare)}
 }
 
 // Hold records how many bytes the buffer holds now. The last call must pass 0.

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"time"
 
+	"github.com/liap-tui/savepoint/internal/run/budget"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -103,6 +105,12 @@ func runPlan(path, test string, e *Engine) {
 	var sent sentPlan
 	if err := readJSON(path, &sent); err != nil {
 		panic(err)
+	}
+	if isLowered("budget.largestShare") { // Play beside a stalled database that fills the shares.
+		debug.SetMemoryLimit(1 << 40)
+		for _, share := range []*budget.Share{budget.Cache, budget.Memtable, budget.Queue, budget.ReadAhead} {
+			share.Claim().Hold(1 << 20)
+		}
 	}
 	env := environment{test: test, engine: e, address: sent.Address, waitLimit: sent.WaitLimit}
 	o := plan{seed: sent.Seed, on: sent.On, ops: sent.Ops}.playHere(env)
