@@ -5,7 +5,11 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
+
+// largestShare bounds the size of every share that is claimed.
+var largestShare = threshold.New[int64]("budget.largestShare", math.MaxInt64, 64<<10)
 
 // A Claim is what one cache or buffer holds of a Share. Nothing is reserved, so an empty buffer
 // costs the others nothing. A nil Claim stands for a buffer that does not share its memory.
@@ -21,7 +25,7 @@ func (s *Share) Claim() *Claim {
 	if processLimit() == math.MaxInt64 || pace.InBubble() {
 		return nil
 	}
-	return &Claim{share: s, size: s.AtMost(math.MaxInt64)}
+	return &Claim{share: s, size: s.AtMost(largestShare)}
 }
 
 // Hold records how many bytes the buffer holds now. The last call must pass 0.
@@ -46,13 +50,17 @@ func (c *Claim) AtMost(most int64) int64 {
 	if c == nil {
 		return most
 	}
-	own := c.held.Load()
+	others := c.share.held.Load() - c.held.Load()
+	return min(most, max(c.size-others, c.EqualPart()))
+}
+
+// EqualPart returns the share divided among c, which is not nil, and the others that hold any.
+func (c *Claim) EqualPart() int64 {
 	holders := c.share.holders.Load()
-	if own == 0 {
+	if c.held.Load() == 0 {
 		holders++
 	}
-	others := c.share.held.Load() - own
-	return min(most, max(c.size-others, c.size/max(holders, 1)))
+	return c.size / max(holders, 1)
 }
 
 // Excess returns by how many bytes several claims together exceed the share. It is 0 if there is
