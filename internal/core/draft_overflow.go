@@ -79,7 +79,7 @@ func (d *Draft) queueOverflow(ctx context.Context) {
 
 func (d *Draft) pushOverflow(ctx context.Context) error {
 	db := d.DB
-	if err := db.reserve(ctx); err != nil {
+	if err := db.queue.ReserveExtra(); err != nil {
 		return err
 	}
 	next := untimedDraft(db, d.Machine, savepoint.DefaultWriteOptions)

@@ -350,3 +350,10 @@ func TestLimits_LoadedFromMirror(t *testing.T) {
 		require.Equal(t, want, dbtest.Load(t, g.restart().Store, "g").Value)
 	}
 }
+
+func TestLimits_MoveFillsQueue(t *testing.T) {
+	g := newGallery(t)
+	g.kind.Snapshot.Events = 1
+	g.options.QueueBytes = writeLimit / 2
+	g.restart().play(sprayed{60}, sprayed{60}, sprayed{60}).requireStored(2, 3)
+}

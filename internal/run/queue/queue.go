@@ -81,6 +81,18 @@ func (q *Queue[T]) Reserve(ctx context.Context) error {
 	return ErrFull
 }
 
+// ReserveExtra is like Reserve, but exceeds the limits if necessary. It is for an item that belongs
+// to one that was just pushed.
+func (q *Queue[T]) ReserveExtra() error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.closed {
+		return ErrClosed
+	}
+	q.reserved++
+	return nil
+}
+
 // Await waits until the queue has a free slot, but does not reserve it, so one slot may wake
 // several callers. It returns ErrClosed after Close, and the cause of ctx if ctx is done.
 func (q *Queue[T]) Await(ctx context.Context) error {
