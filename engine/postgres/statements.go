@@ -7,6 +7,16 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
+// byKey ends a lateral subquery that looks up the machine t.key.
+//
+// The statements avoid plain joins. If ANALYZE has found a table tiny, PostgreSQL joins it by
+// reading a whole index, and the session keeps that plan as the table grows. OFFSET 0 keeps the
+// subquery from becoming a join. The target of an UPDATE or DELETE cannot be in a subquery, so it
+// is matched by address (the fence keeps other writers from moving the row) or with = ANY. Neither
+// lets the planner read a whole index. The values for both columns of an index come from the
+// subquery, so that no plan searches by the second alone.
+const byKey = "FROM @.machines WHERE key = t.key OFFSET 0"
+
 // queue adds the SQL statements that execute p to the batch b. The batch must already contain the
 // statement from writer.fence.
 func (s *shard) queue(b *pgx.Batch, p *plan, tracking bool) {
@@ -32,9 +42,9 @@ func (s *shard) queuePurges(b *pgx.Batch, stage []*change) {
 		return
 	}
 	b.Queue(s.sql(`WITH gone AS (DELETE FROM @.machines WHERE key = ANY ($1) RETURNING number, kind, schema, phase, deleted),
-			events AS (DELETE FROM @.events WHERE number IN (SELECT number FROM gone)),
-			snapshots AS (DELETE FROM @.snapshots WHERE number IN (SELECT number FROM gone)),
-			trimmed AS (DELETE FROM @.trimmed WHERE number IN (SELECT number FROM gone))
+			events AS (DELETE FROM @.events WHERE number = ANY (ARRAY(SELECT number FROM gone))),
+			snapshots AS (DELETE FROM @.snapshots WHERE number = ANY (ARRAY(SELECT number FROM gone))),
+			trimmed AS (DELETE FROM @.trimmed WHERE number = ANY (ARRAY(SELECT number FROM gone)))
 		INSERT INTO @.counts AS c SELECT kind, schema, phase, deleted, -count(*) FROM gone GROUP BY 1, 2, 3, 4
 		ON CONFLICT (kind, schema, phase, deleted) DO UPDATE SET machines = c.machines + EXCLUDED.machines`), keys)
 }
@@ -123,9 +133,9 @@ func (s *shard) queueHeads(b *pgx.Batch, p *plan, stage []*change, tracking bool
 				kind = t.kind, schema = t.schema, deleted = t.deleted, crc = t.crc, cuts = m.cuts + t.cut, drops = m.drops + t.dropped`+track+`
 			FROM unnest($1::bytea[], $2::bytea[], $3::bytea[], $4::bytea[], $5::bigint[], $6::bigint[], $7::bigint[], $8::bigint[], $9::boolean[], $10::integer[],
 					$11::bigint[], $12::bytea[], $13::integer[], $14::integer[], $16::boolean[])
-				AS t(key, token, phase, head, seq, off, kind, schema, deleted, crc, expect, was, cut, dropped, with_event)
-				JOIN @.machines o ON o.key = t.key, `+stateRow+` s
-			WHERE m.key = t.key AND o.seq = t.expect AND (t.was = '' OR t.was = o.token)
+				AS t(key, token, phase, head, seq, off, kind, schema, deleted, crc, expect, was, cut, dropped, with_event),
+				LATERAL (SELECT ctid, seq, token, kind, schema, phase, deleted `+byKey+`) o, `+stateRow+` s
+			WHERE m.ctid = o.ctid AND o.seq = t.expect AND (t.was = '' OR t.was = o.token)
 			RETURNING ROW(o.kind, o.schema, o.phase, o.deleted) IS DISTINCT FROM ROW(m.kind, m.schema, m.phase, m.deleted) AS moved,
 				o.kind AS k, o.schema AS v, o.phase AS p, o.deleted AS d, m.kind, m.schema, m.phase, m.deleted
 		), c AS (
@@ -173,7 +183,7 @@ func (e *events) insert(s *shard, b *pgx.Batch, positions uint64) {
 	b.Queue(s.sql(`INSERT INTO @.events (number, seq, pos, kind, origin, at, name, "from", "to", actor, bytes, crc)
 		SELECT m.number, t.seq, CASE WHEN $13::bigint > 0 THEN s.pos - $13::bigint + t.place ELSE t.place END, t.kind, t.origin, t.at, t.name, t.f, t.o, t.actor, t.bytes, t.crc
 		FROM unnest($1::bytea[], $2::bigint[], $3::bigint[], $4::bigint[], $5::smallint[], $6::bigint[], $7::bytea[], $8::bytea[], $9::bytea[], $10::bytea[], $11::bytea[], $12::integer[])
-			AS t(key, seq, place, kind, origin, at, name, f, o, actor, bytes, crc) JOIN @.machines m ON m.key = t.key, `+stateRow+` s`),
+			AS t(key, seq, place, kind, origin, at, name, f, o, actor, bytes, crc), LATERAL (SELECT number `+byKey+`) m, `+stateRow+` s`),
 		e.keys, e.seqs, e.places, e.kinds, e.origins, e.times, e.names, e.froms, e.tos, e.actors, e.bytes, e.crcs, int64(positions))
 }
 
@@ -207,8 +217,8 @@ func (s *shard) queueTrims(b *pgx.Batch, stage []*change) {
 		return
 	}
 	b.Queue(s.sql(`WITH gone AS (
-			DELETE FROM @.events e USING unnest($1::bytea[], $2::bigint[]) AS t(key, upto) JOIN @.machines m ON m.key = t.key
-			WHERE e.number = m.number AND e.seq <= t.upto RETURNING e.number, e.seq, e.pos
+			DELETE FROM @.events e USING unnest($1::bytea[], $2::bigint[]) AS t(key, upto), LATERAL (SELECT number, t.upto `+byKey+`) m
+			WHERE e.number = ANY (ARRAY[m.number]) AND e.seq <= m.upto RETURNING e.number, e.seq, e.pos
 		)
 		INSERT INTO @.trimmed SELECT number, max(seq), max(pos), array_agg(seq ORDER BY seq), array_agg(pos ORDER BY seq) FROM gone GROUP BY number`), keys, upTo)
 }
@@ -231,9 +241,9 @@ func (s *shard) queueRestored(b *pgx.Batch, stage []*change) {
 	}
 	e.insert(s, b, 0)
 	b.Queue(s.sql(`WITH back AS (
-			SELECT m.number, t.seq FROM unnest($1::bytea[], $2::bigint[]) AS t(key, seq) JOIN @.machines m ON m.key = t.key
+			SELECT m.number, t.seq FROM unnest($1::bytea[], $2::bigint[]) AS t(key, seq), LATERAL (SELECT number `+byKey+`) m
 		), old AS (
-			DELETE FROM @.trimmed WHERE number IN (SELECT number FROM back) RETURNING number, seqs, positions
+			DELETE FROM @.trimmed WHERE number = ANY (ARRAY(SELECT number FROM back)) RETURNING number, seqs, positions
 		), rest AS (
 			SELECT o.number, p.seq, p.pos FROM old o, unnest(o.seqs, o.positions) AS p(seq, pos) WHERE (o.number, p.seq) NOT IN (SELECT number, seq FROM back)
 		)
@@ -255,12 +265,12 @@ func (s *shard) queueSnapshots(b *pgx.Batch, stage []*change) {
 		}
 	}
 	if drops != nil {
-		b.Queue(s.sql(`DELETE FROM @.snapshots s USING unnest($1::bytea[], $2::bigint[]) AS t(key, seq) JOIN @.machines m ON m.key = t.key
-			WHERE s.number = m.number AND s.seq = t.seq`), dropKeys, drops)
+		b.Queue(s.sql(`DELETE FROM @.snapshots s USING unnest($1::bytea[], $2::bigint[]) AS t(key, seq), LATERAL (SELECT number, t.seq `+byKey+`) m
+			WHERE s.number = ANY (ARRAY[m.number]) AND s.seq = ANY (ARRAY[m.seq])`), dropKeys, drops)
 	}
 	if seqs != nil {
 		b.Queue(s.sql(`INSERT INTO @.snapshots SELECT m.number, t.seq, t.bytes, t.crc
-			FROM unnest($1::bytea[], $2::bigint[], $3::bytea[], $4::integer[]) AS t(key, seq, bytes, crc) JOIN @.machines m ON m.key = t.key
+			FROM unnest($1::bytea[], $2::bigint[], $3::bytea[], $4::integer[]) AS t(key, seq, bytes, crc), LATERAL (SELECT number `+byKey+`) m
 			ON CONFLICT (number, seq) DO UPDATE SET bytes = EXCLUDED.bytes, crc = EXCLUDED.crc`), keys, seqs, bytes, crcs)
 	}
 }
