@@ -222,7 +222,7 @@ func (m *Migrator) handsBack(ctx context.Context, h *heads.Stored) bool {
 		return false
 	}
 	finished := k.Final[head.Phase] && slices.Contains(p.Final, head.Phase)
-	replayed := k.ReplaysApply() && head.Snapshot != h.Raw.Seq && !head.Recorded
+	replayed := k.Patched == nil && head.Snapshot != h.Raw.Seq && !head.Recorded // The strategy may have changed.
 	switch {
 	case head.Version != k.PackedVersion && head.Version <= p.Lacks.Version:
 		return false
