@@ -63,6 +63,24 @@ func TestRules_ARollbackCoversMovesFromBeforeTheClockWentBack(t *testing.T) {
 	assert.Empty(t, rep.Divergences)
 }
 
+func TestRules_ARollbackKeepsAResultFromAnEarlierStrategy(t *testing.T) {
+	path := dbtest.NewPath(t)
+	c := openClub(t, path, savepoint.Options{Strategy: savepoint.EventSourced}, hitsTwice)
+	c.hit("g", 60)
+	c.stop()
+	openClub(t, path, savepoint.Options{Strategy: savepoint.SnapshotOnly, Admin: true}, hitsTwice).rollBack()
+	assert.Equal(t, 120, openClub(t, path, savepoint.Options{}).points("g"))
+}
+
+func TestRules_ARehearsalFindsUnstoredMovesFromAnEarlierStrategy(t *testing.T) {
+	path := dbtest.NewPath(t)
+	c := openClub(t, path, savepoint.Options{Strategy: savepoint.EventSourced})
+	c.hit("g", 1)
+	c.stop()
+	_, err := rehearseClub(t, path, newRule, func(k *rallyKind) { k.Strategy = savepoint.SnapshotOnly })
+	assert.ErrorContains(t, err, `"g"`)
+}
+
 func replayFailures(t *testing.T, path string, changes ...func(*rallyKind)) string {
 	f := &failures{TB: t}
 	savepointtest.Replay(f, path, newRallyKind(changes...))

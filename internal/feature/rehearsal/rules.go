@@ -33,7 +33,7 @@ func (r *rehearser) storesAtClose(k *core.Kind, id string, h *record.Head) bool 
 // contradicted it. It finds out whether the release would apply other rules to the last moves.
 func (r *rehearser) compareTail(k *core.Kind, id string, s *core.LoadedState, t *trial) {
 	h := &s.Latest
-	replaysTail := !t.Closing && k.ReplaysApply() && tails.Has(h, s.Seq)
+	replaysTail := !t.Closing && k.Patched == nil && tails.Has(h, s.Seq)
 	if !replaysTail || h.Version > k.PackedVersion || k.SameRules(h.Version) {
 		return
 	}

@@ -87,7 +87,7 @@ func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id strin
 	if err := migration.TryFunctions(db, k, head, s.LoadedState); err != nil {
 		return fmt.Errorf("after record %d: %w", s.Seq, functionError{err})
 	}
-	if savepoint.KeepsEvents(k.Strategy) {
+	if savepoint.KeepsEvents(k.Strategy) || s.FirstApplied > 0 { // An earlier strategy may have left moves.
 		t.version = h.Version
 		if dependsOnTail(ctx, db.LogOf(k, id), &h, s.LoadedState) {
 			spans = withLatest(spans, min(h.Snapshot, s.From, s.Seq-1))
