@@ -156,7 +156,8 @@ func selectEvents(q *engine.Query, byTime bool, limit int) (sql string, args []a
 		order = "DESC"
 	}
 	args = append(args, limit)
+	// See byKey for why this is no plain join.
 	return fmt.Sprintf(`SELECT m.key, e.seq, e.pos, e.bytes, e.crc FROM (
 			SELECT number, seq, pos, bytes, crc FROM @.events WHERE %s ORDER BY %s %s LIMIT $%d
-		) e JOIN @.machines m ON m.number = e.number ORDER BY e.pos %[3]s`, strings.Join(all, " AND "), pos, order, len(args)), args
+		) e, LATERAL (SELECT key FROM @.machines WHERE number = e.number OFFSET 0) m ORDER BY e.pos %[3]s`, strings.Join(all, " AND "), pos, order, len(args)), args
 }
