@@ -66,6 +66,9 @@ func (s keepStore[M]) playSet(n name) {
 	if w.flush(); w.Model[n].missing() != nil || w.rolledBackTo != 0 || w.Model[n].last().Version != w.Version {
 		return
 	}
+	if m := w.Model[n]; m.last().maintenance() && m.Base == m.seq() {
+		return // No log shows that this record is harmless, so the reload takes back unsaved changes.
+	}
 	memory := func() (all string) {
 		w.must("load the table", s.withTable(n.ID, func(r *room[M]) error {
 			t := r.table
