@@ -98,10 +98,11 @@ func (r *reader) feed(ctx context.Context, after uint64, limit int, fn func(engi
 			var b pgx.Batch
 			b.Queue(r.shard.sql("SELECT pos FROM @.state")).QueryRow(func(row pgx.Row) error { return row.Scan(&upTo) })
 			want = o.page()
+			// See byKey for why this is no plain join.
 			b.Queue(r.shard.sql(`SELECT m.key, x.seq, x.pos, x.bytes, x.crc FROM (
 					(SELECT number, seq, pos, bytes, crc FROM @.events WHERE pos > $1 ORDER BY pos LIMIT $2) UNION ALL
 					(SELECT number, seq, pos, NULL, 0 FROM @.trimmed WHERE pos > $1 ORDER BY pos LIMIT $2)
-				) AS x JOIN @.machines m ON m.number = x.number ORDER BY x.pos LIMIT $2`), stored(o.last), want).Query(o.take)
+				) AS x, LATERAL (SELECT key FROM @.machines WHERE number = x.number OFFSET 0) m ORDER BY x.pos LIMIT $2`), stored(o.last), want).Query(o.take)
 			return r.sendChecked(ctx, c, &b)
 		})
 		switch {

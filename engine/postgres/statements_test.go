@@ -12,7 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// A write reads only its own rows, even if it was planned when the tables were known to be tiny.
+// A call reads only its own rows, even if it was planned when the tables were known to be tiny.
 func TestStatements_AnalyzedWhileSmall(t *testing.T) {
 	tables := []string{"machines", "events", "snapshots", "trimmed"}
 	for _, small := range []int{1, 5} {
@@ -50,11 +50,23 @@ func TestStatements_AnalyzedWhileSmall(t *testing.T) {
 		for _, table := range tables {
 			execute(t, shard, "ALTER TABLE @."+table+" SET (autovacuum_enabled = off); ANALYZE @."+table)
 		}
+		var pos uint64
+		read := func() {
+			ignore := func(engine.Record) error { return nil }
+			var err error
+			pos, err = e.Feed(ctx, pos, 1000, ignore)
+			require.NoError(t, err)
+			require.NoError(t, e.Query(ctx, engine.Query{Limit: 2, Newest: true}, ignore))
+		}
 		play("planned", 1, 5)
+		read()
 		play("other", 300, 2)
+		read()
 		for _, table := range tables {
 			before := rows(table)
 			play(table, 1, 5)
+			play("kept "+table, 1, 1)
+			read()
 			assert.Less(t, rows(table)-before, 50, "%s, analyzed with %d rows", table, small)
 		}
 	}
