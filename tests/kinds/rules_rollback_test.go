@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/savepointtest"
+	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -77,8 +78,40 @@ func TestRules_ARehearsalFindsUnstoredMovesFromAnEarlierStrategy(t *testing.T) {
 	c := openClub(t, path, savepoint.Options{Strategy: savepoint.EventSourced})
 	c.hit("g", 1)
 	c.stop()
-	_, err := rehearseClub(t, path, newRule, func(k *rallyKind) { k.Strategy = savepoint.SnapshotOnly })
+	_, err := rehearseClub(t, path, newRule, keepsNoMoves)
 	assert.ErrorContains(t, err, `"g"`)
+}
+
+func keepsNoMoves(k *rallyKind) { k.Strategy = savepoint.SnapshotOnly }
+
+func TestRules_AnExtractShowsUnstoredMovesFromAnEarlierStrategy(t *testing.T) {
+	for _, running := range []savepoint.Strategy{savepoint.EventSourced, savepoint.SnapshotOnly} {
+		path := dbtest.NewPath(t)
+		c := openClub(t, path, savepoint.Options{Strategy: savepoint.EventSourced})
+		c.hit("finished", 100)
+		dbtest.OverBudget(c.DB(), "rally")
+		c.hit("g", 1, 2)
+		c = openClub(t, dbfile.Copied(t, path), savepoint.Options{Strategy: running})
+		extract := c.extract()
+		for _, change := range []func(*rallyKind){hitsTwice, newRule} {
+			rep, err := rehearseClub(t, extract, change, keepsNoMoves)
+			assert.ErrorContains(t, err, `"g"`, running)
+			assert.Contains(t, fmt.Sprint(rep.Warnings), `"finished"`, running)
+		}
+		rep, err := rehearseClub(t, extract, branchedRule, keepsNoMoves)
+		assert.NoError(t, err, running)
+		assert.Empty(t, rep.Warnings, running)
+	}
+}
+
+func TestRules_ARehearsalSkipsStoredMovesFromAnEarlierStrategy(t *testing.T) {
+	path := playedClub(t)
+	c := openClub(t, path, savepoint.Options{Strategy: savepoint.EventSourced}, hitsTwice)
+	c.hit("g", 1)
+	c.stop()
+	rep, err := rehearseClub(t, path, hitsTwice, keepsNoMoves)
+	assert.NoError(t, err)
+	assert.Equal(t, 1, rep.Moves)
 }
 
 func replayFailures(t *testing.T, path string, changes ...func(*rallyKind)) string {

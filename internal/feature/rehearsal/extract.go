@@ -224,7 +224,7 @@ func (x *extractor) noteClosing(ctx context.Context, k *core.Kind, id string, st
 func latestSnapshot(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64, h *record.Head) (*engine.Snapshot, error) {
 	var enc []byte
 	err := withStateAt(ctx, db, k, id, seq, h.Digest, func(state any) {
-		hasTail := savepoint.KeepsEvents(k.Strategy) && h.Snapshot != seq && !h.Recorded
+		hasTail := h.Snapshot != seq && !h.Recorded
 		if !hasTail || h.Version != k.PackedVersion || k.DropsFieldsOf(h) {
 			return
 		}

@@ -73,11 +73,11 @@ func workers() int { return max(1, runtime.GOMAXPROCS(0)/2) }
 func newPlan(ctx context.Context, db *core.DB, k *core.Kind, ids []string, isExtract bool) (*plan, error) {
 	p := &plan{db: db, kind: k, machines: map[string]*planned{}, met: map[string]int{}, unsteady: map[string]bool{}}
 	p.addUnsteady(k.NondeterministicEvents())
-	if !savepoint.KeepsEvents(k.Strategy) {
-		return p, nil
-	}
 	if err := p.readHeads(ctx, ids); err != nil {
 		return nil, err
+	}
+	if !savepoint.KeepsEvents(k.Strategy) {
+		return p, nil
 	}
 	var played []*planned // by the running version, the latest first
 	for _, id := range ids {
@@ -121,7 +121,9 @@ func (p *plan) readHeads(ctx context.Context, ids []string) error {
 			return nil, err
 		}
 		m := newPlanned(log, stored.Seq, &h)
-		m.unsteady = storedUnsteady(ctx, log)
+		if savepoint.KeepsEvents(p.kind.Strategy) || m.seq > m.base {
+			m.unsteady = storedUnsteady(ctx, log)
+		}
 		return m, nil
 	}, func(i int, m *planned, err error) error {
 		switch {

@@ -28,7 +28,7 @@ const (
 // recentlyFinished returns the IDs of the machines that have last entered each final phase.
 func recentlyFinished(ctx context.Context, db *core.DB, k *core.Kind) (ids []string, err error) {
 	querier, ok := contract.As[engine.Querier](db.SealedEngine())
-	if !ok || !k.ReplaysApply() || len(k.Final) == 0 {
+	if !ok || k.Patched != nil || len(k.Final) == 0 {
 		return nil, nil
 	}
 	last, err := db.Catalog.LastPosition(ctx)
@@ -131,7 +131,7 @@ func eachSampled(ctx context.Context, p *plan, find sampler, fn func(*sampled) e
 	for _, id := range ids {
 		stored, h, err := db.LogOf(k, id).ReadHead(ctx)
 		finished := err == nil && !h.Deleted && k.Final[h.Phase]
-		if finished && p.isRunning(h.Version) && stored.Seq > h.Base {
+		if finished && p.isRunning(h.Version) && stored.Seq > h.Base && hasMoves(k, &h, stored.Seq) {
 			m := &sampled{id: id, stored: stored, head: h}
 			var cost int
 			if cost, err = p.addFinished(ctx, m); err == nil && cost <= room {

@@ -87,8 +87,8 @@ func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id strin
 	if err := migration.TryFunctions(db, k, head, s.LoadedState); err != nil {
 		return fmt.Errorf("after record %d: %w", s.Seq, functionError{err})
 	}
-	if savepoint.KeepsEvents(k.Strategy) || s.FirstApplied > 0 { // An earlier strategy may have left moves.
-		t.version = h.Version
+	t.version = h.Version
+	if hasMoves(k, &h, s.Seq) {
 		if dependsOnTail(ctx, db.LogOf(k, id), &h, s.LoadedState) {
 			spans = withLatest(spans, min(h.Snapshot, s.From, s.Seq-1))
 		}
@@ -106,6 +106,12 @@ func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id strin
 		}
 	}
 	return nil
+}
+
+// hasMoves reports whether a machine with the head h at seq may have moves to check. Under
+// SnapshotOnly, those are the moves that an earlier strategy has left without a snapshot.
+func hasMoves(k *core.Kind, h *record.Head, seq uint64) bool {
+	return savepoint.KeepsEvents(k.Strategy) || tails.Has(h, seq)
 }
 
 // dependsOnTail reports whether a load computes s, the latest state of a machine with the head h,
