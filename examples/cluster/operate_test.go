@@ -41,7 +41,7 @@ func TestCluster_Operate(t *testing.T) {
 	onShard := func(name string, args ...string) string {
 		return command(t, append([]string{name, url, "-shard", shard}, args...)...)
 	}
-	onShard("recover", id, "-to", "5", "-yes") // The server has yet to deal.
+	onShard("recover", id, "-to", "2", "-yes") // Two bots have yet to join.
 	crowd = enter(t, strings.TrimPrefix(front.URL, "http://"), 1)
 	crowd.awaitMoves(t, 2)
 	crowd.leave()

@@ -18,24 +18,17 @@ type room struct {
 
 type machine = savepoint.Machine[game.Game]
 
-// enter seats the player, if the game is new.
+// enter seats the player if the game is new, and makes the moves that are due before theirs. Some
+// are also due after an operator has taken the game back.
 func (r room) enter(ctx context.Context) error {
 	_, err := r.game.Update(ctx, func(m *machine) error {
-		if m.State().Phase != game.Waiting {
-			return nil
-		}
-		if err := m.Append(stored.Event(game.Joined{Seat: seat, Name: r.player})); err != nil {
-			return err
+		if g := m.State(); g.Phase == game.Waiting && g.Players[seat].Name == "" {
+			if err := m.Append(stored.Event(game.Joined{Seat: seat, Name: r.player})); err != nil {
+				return err
+			}
 		}
 		return goOn(m)
 	}, savepoint.By(r.player))
-	return err
-}
-
-// resume makes the moves that are due before the player's next one. That is needed only after an
-// operator has taken the game back to a bot's turn.
-func (r room) resume(ctx context.Context) error {
-	_, err := r.game.Update(ctx, goOn)
 	return err
 }
 

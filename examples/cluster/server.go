@@ -66,7 +66,7 @@ func talk(ctx context.Context, conn *websocket.Conn, r room) error {
 			return err
 		}
 		if awaitsServer(&v.Game) {
-			if err := r.resume(ctx); err != nil {
+			if err := r.enter(ctx); err != nil {
 				return err
 			}
 			continue
