@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 go=${GO:-go} module=servertest/faulttest flags=()
-recorded=(postgres-shared,etcd-owner postgres-owner,etcd-shared) # The runs alternate between these.
+recorded=('postgres-shared,etcd-owner' 'postgres-owner,etcd-shared') # The runs alternate between these.
 if [ -n "${2:-}" ]; then
 	tmp=$(mktemp -d)
 	trap 'rm -rf "$tmp"' EXIT
