@@ -153,6 +153,14 @@ func (w *world) optionalLives(kind int) map[life]bool {
 	return optional
 }
 
+// deletedWithoutScore reports whether Down has dropped the score in record seq, the last state of a
+// life, and the game was then deleted by an older release and compacted. The snapshot of the deletion
+// has only what that release saw; see MigrateOptions.To.
+func (m *machine) deletedWithoutScore(seq uint64) bool {
+	r := m.record(seq)
+	return r.Lossy && seq < m.MaxBase && m.record(seq+1).NamedBy < r.NamedBy
+}
+
 // findUnarchived reads the bases again, because a leaderboard may have called Unarchive.
 func (w *world) findUnarchived() {
 	for _, n := range w.Model.names() {
@@ -189,6 +197,9 @@ func (w *world) auditBoard(b *board) error {
 			continue
 		}
 		scores[id] = append(scores[id], g.Extra.Score)
+		if w.Model[l.name].deletedWithoutScore(seq) {
+			scores[id] = append(scores[id], 0)
+		}
 		most[id]++
 		if !b.optional[l] {
 			least[id]++
