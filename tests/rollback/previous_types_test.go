@@ -1,7 +1,9 @@
 package rollback_test
 
 import (
+	"bytes"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -85,4 +87,35 @@ func TestPrevious_CompactKeepsWhatWasHandedBack(t *testing.T) {
 	require.NoError(t, db.Close())
 
 	require.Equal(t, goblet{1}, must(served(t, path, newer).At(ctx, "g", sp.AtSeq(3))).Value.Award)
+}
+
+// The previous release copies a past state without its goblet. An export does not say which types
+// that release had, yet the copy is no sign of a changed rule. Any other difference still is.
+func TestPrevious_ImportOfACopyThatLacksAType(t *testing.T) {
+	newer := shelfKind[newAward]()
+	ctx, path := t.Context(), shelfRolledBack(t, newer)
+	old := served(t, path, shelfKind[oldAward]())
+	must(old.Recover(ctx, "g", sp.RecoverOptions{To: sp.AtSeq(2)}))
+	require.NoError(t, old.DB().Close())
+
+	newer.Strategy = sp.EventSourced // No snapshot separates the state from its copy.
+	run := func(in string, args ...string) string {
+		var out, log bytes.Buffer
+		require.Zero(t, cli.Run(ctx, args, strings.NewReader(in), &out, &log, cli.Kind(newer)), "%s", &log)
+		return out.String()
+	}
+	readImported := func(lines string) (sp.State[shelf[newAward]], error) {
+		to := shortPath(t)
+		run(lines, "import", to, "-")
+		return open(t, to, newer).At(ctx, "g", sp.AtSeq(2))
+	}
+	export := run("", "export", path)
+	st, err := readImported(export)
+	require.NoError(t, err)
+	require.Equal(t, goblet{1}, st.Value.Award)
+
+	_, err = readImported(strings.Replace(export, `null,"Owner":"Zebulon"`, `null,"Owner":"Mirabel"`, 1))
+	require.ErrorIs(t, err, sp.ErrNoPoint, "another field differs")
+	_, err = readImported(strings.Replace(export, ", for the previous release", "", 1))
+	require.ErrorIs(t, err, sp.ErrNoPoint, "no rollback explains the loss")
 }

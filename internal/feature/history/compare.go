@@ -29,6 +29,52 @@ func sameInStoredFields(k *core.Kind, payload []byte, decoded, replayed any) boo
 	return errors.Join(errStored, errFull, errOther) == nil && DropLacked(stored, full, other) && codec.Equal(full, other)
 }
 
+// lacksOnlyTypes is like sameInStoredFields, for a payload that has nil in place of some values of
+// registered types.
+func lacksOnlyTypes(k *core.Kind, payload []byte, decoded, replayed any) bool {
+	stored, errStored := codec.Document(payload)
+	full, errFull := codec.Document(k.EncodeOrNil(decoded))
+	other, errOther := codec.Document(k.EncodeOrNil(replayed))
+	if errors.Join(errStored, errFull, errOther) != nil {
+		return false
+	}
+	DropLacked(stored, full, other)
+	return !codec.Equal(full, other) && codec.Equal(full, dropTypes(full, other))
+}
+
+// dropTypes returns doc without those values of registered types that are nil in the document
+// stored. It may modify doc.
+func dropTypes(stored, doc any) any {
+	switch doc := doc.(type) {
+	case map[string]any:
+		if stored == nil && doc[codec.TypeKey] != nil {
+			return nil
+		}
+		dropTypesInMap(stored, doc)
+	case map[int64]any:
+		dropTypesInMap(stored, doc)
+	case map[uint64]any:
+		dropTypesInMap(stored, doc)
+	case []any:
+		stored, _ := stored.([]any)
+		for i := range min(len(stored), len(doc)) {
+			doc[i] = dropTypes(stored[i], doc[i])
+		}
+	}
+	return doc
+}
+
+func dropTypesInMap[K comparable](stored any, doc map[K]any) {
+	entries, _ := stored.(map[K]any)
+	for key, value := range doc {
+		was, has := entries[key]
+		doc[key] = dropTypes(was, value)
+		if !has && value != nil && doc[key] == nil { // The field has the option omitempty.
+			delete(doc, key)
+		}
+	}
+}
+
 // SameAsImported reports whether replayed equals the recorded state that r has just taken from e,
 // except in fields that were added since. It is for imported states, whose shape is unknown.
 func SameAsImported(k *core.Kind, r *core.Replay, e *record.Envelope, replayed any) bool {

@@ -162,6 +162,8 @@ type playedCheck struct {
 
 	replay  core.Replay
 	sources map[uint64][]byte // by seq, the states from which later records were made
+	// handedBack is the latest record so far with which a rollback has handed the machine back.
+	handedBack uint64
 	// redacted reports that a record was redacted. savepoint 0.4.0 and earlier left its text in
 	// such states.
 	redacted bool
@@ -296,6 +298,8 @@ func (c *playedCheck) compareRecord(ctx context.Context, e *machinelog.Entry) {
 		case !k.ReadsShape(env.State.Shape) && sameInStoredFields(k, env.Payload, r.State, st):
 			// See copiesFewerFields in package imports.
 			c.note(source, core.SumEqual)
+		case source < c.handedBack && !k.ReadsShape(env.State.Shape) && lacksOnlyTypes(k, env.Payload, r.State, st):
+			// An export does not say which types the previous release had, so this is no evidence.
 		default:
 			c.compareStates(source, st, r.State, env.State.Shape)
 		}
@@ -304,6 +308,9 @@ func (c *playedCheck) compareRecord(ctx context.Context, e *machinelog.Entry) {
 		if match == core.SumDiffers || !c.head.DoubtfulSums {
 			c.note(e.Seq, match)
 		}
+	}
+	if env.HandsBack() {
+		c.handedBack = e.Seq
 	}
 	// A Rebuild removes the snapshots that could have shown a difference.
 	undecided := e.Seq > c.seq && c.confirmed == 0 && c.DiffersAt == 0
