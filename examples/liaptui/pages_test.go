@@ -30,7 +30,7 @@ var notRun = []struct{ command, why string }{
 	{`^(go build -C bench/extended .*/soak$|systemd-run )`, "plays for ten minutes, and needs systemd for the memory limit: TestRun of bench/extended/cmd/soak plays briefly"},
 	{`liaptui -http \S+$`, "serves until it is stopped: TestRun_Page"},
 	{`^savepoint (page \S+|tail \S+ -f)$`, "serves or follows until it is stopped: TestPage and TestLive_Tail of package cli"},
-	{`^(docker run |go build -o cluster |\./cluster )`, "needs PostgreSQL: TestCluster_Kill of examples/cluster"},
+	{`^(docker run |go build -o cluster )|\./cluster `, "needs PostgreSQL: TestCluster_Kill and TestCluster_Operate of examples/cluster"},
 	{`^go run \. ls dice\.db$`, "belongs to the module examples/websocket, whose TestDeploy runs that binary's commands"},
 	{`^SAVEPOINT_UPDATE=1 go test$`, "belongs to the module examples/websocket, and rewrites the golden files of its TestKind_Golden"},
 	{`GOARCH=\w+ go build -o server \.$`, "belongs to the module examples/websocket: make drill runs the same line of its Dockerfile"},
