@@ -207,6 +207,9 @@ func (s *setup) options() *sp.Options {
 			o.KeyStore, o.KeyStoreURL = nil, s.url("keystore")
 		}
 	}
+	if isLowered("budget.largestShare") && (s.on("continuous") || s.on("url")) {
+		o.Backup.Memory = 64 << 20 // With so small a share, a slow target would leave gaps.
+	}
 	if s.on("recopy") {
 		o.Backup.Every = 30 * time.Millisecond
 	}
