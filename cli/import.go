@@ -21,6 +21,7 @@ import (
 	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/sys/beside"
 	"github.com/liap-tui/savepoint/internal/text/settings"
@@ -163,6 +164,8 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 	o.Cache.TTL = -1
 	if o.Cache.Bytes > 0 {
 		o.Cache.Bytes = max(o.Cache.Bytes, 32<<20)
+	} else if o.Cache.Bytes == 0 { // Other databases of the process could shrink a cache without a size.
+		o.Cache.Bytes = new(config.Options).WithDefaults().Cache.Bytes
 	}
 	log := &warnings{c: c}
 	o.Logger = slog.New(log)
