@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/liap-tui/savepoint => ../../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270103172945-b98b6dc79d27
+	github.com/liap-tui/savepoint v0.0.0-20270103174238-2ceb2217a9e9
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/grpc v1.83.2
 )
