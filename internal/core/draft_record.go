@@ -108,6 +108,10 @@ func (d *Draft) AddRecord(env *record.Envelope, legal bool) error {
 	return d.EncodeRecord(env)
 }
 
+// SumInstead makes SumRecord use enc for a full state whose payload lacks some of the kind's fields,
+// until it is called with nil.
+func (d *Draft) SumInstead(enc []byte) { d.made.summed = enc }
+
 // SumRecord adds the digest of the resulting state to env, the draft's next record, if that record
 // should have one.
 func (d *Draft) SumRecord(env *record.Envelope) (err error) {
@@ -117,6 +121,9 @@ func (d *Draft) SumRecord(env *record.Envelope) (err error) {
 		return nil
 	}
 	enc := env.Payload
+	if d.made.summed != nil {
+		enc = d.made.summed
+	}
 	if env.Name != record.Replaced {
 		interval := sampling.DigestInterval(d.stateSize()) // a power of two
 		atInterval := seq&(interval-1) == 0

@@ -41,3 +41,23 @@ func TestRules_ImportOfAnUndoThatLacksAField(t *testing.T) {
 		assert.ErrorIs(t, err, savepoint.ErrNoPoint)
 	})
 }
+
+// The digest of such a copy covers the state that a load gives, which has the field.
+func TestRules_ImportedCopyThatLacksAFieldMatchesItsDigest(t *testing.T) {
+	t.Parallel()
+	from, k := dartsPath(t), firstDarts
+	k.Strategy = savepoint.EventSourced // No snapshot takes the place of the digest.
+	dbtest.WithKind(t, from, savepoint.Options{Logger: slog.New(slog.DiscardHandler)}, k, func(s *savepoint.Store[darts]) {
+		throwDarts(t, s, "g", 3, throw{})
+		_, err := s.Update(t.Context(), "g", func(m *savepoint.Machine[darts]) error { return m.RevertTo(savepoint.BeforeLast()) })
+		require.NoError(t, err)
+	})
+	lines := exportDarts(t, from, k)
+	require.Contains(t, lines, `"Over":false,"Score":2`)
+	path, _ := importDarts(t, strings.Replace(lines, `"Over":false,"Score":2`, `"Score":2`, 1), k)
+	serveDarts(t, path, k, nil, func(s *savepoint.Store[darts]) {
+		assertNoFault(t, s, "g")
+		require.NoError(t, forgetThrower(t, s, "g"))
+		assertNoFault(t, s, "g")
+	})
+}

@@ -34,7 +34,12 @@ func (d importer) importState(env *record.Envelope) error {
 		d.KeepOlder() // does nothing if the export had that snapshot
 	}
 	stored := env.Payload
-	if !d.verbatim(env.Version) && !record.IsStateTail(stored) && !d.copiesFewerFields(env, enc) {
+	switch {
+	case d.verbatim(env.Version) || record.IsStateTail(stored):
+	case d.copiesFewerFields(env, enc):
+		d.SumInstead(enc)
+		defer d.SumInstead(nil)
+	default:
 		env.Payload, env.Assigned = enc, edit.Surviving(env.Assigned, stored, enc)
 	}
 	env.Revision, env.RevisionName = r.Revision, r.RevisionName
