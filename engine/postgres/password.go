@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -41,14 +42,19 @@ func (s *shard) connConfig(ctx context.Context) (config *pgx.ConnConfig, err err
 	return config, nil
 }
 
-const urlForm = "write it as postgres://role:password@host/database, and percent-encode special characters in the password"
+const urlForm = "write role:password@host/database after the scheme, and percent-encode special characters in the password"
 
 var errMalformed = errors.New("cannot parse the URL: " + urlForm)
+
+var urlScheme = regexp.MustCompile(`^([A-Za-z][A-Za-z0-9+.-]*)://`)
 
 // parseURL parses a URL or a list of settings. Its errors do not quote the URL, because pgx cannot
 // find the password in a malformed one. It also rejects a URL whose password has run into the name
 // of the host or of a setting, which later errors would show.
 func parseURL(url string) (*pgxpool.Config, error) {
+	if m := urlScheme.FindStringSubmatch(url); m != nil && m[1] != "postgres" && m[1] != "postgresql" {
+		return nil, fmt.Errorf("cannot parse the URL: its scheme is %q, but must be postgres", m[1])
+	}
 	config, err := pgxpool.ParseConfig(url)
 	if parse, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
 		parse.ConnString = "URL"
