@@ -11,8 +11,8 @@ replace (
 require (
 	github.com/coder/websocket v1.8.16
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/liap-tui/savepoint v0.0.0-20270103175512-f37b5db1f0a0
-	github.com/liap-tui/savepoint/engine/postgres v0.0.0-20270103175512-f37b5db1f0a0
+	github.com/liap-tui/savepoint v0.0.0-20270103180542-ec79fdf30cea
+	github.com/liap-tui/savepoint/engine/postgres v0.0.0-20270103180542-ec79fdf30cea
 	github.com/stretchr/testify v1.12.1
 )
 
