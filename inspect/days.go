@@ -140,7 +140,7 @@ func (h *handler) recordsOf(ctx context.Context, c *counts, since time.Time) ite
 }
 
 // passRecords passes the records of some machines of one kind to pass, and reports whether it wants
-// more. It may skip records before the position first, which is that of the time since.
+// more. It may skip records before the position first, which corresponds to the time since.
 func (h *handler) passRecords(
 	ctx context.Context, page []savepoint.Head, since time.Time, first uint64,
 	pass func(savepoint.AnyRecord, error) bool,

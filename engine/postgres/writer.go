@@ -170,7 +170,7 @@ func (w *writer) over(ctx context.Context, until time.Time) error {
 
 // refused returns the error to report when the database rejects a write because another process
 // owns the shard. If the writer had a lease, refused also marks it as lost, and closes the
-// connection, for which the server may have no room beside that of the new owner.
+// connection, because the server may need the room for the new owner.
 func (w *writer) refused() error {
 	if w.lease == nil {
 		return fmt.Errorf("%w: the shard is owned by another process, and only its owner may write", engine.ErrLocked)

@@ -32,7 +32,7 @@ func (r room) enter(ctx context.Context) error {
 	return err
 }
 
-// awaitsServer reports whether the next move is that of a bot or of the server.
+// awaitsServer reports whether a bot or the server makes the next move.
 func awaitsServer(g *game.Game) bool { return g.ToMove != seat && g.Phase != game.GameOver }
 
 // move applies the player's move, and all moves that follow until it is the player's turn again.

@@ -8,7 +8,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/budget"
 )
 
-// pool holds the caches that share budget.Cache: those of the default size, in a process with a
+// pool holds the caches that share budget.Cache: all with the default size, in a process with a
 // memory limit. When they exceed it together, the one with the least recently used machine shrinks.
 // A busy database can therefore take most of the memory from idle ones.
 //

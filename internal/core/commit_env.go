@@ -51,7 +51,7 @@ func (db *DB) commitEnv() commitEnv {
 }
 
 // tellTimers tells the timers at which positions this process has stored records. A write without
-// records has not called Kind.Timer, and its position may be that of another process's record.
+// records has not called Kind.Timer, and its position may belong to another process's record.
 func (db *DB) tellTimers(writes []engine.Write, positions []uint64) {
 	for i := range writes {
 		kind, id, _ := SplitKey(writes[i].Machine)

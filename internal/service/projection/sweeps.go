@@ -35,7 +35,8 @@ var sweepNote = notes.Declare[lastSweep](notes.Spec{Name: record.NoteLeaderboard
 // DueIn returns the time until the latest sweep has the given age. It returns 0 if there is another
 // reason to sweep, or if that is unknown.
 func (s Sweeps) DueIn(ctx context.Context, maxAge time.Duration) time.Duration {
-	// A purge or a reused ID can hide a missed game from the balance. It must not expire meanwhile.
+	// A purge or a reused ID can hide a missed game from the balance. Such a game must not expire
+	// before the next sweep.
 	if s.PurgeAfter > 0 && s.PurgeAfter < 2*maxAge {
 		return 0
 	}
