@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/liap-tui/savepoint => ../../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270103180542-ec79fdf30cea
+	github.com/liap-tui/savepoint v0.0.0-20270103181342-07aacbf11d5e
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/grpc v1.83.2
 )
