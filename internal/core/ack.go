@@ -195,6 +195,7 @@ func (a *Ack) wait(ctx context.Context) (savepoint.Head, error) {
 
 // await waits until the result is known or ctx is done.
 func (a *Ack) await(ctx context.Context) error {
+	a.outcomeHolder().group.Hurry()
 	select {
 	case <-a.Done():
 		return nil

@@ -98,7 +98,8 @@ type step struct {
 	first   []engine.Write // stored before writes, each in its own engine step
 	writes  []engine.Write // one for each part, and then any absences
 	parts   []part
-	skipped error // why the step was not sent to the engine; nil if it was
+	skipped error         // why the step was not sent to the engine; nil if it was
+	within  time.Duration // how long the step may wait for others to share its sync
 
 	// Buffers for a step with one machine. Later steps reuse them, because the engine retains no
 	// slice of a step after Commit.

@@ -66,6 +66,9 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 	s.setWrite(ack, m)
 	s.acks = m.takeUnsaved()
 	d.addMigrationTo(s)
+	if async {
+		s.within = d.Options.Within
+	}
 	db.push(s, d.made.firstSize+d.made.size)
 	if d.key.earlier != nil { // the step only makes the earlier write durable
 		return d.key.earlier, nil
@@ -255,7 +258,7 @@ func (db *DB) push(s *step, size int64) {
 		p.machine.pending.Add(1)
 	}
 	ack := s.ack // The committer owns s once it is queued.
-	ack.group = db.queue.Push(s, size+256)
+	ack.group = db.queue.PushWithin(s, size+256, s.within)
 }
 
 // pushWrite queues a step that is one write to a locked machine.

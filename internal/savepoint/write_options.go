@@ -1,6 +1,9 @@
 package savepoint
 
-import "strings"
+import (
+	"strings"
+	"time"
+)
 
 // A WriteOption adds metadata to a write, such as who made it and why, or a condition.
 type WriteOption interface{ set(*WriteOptions) }
@@ -18,6 +21,7 @@ type WriteOptions struct {
 	derived                   bool // Origin was derived from Actor
 	Because                   string
 	Assigned                  []string // see record.Envelope.Assigned
+	Within                    time.Duration
 }
 
 // Conditions are the preconditions of a write. They apply to the entire write, so a single event in
@@ -94,6 +98,11 @@ func Key(key string) WriteOption {
 // NoWait returns the option that makes a write fail if the queue is full.
 func NoWait() WriteOption {
 	return optionFunc(func(o *WriteOptions) { o.NoWait = true })
+}
+
+// Within returns the option that lets a write wait for others to share its sync.
+func Within(d time.Duration) WriteOption {
+	return optionFunc(func(o *WriteOptions) { o.Within = d })
 }
 
 // Because returns the option that sets the reason for a write.

@@ -4,7 +4,7 @@
 // pushing never blocks and can be done under a lock. Waiting for a slot is a separate call, so that
 // it can be done without the lock. A single goroutine takes everything in the queue as one group,
 // runs it, and takes the next group once the callers that it has woken have had a chance to push
-// again. There is no timer.
+// again. There is no timer, unless all items of a group have asked for one; see PushWithin.
 package queue
 
 import (
@@ -45,6 +45,7 @@ type Queue[T any] struct {
 	target   int    // the number of items for which awaitWoken waits; otherwise 0
 	reserved int    // slots in use, including slots for queued and running items
 	lent     int    // reserved slots that do not count against maxItems
+	patient  int    // queued and running items with a delay, which do not count either
 	bytes    int64  // total size of queued and running items
 	waiting  int    // number of callers waiting for a slot
 	running  bool
@@ -119,7 +120,7 @@ func (q *Queue[T]) Await(ctx context.Context) error {
 }
 
 func (q *Queue[T]) fits() bool {
-	return !q.closed && q.reserved-q.lent < q.maxItems && q.bytes < q.claim.AtMost(q.maxBytes)
+	return !q.closed && q.reserved-q.lent-q.patient < q.maxItems && q.bytes < q.claim.AtMost(q.maxBytes)
 }
 
 // Lend lets another caller use the capacity of a reserved slot until Reclaim is called. The slot's
@@ -163,7 +164,12 @@ func (q *Queue[T]) free(n int, bytes int64) {
 
 // Push queues an item of the given size in a reserved slot. It never blocks. Items run in the order
 // in which they were pushed. It returns the Round of the item's group.
-func (q *Queue[T]) Push(item T, bytes int64) *Round {
+func (q *Queue[T]) Push(item T, bytes int64) *Round { return q.PushWithin(item, bytes, 0) }
+
+// PushWithin is like Push, but lets the group wait up to delay for more items. A group waits only
+// as long as all its items allow, nobody waits for its Round, and it has at most a quarter of the
+// queue's capacity. An item with a delay counts only against the limit in bytes.
+func (q *Queue[T]) PushWithin(item T, bytes int64, delay time.Duration) *Round {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.items) == 0 {
@@ -172,6 +178,19 @@ func (q *Queue[T]) Push(item T, bytes int64) *Round {
 	q.items = append(q.items, item)
 	q.bytes += bytes
 	q.claim.Hold(q.bytes)
+	if delay > 0 {
+		q.patient++
+		q.round.patient++
+		if q.waiting > 0 {
+			q.freed.Broadcast()
+		}
+	}
+	switch r := q.round; {
+	case delay <= 0 || q.closed || len(q.items) > q.maxItems/4 || q.bytes > q.claim.AtMost(q.maxBytes)/4:
+		r.release()
+	case len(q.items) == 1 || r.held.Load():
+		r.hold(delay)
+	}
 	if (len(q.items) == 1 && !q.running) || len(q.items) == q.target {
 		q.work.Signal()
 	}
@@ -191,6 +210,9 @@ func (q *Queue[T]) Len() (items int, bytes int64) {
 func (q *Queue[T]) Close() {
 	q.mu.Lock()
 	q.closed = true
+	if q.round != nil {
+		q.round.release()
+	}
 	q.freed.Broadcast()
 	for q.reserved > 0 {
 		q.idle.Wait()
@@ -262,7 +284,7 @@ func (q *Queue[T]) loop() {
 			// would wake another thread.
 			expected = 1
 		}
-		for len(q.items) == 0 {
+		for len(q.items) == 0 || q.round.held.Load() {
 			if q.closed && q.reserved == 0 {
 				q.mu.Unlock()
 				return
@@ -289,6 +311,7 @@ func (q *Queue[T]) loop() {
 			}
 			freed = true
 			q.mu.Lock()
+			q.patient -= round.patient
 			q.free(len(group), bytes) // the bytes of items pushed since stay counted
 			q.mu.Unlock()
 		}

@@ -3,6 +3,7 @@ package queue
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // A Round stands for the items of one group.
@@ -11,6 +12,42 @@ type Round struct {
 	sleepers atomic.Int32 // goroutines in Wait
 	awaited  atomic.Bool  // the committer waits until there are none
 	work     *sync.Cond   // wakes the committer
+
+	held  atomic.Bool // the group waits for more items; changed only under work.L
+	due   time.Time   // when timer fires
+	timer *time.Timer
+
+	patient int // the group's share of Queue.patient
+}
+
+// hold keeps the group from running for at most delay. work.L must be held.
+func (r *Round) hold(delay time.Duration) {
+	switch due := time.Now().Add(delay); {
+	case r.timer == nil:
+		r.held.Store(true)
+		r.due, r.timer = due, time.AfterFunc(delay, r.Hurry)
+	case due.Before(r.due):
+		r.due = due
+		r.timer.Reset(delay)
+	}
+}
+
+// release undoes hold. work.L must be held.
+func (r *Round) release() {
+	if r.held.Load() {
+		r.held.Store(false)
+		r.timer.Stop()
+		r.work.Signal()
+	}
+}
+
+// Hurry lets the group run without waiting for more items. r may be nil.
+func (r *Round) Hurry() {
+	if r != nil && r.held.Load() {
+		r.work.L.Lock()
+		r.release()
+		r.work.L.Unlock()
+	}
 }
 
 // Ran returns a channel that is closed when the group has run.
@@ -19,6 +56,7 @@ func (r *Round) Ran() <-chan struct{} { return r.ran }
 // Wait waits until the group has run or cancel is closed. cancel may be nil. Unlike a receive from
 // Ran, it gives the caller a chance to join the next group.
 func (r *Round) Wait(cancel <-chan struct{}) {
+	r.Hurry()
 	r.sleepers.Add(1)
 	if cancel == nil {
 		<-r.ran

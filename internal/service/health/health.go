@@ -98,7 +98,7 @@ func (j *Judge) Health(c *Counts, now time.Time) report.Health {
 	v.Window, v.Unavailable = now.Sub(before.at), c.Unavailable
 	v.DiskFull = j.diskFull(c, now)
 	if grown := c.Queue.Steps - before.counts.Queue.Steps; grown > 0 && v.Window > 0 {
-		v.QueueFull = duration(float64(c.Queue.Limit-c.Queue.Steps) / float64(grown) * float64(v.Window))
+		v.QueueFull = duration(float64(max(0, c.Queue.Limit-c.Queue.Steps)) / float64(grown) * float64(v.Window))
 	}
 	for _, judge := range []func(){v.available, v.writing, v.disk, v.latency, v.errors, v.failures, v.cache, v.feeds, v.data, v.lease, v.continuous} {
 		judge()
