@@ -232,7 +232,7 @@ func (a *Ack) LostToOtherProcess() bool { return a.again || (a.of != nil && a.of
 
 // retriedByLibrary reports whether the library itself retries the failed write because another
 // process wrote first. Retrying Go and GoUpdate is left to the caller.
-func (a *Ack) retriedByLibrary() bool { return a.again && a.op != OpGo && a.op != OpGoUpdate }
+func (a *Ack) retriedByLibrary() bool { return a.again && !a.op.async() }
 
 // result returns the result of a resolved Ack.
 func (a *Ack) result() (savepoint.Head, error) {

@@ -362,6 +362,11 @@ func (db *DB) forgetFailed(ctx context.Context, m *Machine) error {
 	if err := m.AwaitQueued(ctx); err != nil {
 		return err
 	}
+	if latest := m.latest.Load(); latest != nil {
+		// The committer is about to resolve it. Store.Go promises that it has by the time that a
+		// later write continues from the stored state.
+		<-latest.Done()
+	}
 	db.failUnsaved(m, errEarlierFailed)
 	m.Forget()
 	m.latest.Store(nil)

@@ -3,11 +3,13 @@ package core
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/run/histogram"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/threshold"
@@ -118,8 +120,13 @@ type part struct {
 // commitGroup makes one group durable and resolves its acks in order. It calls release, which frees
 // the group's queue slots, as soon as the engine returns.
 func (c *committer) commitGroup(group []*step, release func()) {
+	taken := time.Now()
 	for _, s := range group {
 		c.admit(s)
+		// The wait that the caller has asked for is not part of the write's latency.
+		if s.within > 0 {
+			s.ack.start = s.ack.start.Add(min(s.within, taken.Sub(s.ack.start)))
+		}
 	}
 	err := c.commit()
 	release()
@@ -317,7 +324,7 @@ func (c *committer) fail(s *step, err error, doubt bool) {
 		if raced {
 			p.machine.raced.Store(true)
 		}
-		if s.ack.op == OpGo || s.ack.op == OpGoUpdate {
+		if s.ack.op.async() {
 			p.machine.dropped.Store(s.ack)
 		} else if n := len(s.acks); n > 0 {
 			p.machine.dropped.Store(s.acks[n-1])
@@ -378,6 +385,25 @@ func (s *step) setWrite(ack *Ack, m *Machine) {
 	s.onePart[0] = part{&m.commitState, s.oneWrite[0].Seq}
 	s.writes = s.oneWrite[:]
 	s.parts = s.onePart[:]
+}
+
+// The sizes of a step's parts, in bytes.
+var (
+	stepBytes  = codec.Allocated(int64(reflect.TypeFor[step]().Size()))
+	eventBytes = int64(reflect.TypeFor[engine.Event]().Size())
+)
+
+// overhead estimates the memory that a queued step takes in addition to its records and snapshots.
+// Options.Queue limits the number of ordinary steps, so a small allowance is enough for them.
+func (s *step) overhead() int64 {
+	if s.within == 0 {
+		return 256
+	}
+	buffers := int64(cap(s.bytes)) + int64(cap(s.events))*eventBytes
+	for i := range s.events {
+		buffers -= int64(len(s.events[i].Bytes))
+	}
+	return stepBytes + ackBytes + buffers
 }
 
 // free returns s to the pool. There must be no remaining references to its memory.

@@ -22,7 +22,7 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 	}
 	db := d.DB
 	m := d.Machine
-	async := op == OpGo || op == OpGoUpdate
+	async := op.async()
 	repeatsLoadedKey := d.key.earlier != nil && d.key.earlier.of == nil
 	if repeatsLoadedKey && db.unconfirmed(m) {
 		return db.confirm(ctx, m, d.key.earlier), nil
@@ -66,9 +66,7 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 	s.setWrite(ack, m)
 	s.acks = m.takeUnsaved()
 	d.addMigrationTo(s)
-	if async {
-		s.within = d.Options.Within
-	}
+	s.within = op.within(d.Options)
 	db.push(s, d.made.firstSize+d.made.size)
 	if d.key.earlier != nil { // the step only makes the earlier write durable
 		return d.key.earlier, nil
@@ -121,7 +119,7 @@ func (d *Draft) publishUnsaved(ack *Ack) {
 	ack.digest = m.Head.Digest
 	ack.unsaved = db.Callbacks
 	m.addUnsaved(ack)
-	db.saveLater(m)
+	db.saveLater(m, d.Options.Within)
 	db.wakeViews(m)
 }
 
@@ -258,7 +256,7 @@ func (db *DB) push(s *step, size int64) {
 		p.machine.pending.Add(1)
 	}
 	ack := s.ack // The committer owns s once it is queued.
-	ack.group = db.queue.PushWithin(s, size+256, s.within)
+	ack.group = db.queue.PushWithin(s, size+s.overhead(), s.within)
 }
 
 // pushWrite queues a step that is one write to a locked machine.

@@ -124,13 +124,24 @@ func (db *DB) WriteAll(ctx context.Context, machines []*Machine, optional bool, 
 // until a stored state makes it durable, along with all other unsaved writes.
 
 // saveLater starts a timer that stores the unsaved writes of a locked machine at the end of the
-// snapshot interval. A failed save is retried after another interval.
-func (db *DB) saveLater(m *Machine) {
-	every := m.Kind.policy.Every
-	if m.unsaved.saver != nil || every <= 0 {
+// snapshot interval, or after within if that is positive and earlier. A failed save is retried after
+// another interval.
+func (db *DB) saveLater(m *Machine, within time.Duration) {
+	u := m.unsaved
+	delay := m.Kind.policy.Every
+	if within > 0 && (delay <= 0 || within < delay) {
+		delay = within
+	} else if u.saver != nil || delay <= 0 {
 		return
 	}
-	m.unsaved.saver = time.AfterFunc(every, func() { db.saveAtInterval(m) })
+	switch due := time.Now().Add(delay); {
+	case u.saver == nil:
+		u.due = due
+		u.saver = time.AfterFunc(delay, func() { db.saveAtInterval(m) })
+	case due.Before(u.due):
+		u.due = due
+		u.saver.Reset(delay)
+	}
 }
 
 // saveAtInterval runs when the timer of saveLater fires.
@@ -147,7 +158,7 @@ func (db *DB) saveAtInterval(m *Machine) {
 	}
 	if m.unsaved != nil {
 		m.unsaved.saver = nil
-		db.saveLater(m)
+		db.saveLater(m, 0)
 	}
 	m.Unlock()
 }

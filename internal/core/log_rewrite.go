@@ -81,12 +81,12 @@ func (db *DB) acquireIdle(ctx context.Context, k *Kind, id string, withSlot bool
 		case !withSlot:
 			return m, nil
 		default:
-			if err = db.reserve(ctx); err == nil {
+			if err = db.reserve(ctx, 0); err == nil {
 				return m, nil
 			}
 			db.Release(m)
 			if errors.Is(err, savepoint.ErrBusy) {
-				err = db.awaitSlot(ctx)
+				err = db.awaitSlot(ctx, 0)
 			}
 		}
 		if err != nil {
@@ -191,7 +191,7 @@ func (db *DB) AmendHead(
 		if !errors.Is(err, savepoint.ErrBusy) {
 			return m, ack, err
 		}
-		if err := db.awaitSlot(ctx); err != nil {
+		if err := db.awaitSlot(ctx, 0); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -220,7 +220,7 @@ func (db *DB) amendLockedHead(
 	if !amended {
 		return nil, nil
 	}
-	if err := db.reserve(ctx); err != nil {
+	if err := db.reserve(ctx, 0); err != nil {
 		return nil, err
 	}
 	return db.PushHead(m, &h, writeInPlace(&stored, &h), NewAck(OpFlush, time.Now())), nil

@@ -178,6 +178,7 @@ func (t *EngineTimeout) awaitWithdrawn(ctx context.Context, m *Machine) error {
 // withdrawLate waits for a queued write for at most the timeout. If the write has not been sent by
 // then, it never will be, and withdrawLate returns an error. The Ack still resolves in queue order.
 func (t *EngineTimeout) withdrawLate(ctx context.Context, a *Ack) error {
+	a.group.Hurry()
 	late := time.NewTimer(t.length)
 	defer late.Stop()
 	select {

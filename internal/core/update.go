@@ -74,7 +74,10 @@ func (db *DB) updateAcross(
 ) (*Ack, error) {
 	start := time.Now()
 	o := savepoint.NewWriteOptions(opts)
-	allowed := savepoint.Conditions{NoWait: o.NoWait, Key: o.Key}
+	if err := o.Validate(); err != nil {
+		return nil, err
+	}
+	allowed := savepoint.Conditions{NoWait: o.NoWait, Key: o.Key, Within: o.Within}
 	if o.Conditions != allowed {
 		return nil, fmt.Errorf("%w: IfSeq and MustExist apply to one machine: pass them to In",
 			savepoint.ErrUnsupported)
@@ -183,11 +186,11 @@ func (db *DB) reserveAcross(ctx context.Context, noWait bool) error {
 		return err
 	}
 	for {
-		err := db.reserve(ctx)
+		err := db.reserve(ctx, 0)
 		if err == nil || noWait || !errors.Is(err, savepoint.ErrBusy) {
 			return err
 		}
-		if err := db.awaitSlot(ctx); err != nil {
+		if err := db.awaitSlot(ctx, 0); err != nil {
 			return err
 		}
 	}
@@ -347,6 +350,9 @@ func (tx *Tx) machine(db *DB, k *Kind, id string, opts []savepoint.WriteOption) 
 	tags := o.Tags
 	o.Tags = nil
 	o.Add(opts)
+	if err := o.Validate(); err != nil {
+		return nil, err
+	}
 	if d != nil {
 		o.Tags = slices.DeleteFunc(o.Tags, func(tag string) bool { return slices.Contains(tags, tag) })
 	}

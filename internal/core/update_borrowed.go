@@ -90,7 +90,7 @@ func (b *Borrowed) With(opts []savepoint.WriteOption) error {
 	o.Tags = nil
 	o.Add(opts)
 	if o.Conditions != b.Draft.Options.Conditions {
-		return b.Fail(fmt.Errorf("%w: IfSeq, MustExist, Key and NoWait apply to the entire write: pass them to the call that starts the write, such as Store.Update, instead of to With",
+		return b.Fail(fmt.Errorf("%w: IfSeq, MustExist, Key, NoWait and Within apply to the entire write: pass them to the call that starts the write, such as Store.Update, instead of to With",
 			savepoint.ErrUnsupported))
 	}
 	b.Draft.Options = &o

@@ -129,6 +129,10 @@ func (w *write) lock(ctx context.Context) error {
 	if err := db.Writable(); err != nil {
 		return err
 	}
+	if err := w.opt.Validate(); err != nil {
+		return err
+	}
+	within := w.op.within(w.opt)
 	for {
 		if db.Owner != nil && w.opt.NoWait {
 			if err := db.Owner.Held(); err != nil {
@@ -146,7 +150,7 @@ func (w *write) lock(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err = db.reserve(ctx); err == nil {
+		if err = db.reserve(ctx, within); err == nil {
 			w.machine = m
 			return nil
 		}
@@ -154,7 +158,7 @@ func (w *write) lock(ctx context.Context) error {
 		if w.opt.NoWait || !errors.Is(err, savepoint.ErrBusy) {
 			return err
 		}
-		if err := db.awaitSlot(ctx); err != nil {
+		if err := db.awaitSlot(ctx, within); err != nil {
 			return err
 		}
 		w.now = time.Now()
@@ -163,7 +167,7 @@ func (w *write) lock(ctx context.Context) error {
 
 func (w *write) newDraft() *Draft {
 	w.draft = NewDraft(w.db, w.machine, w.opt, w.now)
-	w.draft.state.unsaved = w.op == OpGo || w.op == OpGoUpdate
+	w.draft.state.unsaved = w.op.async()
 	return w.draft
 }
 
@@ -191,7 +195,7 @@ func (w *write) end(ctx context.Context, err error) (*Ack, error) {
 		}
 	}
 	var premises []premise
-	if mayWait := w.op != OpGo && w.op != OpGoUpdate && w.op != OpFlush; decided && mayWait {
+	if mayWait := !w.op.async() && w.op != OpFlush; decided && mayWait {
 		premises = db.premisesOf(m)
 	}
 	db.reportRefused(m, w.op, w.start, err)
@@ -253,9 +257,10 @@ func (db *DB) Writable() error {
 	return nil
 }
 
-// reserve reserves a queue slot without waiting. It returns ErrBusy if the queue is full.
-func (db *DB) reserve(ctx context.Context) error {
-	err := db.queue.Reserve(ctx)
+// reserve reserves a queue slot without waiting. It returns ErrBusy if the queue is full. within
+// is how long the write may stay in the queue; see Op.within.
+func (db *DB) reserve(ctx context.Context, within time.Duration) error {
+	err := db.queue.ReserveWithin(ctx, within)
 	if errors.Is(err, queue.ErrFull) {
 		n, bytes := db.queue.Len()
 		return fmt.Errorf("%w: the write queue is full: %s with %d bytes %s queued",
@@ -265,10 +270,10 @@ func (db *DB) reserve(ctx context.Context) error {
 }
 
 // awaitSlot waits until the queue has a free slot. Another goroutine may take it first.
-func (db *DB) awaitSlot(ctx context.Context) error {
+func (db *DB) awaitSlot(ctx context.Context, within time.Duration) error {
 	start := db.Timeout.Now()
 	err := db.Timeout.limit(ctx, func(ctx context.Context) error {
-		return db.Callbacks.Await(ctx, db.queue.Await)
+		return db.Callbacks.Await(ctx, func(ctx context.Context) error { return db.queue.AwaitWithin(ctx, within) })
 	})
 	if err == nil {
 		err = db.Timeout.since(start)

@@ -1,6 +1,7 @@
 package savepoint
 
 import (
+	"fmt"
 	"strings"
 	"time"
 )
@@ -21,16 +22,28 @@ type WriteOptions struct {
 	derived                   bool // Origin was derived from Actor
 	Because                   string
 	Assigned                  []string // see record.Envelope.Assigned
-	Within                    time.Duration
 }
 
-// Conditions are the preconditions of a write. They apply to the entire write, so a single event in
-// an Update cannot have its own.
+// Conditions are the preconditions of a write, and how it is queued. They apply to the entire write,
+// so a single event in an Update cannot have its own.
 type Conditions struct {
 	Key              string
 	IfSeq            uint64
 	HasIfSeq, NoWait bool
 	MustExist        bool
+	Within           time.Duration
+}
+
+// MaxWithin is the longest delay that Within accepts.
+const MaxWithin = time.Minute
+
+// Validate returns an error if an option has a value that is out of range.
+func (c *Conditions) Validate() error {
+	if c.Within < 0 || c.Within > MaxWithin {
+		return fmt.Errorf("%w: Within(%v) is not between 0 and %v: pass how much play a crash may lose, such as 100*time.Millisecond",
+			ErrUnsupported, c.Within, MaxWithin)
+	}
+	return nil
 }
 
 // NewWriteOptions returns the result of applying opts. The result may be shared, so the caller must

@@ -68,7 +68,7 @@ func TestWithin_EarliestDeadlineCounts(t *testing.T) {
 }
 
 func TestWithin_NobodyElseWaits(t *testing.T) {
-	ctx, later := context.Background(), savepoint.Within(time.Hour)
+	ctx, later := context.Background(), savepoint.Within(time.Minute)
 	type store = *savepoint.Store[tickCount]
 	for name, call := range map[string]func(store, *savepoint.Ack) error{
 		"Err":    func(_ store, a *savepoint.Ack) error { return a.Err() },

@@ -4,7 +4,10 @@
 // pushing never blocks and can be done under a lock. Waiting for a slot is a separate call, so that
 // it can be done without the lock. A single goroutine takes everything in the queue as one group,
 // runs it, and takes the next group once the callers that it has woken have had a chance to push
-// again. There is no timer, unless all items of a group have asked for one; see PushWithin.
+// again. There is no timer, unless all items of the group are patient.
+//
+// A patient item may wait for a given time, so that more items share its group. It counts only
+// against the limit in bytes, so that its callers can continue while the committer is stalled.
 package queue
 
 import (
@@ -45,7 +48,7 @@ type Queue[T any] struct {
 	target   int    // the number of items for which awaitWoken waits; otherwise 0
 	reserved int    // slots in use, including slots for queued and running items
 	lent     int    // reserved slots that do not count against maxItems
-	patient  int    // queued and running items with a delay, which do not count either
+	patient  int    // queued and running patient items, which do not count either
 	bytes    int64  // total size of queued and running items
 	waiting  int    // number of callers waiting for a slot
 	running  bool
@@ -56,6 +59,8 @@ type Queue[T any] struct {
 // New starts a committer that calls run for one group at a time. run owns the slice until it
 // returns. It may call free once, as soon as it knows the group's outcome and before it reports
 // that outcome. free releases the group's slots, which otherwise happens when run returns.
+//
+// A group with more than maxItems patient items is passed to run in parts of that size.
 func New[T any](maxItems int, maxBytes int64, claim *budget.Claim, run func(group []T, free func())) *Queue[T] {
 	q := &Queue[T]{maxItems: maxItems, maxBytes: maxBytes, claim: claim, run: run, done: make(chan struct{})}
 	q.freed, q.work, q.idle = sync.NewCond(&q.mu), sync.NewCond(&q.mu), sync.NewCond(&q.mu)
@@ -66,14 +71,17 @@ func New[T any](maxItems int, maxBytes int64, claim *budget.Claim, run func(grou
 // Reserve reserves a slot without blocking. It returns ErrFull if there is none, ErrClosed after
 // Close, and the cause of ctx if ctx is done. Each reserved slot must be used with Push or returned
 // with Release.
-func (q *Queue[T]) Reserve(ctx context.Context) error {
+func (q *Queue[T]) Reserve(ctx context.Context) error { return q.ReserveWithin(ctx, 0) }
+
+// ReserveWithin is like Reserve, for an item that is going to be pushed with the given delay.
+func (q *Queue[T]) ReserveWithin(ctx context.Context, delay time.Duration) error {
 	if err := ctx.Err(); err != nil {
 		return context.Cause(ctx)
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
-	case q.fits():
+	case q.fits(delay):
 		q.reserved++
 		return nil
 	case q.closed:
@@ -96,7 +104,10 @@ func (q *Queue[T]) ReserveExtra() error {
 
 // Await waits until the queue has a free slot, but does not reserve it, so one slot may wake
 // several callers. It returns ErrClosed after Close, and the cause of ctx if ctx is done.
-func (q *Queue[T]) Await(ctx context.Context) error {
+func (q *Queue[T]) Await(ctx context.Context) error { return q.AwaitWithin(ctx, 0) }
+
+// AwaitWithin is like Await, for an item that is going to be pushed with the given delay.
+func (q *Queue[T]) AwaitWithin(ctx context.Context, delay time.Duration) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	stop := context.AfterFunc(ctx, func() {
@@ -107,7 +118,7 @@ func (q *Queue[T]) Await(ctx context.Context) error {
 	defer stop()
 	q.waiting++
 	defer func() { q.waiting-- }()
-	for !q.fits() {
+	for !q.fits(delay) {
 		if q.closed {
 			return ErrClosed
 		}
@@ -119,8 +130,10 @@ func (q *Queue[T]) Await(ctx context.Context) error {
 	return nil
 }
 
-func (q *Queue[T]) fits() bool {
-	return !q.closed && q.reserved-q.lent-q.patient < q.maxItems && q.bytes < q.claim.AtMost(q.maxBytes)
+// fits reports whether there is a slot for an item with the given delay. q.mu must be held.
+func (q *Queue[T]) fits(delay time.Duration) bool {
+	itemFits := delay > 0 || q.reserved-q.lent-q.patient < q.maxItems
+	return !q.closed && itemFits && q.bytes < q.claim.AtMost(q.maxBytes)
 }
 
 // Lend lets another caller use the capacity of a reserved slot until Reclaim is called. The slot's
@@ -166,9 +179,9 @@ func (q *Queue[T]) free(n int, bytes int64) {
 // in which they were pushed. It returns the Round of the item's group.
 func (q *Queue[T]) Push(item T, bytes int64) *Round { return q.PushWithin(item, bytes, 0) }
 
-// PushWithin is like Push, but lets the group wait up to delay for more items. A group waits only
-// as long as all its items allow, nobody waits for its Round, and it has at most a quarter of the
-// queue's capacity. An item with a delay counts only against the limit in bytes.
+// PushWithin is like Push, but if delay is positive, the item is patient: its group may wait that
+// long for more items. A group waits only while all its items allow it, no goroutine waits for its
+// Round, and the queue is at most a quarter full.
 func (q *Queue[T]) PushWithin(item T, bytes int64, delay time.Duration) *Round {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -181,12 +194,12 @@ func (q *Queue[T]) PushWithin(item T, bytes int64, delay time.Duration) *Round {
 	if delay > 0 {
 		q.patient++
 		q.round.patient++
-		if q.waiting > 0 {
+		if q.waiting > 0 && q.fits(0) { // The item no longer takes a slot.
 			q.freed.Broadcast()
 		}
 	}
 	switch r := q.round; {
-	case delay <= 0 || q.closed || len(q.items) > q.maxItems/4 || q.bytes > q.claim.AtMost(q.maxBytes)/4:
+	case delay <= 0 || !q.mayHold():
 		r.release()
 	case len(q.items) == 1 || r.held.Load():
 		r.hold(delay)
@@ -195,6 +208,22 @@ func (q *Queue[T]) PushWithin(item T, bytes int64, delay time.Duration) *Round {
 		q.work.Signal()
 	}
 	return q.round
+}
+
+// mayHold reports whether the next group may wait for more items. A fuller queue would leave too
+// little room for a stall. q.mu must be held.
+func (q *Queue[T]) mayHold() bool {
+	return !q.closed && len(q.items) <= q.maxItems/4 && q.bytes <= q.claim.AtMost(q.maxBytes)/4
+}
+
+// Held returns the number of items that are waiting only because they are patient.
+func (q *Queue[T]) Held() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.items) == 0 || !q.round.held.Load() {
+		return 0
+	}
+	return len(q.items)
 }
 
 // Len returns the number of reserved slots and the total size in bytes of the queued and running
@@ -315,7 +344,12 @@ func (q *Queue[T]) loop() {
 			q.free(len(group), bytes) // the bytes of items pushed since stay counted
 			q.mu.Unlock()
 		}
-		q.run(group, free)
+		last := group
+		for round.patient > q.maxItems && len(last) > q.maxItems { // These piled up during a stall.
+			q.run(last[:q.maxItems], func() {})
+			last = last[q.maxItems:]
+		}
+		q.run(last, free)
 		free()
 		close(round.ran)
 		clear(group)

@@ -193,7 +193,7 @@ func (v *verdict) writing() {
 	}
 	full := float64(v.now.Queue.Steps) / float64(max(1, v.now.Queue.Limit))
 	if v.limits.Queue > 0 && full > v.limits.Queue {
-		v.add(report.Degraded, "queue", "%s %s queued (the limit is %d): the disk cannot keep up", plural.Count(v.now.Queue.Steps, "write"), plural.Pick(v.now.Queue.Steps, "is", "are"), v.now.Queue.Limit)
+		v.add(report.Degraded, "queue", "%s %s queued (Options.Queue is %d): the disk cannot keep up", plural.Count(v.now.Queue.Steps, "write"), plural.Pick(v.now.Queue.Steps, "is", "are"), v.now.Queue.Limit)
 	}
 }
 
