@@ -3,6 +3,7 @@ package write_test
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,28 +12,27 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/savepointtest"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
+	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
-type tickCount struct{ Ticks int }
+var oneTick = tally.Added{N: 1}
 
-type tickPassed struct{}
-
-func (tickPassed) Apply(s *tickCount, _ savepoint.Meta) error { s.Ticks++; return nil }
-
-func openTicks(t *testing.T, o *savepoint.Options) *savepoint.Store[tickCount] {
-	db, err := savepoint.Open(savepoint.Memory, o)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = db.Close() })
-	s, err := savepoint.Register(db, savepoint.Kind[tickCount]{
-		Name: "room", Events: savepoint.Events[tickCount]{"tick": tickPassed{}},
-	})
-	require.NoError(t, err)
-	return s
+func openTicks(t *testing.T, o savepoint.Options) tallies {
+	return dbtest.OpenKind(t, savepoint.Memory, o, tally.Plain())
 }
 
+// hasResolved reports whether a has resolved once nothing else can happen at the bubble's time.
 func hasResolved(a *savepoint.Ack) bool {
 	synctest.Wait()
+	return isDone(a)
+}
+
+func isDone(a *savepoint.Ack) bool {
 	select {
 	case <-a.Done():
 		return true
@@ -41,87 +41,265 @@ func hasResolved(a *savepoint.Ack) bool {
 	}
 }
 
+// stallCommits makes the engine's commits wait until resume is called.
+func stallCommits(e *faulty.Engine) (resume func()) {
+	resumed := make(chan struct{})
+	heal := e.Inject(faulty.Fault{Commit: func(c faulty.Commit) error {
+		<-resumed
+		return c.Run()
+	}})
+	return func() {
+		heal()
+		close(resumed)
+	}
+}
+
 func TestWithin_SharesSyncs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := openTicks(t, nil)
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		s := openTicks(t, savepoint.Options{})
 		for i := range 1000 {
-			s.Go(t.Context(), fmt.Sprint(i%50), tickPassed{}, savepoint.Within(100*time.Millisecond))
+			s.Go(ctx, fmt.Sprint(i%50), oneTick, savepoint.Within(100*time.Millisecond))
 			time.Sleep(time.Millisecond)
 		}
-		require.NoError(t, s.DB().Flush(t.Context()))
+		require.NoError(t, s.DB().Flush(ctx))
 		assert.EqualValues(t, 1000, s.DB().Stats().Steps)
 		assert.InDelta(t, 10, s.DB().Stats().Groups, 1)
 	})
 }
 
 func TestWithin_EarliestDeadlineCounts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := openTicks(t, nil)
-		first := s.Go(t.Context(), "a", tickPassed{}, savepoint.Within(time.Minute))
-		s.Go(t.Context(), "b", tickPassed{}, savepoint.Within(time.Second))
-		s.Go(t.Context(), "c", tickPassed{}, savepoint.Within(time.Minute))
-		time.Sleep(time.Second - 1)
-		assert.False(t, hasResolved(first))
-		time.Sleep(1)
-		assert.True(t, hasResolved(first))
-	})
-}
-
-func TestWithin_NobodyElseWaits(t *testing.T) {
-	ctx, later := context.Background(), savepoint.Within(time.Minute)
-	type store = *savepoint.Store[tickCount]
-	for name, call := range map[string]func(store, *savepoint.Ack) error{
-		"Err":    func(_ store, a *savepoint.Ack) error { return a.Err() },
-		"Flush":  func(s store, _ *savepoint.Ack) error { return s.DB().Flush(ctx) },
-		"Close":  func(s store, _ *savepoint.Ack) error { return s.DB().Close() },
-		"Go":     func(s store, _ *savepoint.Ack) error { s.Go(ctx, "b", tickPassed{}); return nil },
-		"Append": func(s store, _ *savepoint.Ack) error { _, err := s.Append(ctx, "b", tickPassed{}, later); return err },
-		"Load":   func(s store, _ *savepoint.Ack) error { _, err := s.Load(ctx, "a"); return err },
-		"At":     func(s store, _ *savepoint.Ack) error { _, err := s.At(ctx, "a", savepoint.AtSeq(1)); return err },
-		"Purge":  func(s store, _ *savepoint.Ack) error { return s.Purge(ctx, "a") },
-		"undo": func(s store, _ *savepoint.Ack) error {
-			_, err := s.Update(ctx, "a", func(m *savepoint.Machine[tickCount]) error { return m.RevertTo(savepoint.AtSeq(1)) })
-			return err
-		},
-		"a filling queue": func(s store, _ *savepoint.Ack) error {
-			for range 100 {
-				s.Go(ctx, "b", tickPassed{}, later)
-			}
-			return nil
-		},
+	for name, k := range map[string]savepoint.Kind[tally.State]{
+		"Hybrid":                    tally.Plain(),
+		"SnapshotOnly":              tally.SnapshotOnly(time.Hour),
+		"SnapshotOnly, no interval": tally.SnapshotOnly(-1),
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := openTicks(t, &savepoint.Options{Queue: 40})
-				s.Go(ctx, "a", tickPassed{}, later)
-				ack, start := s.Go(ctx, "a", tickPassed{}, later), time.Now()
-				require.False(t, hasResolved(ack))
-				require.NoError(t, call(s, ack))
-				assert.True(t, hasResolved(ack))
-				assert.Less(t, time.Since(start), time.Second)
+			dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+				s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{}, k)
+				first := s.Go(ctx, "a", oneTick, savepoint.Within(time.Minute))
+				s.Go(ctx, "a", oneTick, savepoint.Within(time.Second))
+				time.Sleep(time.Second - 1)
+				s.Go(ctx, "a", oneTick, savepoint.Within(time.Second))
+				assert.False(t, hasResolved(first))
+				time.Sleep(1)
+				assert.True(t, hasResolved(first))
 			})
 		})
 	}
 }
 
-func TestWithin_OutlastsAStall(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		disk := savepointtest.NewFaults(nil)
-		s := openTicks(t, &savepoint.Options{Engine: disk, Queue: 10, QueueBytes: 1 << 20})
-		disk.Inject(savepointtest.Fault{Commit: 1, Delay: time.Minute})
-		accepted := 0
-		for !hasResolved(s.Go(t.Context(), "a", tickPassed{}, savepoint.Within(time.Second), savepoint.NoWait())) {
-			accepted++
+func TestWithin_NobodyElseWaits(t *testing.T) {
+	ctx, later := context.Background(), savepoint.Within(time.Minute)
+	errorOf := func(_ any, err error) error { return err }
+	calls := map[string]func(tallies, *savepoint.Ack) error{
+		"Err":    func(_ tallies, a *savepoint.Ack) error { return a.Err() },
+		"Flush":  func(s tallies, _ *savepoint.Ack) error { return s.DB().Flush(ctx) },
+		"Close":  func(s tallies, _ *savepoint.Ack) error { return s.DB().Close() },
+		"Go":     func(s tallies, _ *savepoint.Ack) error { s.Go(ctx, "b", oneTick); return nil },
+		"Append": func(s tallies, _ *savepoint.Ack) error { return errorOf(s.Append(ctx, "b", oneTick, later)) },
+		"Load":   func(s tallies, _ *savepoint.Ack) error { return errorOf(s.Load(ctx, "a")) },
+		"At":     func(s tallies, _ *savepoint.Ack) error { return errorOf(s.At(ctx, "a", savepoint.AtSeq(1))) },
+		"Events": func(s tallies, _ *savepoint.Ack) error {
+			return dbtest.FirstError(s.Events(ctx, "a", savepoint.EventRange{}))
+		},
+		"Purge": func(s tallies, _ *savepoint.Ack) error { return s.Purge(ctx, "a") },
+		"an undo": func(s tallies, _ *savepoint.Ack) error {
+			undo := func(m *savepoint.Machine[tally.State]) error { return m.RevertTo(savepoint.AtSeq(1)) }
+			return errorOf(s.Update(ctx, "a", undo))
+		},
+		"a transaction": func(s tallies, _ *savepoint.Ack) error {
+			return s.DB().Update(ctx, func(tx *savepoint.Tx) error { return errorOf(s.In(tx, "a")) }, later)
+		},
+		"a filling queue": func(s tallies, _ *savepoint.Ack) error {
+			for range 100 {
+				s.Go(ctx, "b", oneTick, later)
+			}
+			return nil
+		},
+	}
+	for name, call := range calls {
+		for _, timeout := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, timeout %v", name, timeout), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					o := savepoint.Options{Queue: 40}
+					if timeout {
+						mine := memory.New().Own()
+						o.Engine = impatient{owned{faulty.WrapMemory(mine.Engine), mine}}
+					}
+					s := openTicks(t, o)
+					s.Go(ctx, "a", oneTick, later)
+					ack, start := s.Go(ctx, "a", oneTick, later), time.Now()
+					require.False(t, hasResolved(ack))
+					require.NoError(t, call(s, ack))
+					require.True(t, hasResolved(ack))
+					assert.NoError(t, ack.Err())
+					assert.Less(t, time.Since(start), time.Second)
+				})
+			})
 		}
-		assert.Greater(t, accepted, 1000)
-		assert.InDelta(t, 1<<20, s.DB().Stats().Queue.Bytes, 1000, "QueueBytes still applies")
-		require.NoError(t, s.DB().Flush(t.Context()))
+	}
+}
 
-		disk.Inject(savepointtest.Fault{Commit: 1, Delay: time.Minute})
-		for accepted = 0; !hasResolved(s.Go(t.Context(), "a", tickPassed{}, savepoint.NoWait())); {
-			accepted++
+func TestWithin_RejectsABadDelay(t *testing.T) {
+	s, ctx := openTicks(t, savepoint.Options{}), t.Context()
+	for _, d := range []time.Duration{-1, time.Minute + 1} {
+		bad := savepoint.Within(d)
+		_, appendErr := s.Append(ctx, "a", oneTick, bad)
+		for _, err := range []error{
+			s.Go(ctx, "a", oneTick, bad).Err(),
+			appendErr,
+			s.DB().Update(ctx, func(*savepoint.Tx) error { return nil }, bad),
+			s.DB().Update(ctx, func(tx *savepoint.Tx) error { _, err := s.In(tx, "a", bad); return err }),
+		} {
+			dbtest.AssertError(t, err, savepoint.ErrUnsupported, fmt.Sprintf("Within(%v)", d), "1m0s")
 		}
-		assert.Equal(t, 10, accepted, "other writes have the same limit as before")
-		require.NoError(t, s.DB().Flush(t.Context()))
+	}
+	late := s.GoUpdate(ctx, "a", func(m *savepoint.Machine[tally.State]) error {
+		return m.With(savepoint.Within(time.Second))
 	})
+	dbtest.AssertError(t, late.Err(), savepoint.ErrUnsupported, "Within")
+	assert.Zero(t, s.DB().Stats().Steps)
+}
+
+func TestWithin_OutlastsAStall(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		disk := faulty.New()
+		s := openTicks(t, savepoint.Options{Engine: disk, Queue: 10, QueueBytes: 1 << 20})
+		fill := func(opts ...savepoint.WriteOption) (accepted int) {
+			for !hasResolved(s.Go(ctx, "a", oneTick, append(opts, savepoint.NoWait())...)) {
+				accepted++
+			}
+			return accepted
+		}
+		largest := 0
+		disk.Inject(faulty.Fault{Commit: func(c faulty.Commit) error {
+			largest = max(largest, len(c.Steps))
+			return c.Run()
+		}})
+
+		resume := stallCommits(disk)
+		assert.Equal(t, 10, fill())
+		ticks := fill(savepoint.Within(time.Second))
+		assert.Greater(t, ticks, 100, "other writes do not take the room of the ticks")
+		assert.GreaterOrEqual(t, s.DB().Stats().Queue.Bytes, int64(1<<20), "QueueBytes applies")
+		blocked := make(chan *savepoint.Ack, 1)
+		go func() { blocked <- s.Go(ctx, "a", oneTick, savepoint.Within(time.Second)) }()
+		synctest.Wait()
+		assert.Empty(t, blocked)
+		resume()
+		require.NoError(t, (<-blocked).Err())
+		assert.Equal(t, 10+ticks+1, dbtest.Load(t, s, "a").Value.Count)
+		assert.Equal(t, 10, largest, "the engine gets no larger groups than without the option")
+
+		resume = stallCommits(disk)
+		for range 100 {
+			s.Go(ctx, "a", oneTick, savepoint.Within(time.Second))
+		}
+		assert.Equal(t, 10, fill(), "the ticks do not take the room of other writes")
+		resume()
+	})
+}
+
+func TestWithin_MemoryStaysWithinQueueBytes(t *testing.T) {
+	const limit = 8 << 20
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // The pools have two generations.
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	disk := faulty.New()
+	s := openTicks(t, savepoint.Options{Engine: disk, QueueBytes: limit})
+	defer stallCommits(disk)()
+	before := heap()
+	for !isDone(s.Go(t.Context(), "a", oneTick, savepoint.Within(time.Second), savepoint.NoWait())) {
+	}
+	assert.InDelta(t, limit, heap()-before, limit/4)
+}
+
+func TestWithin_OnlyARealStallIsReported(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		disk, k, start := faulty.New(), tally.Plain(), time.Now()
+		k.Timer = func(s *savepoint.State[tally.State]) (time.Time, savepoint.Event[tally.State]) {
+			return s.Created.Add(time.Minute), &tally.Turned{To: "even"}
+		}
+		k.Legal = nil
+		s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{Engine: disk, Queue: 200}, k)
+		dbtest.StartTimers(t, s)
+		db := s.DB()
+		play := func(seconds int) {
+			for range seconds * 20 {
+				ack := s.Go(ctx, "a", tally.Added{N: 2}, savepoint.Within(2*time.Second), savepoint.NoWait())
+				require.False(t, isDone(ack) && ack.Err() != nil)
+				time.Sleep(time.Second / 20)
+			}
+		}
+
+		play(11)
+		assert.Equal(t, report.Good, db.Health().Status)
+		assert.Zero(t, db.Health().QueueFull)
+		assert.Zero(t, db.Downtime(start))
+		assert.Less(t, db.Stats().Operations["append"].P99, time.Millisecond)
+
+		resume := stallCommits(disk)
+		play(20)
+		var reasons []string
+		for _, r := range db.Health().Reasons {
+			reasons = append(reasons, r.What)
+		}
+		assert.Equal(t, []string{"hangs", "queue"}, reasons)
+		assert.Greater(t, db.Downtime(start), 15*time.Second)
+		resume()
+		require.NoError(t, db.Flush(ctx))
+		assert.Greater(t, db.Stats().Operations["append"].P99, 10*time.Second)
+	})
+}
+
+func TestWithin_ATimerFiresOnTime(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		k := tally.Plain()
+		k.Timer = func(s *savepoint.State[tally.State]) (time.Time, savepoint.Event[tally.State]) {
+			if s.Phase == "end" {
+				return time.Time{}, nil
+			}
+			return s.Updated.Add(time.Second), &tally.Turned{To: "end"}
+		}
+		s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{}, k)
+		dbtest.StartTimers(t, s)
+		ack := s.Go(ctx, "a", oneTick, savepoint.Within(time.Minute))
+		time.Sleep(time.Second + time.Millisecond)
+		assert.True(t, hasResolved(ack))
+		assert.Equal(t, "end", dbtest.Load(t, s, "a").Phase)
+	})
+}
+
+// Whenever a commit fails, a loop that checks only the previous Ack notices it, and has played at
+// most one tick on the reverted state.
+func TestWithin_ThePreviousAckReportsEveryFailure(t *testing.T) {
+	for _, delay := range []time.Duration{0, 20 * time.Millisecond, 70 * time.Millisecond, time.Second} {
+		dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+			disk := savepointtest.NewFaults(nil)
+			s := openTicks(t, savepoint.Options{Engine: disk})
+			tally.Add(t, s, "a", 1)
+			fault := savepointtest.FailOnce(3)
+			fault.Delay = delay
+			disk.Inject(fault)
+			var previous *savepoint.Ack
+			for want := uint64(2); want < 100; want++ {
+				var seq uint64
+				ack := s.GoUpdate(ctx, "a", func(m *savepoint.Machine[tally.State]) error {
+					seq = m.Head().Seq + 1
+					return m.Append(oneTick)
+				}, savepoint.Within(100*time.Millisecond))
+				if previous != nil && isDone(previous) && previous.Err() != nil {
+					return
+				}
+				require.Equal(t, want, seq, "the match went back unnoticed")
+				previous = ack
+				time.Sleep(50 * time.Millisecond)
+			}
+			t.Error("the failure was not noticed")
+		})
+	}
 }
