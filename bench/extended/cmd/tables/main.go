@@ -35,7 +35,7 @@ func main() {
 	reuse := flag.Bool("reuse", false, "skip the commands whose output is already in "+outputs)
 	rounds := flag.Int("rounds", 7, "how often to measure each figure")
 	sustained := flag.Duration("sustained", 3*time.Minute, "how long to measure each server of the table ordinary")
-	duration := flag.Duration("duration", 8*time.Second, "how long to measure each cell of the tables byhand and costs")
+	duration := flag.Duration("duration", 8*time.Second, "how long to measure each cell of the tables byhand, costs and ticks")
 	flag.Parse()
 	log.SetFlags(log.Ltime)
 	durations := strings.NewReplacer("{sustained}", sustained.String(), "{duration}", duration.String())
