@@ -40,6 +40,9 @@ func Run(t *testing.T, open Open) {
 		{"Compacted", testCompacted},
 		{"GoUnderSnapshotOnly", testSnapshotOnly},
 		{"SeveralMachinesInOneStep", testAcross},
+		{"Within", testWithin},
+		{"WithinIsHurried", testWithinHurried},
+		{"WithinIsOvertaken", testWithinOvertaken},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(&servers{T: t, engine: open(t)}) })
 	}
