@@ -93,8 +93,8 @@ func (r *RecentStrings) copy(p *plan, to, from slot) {
 		}
 	case opSlice:
 		n := from.len()
-		if n > 0 && p.elem.op < opText {
-			to.cloneNumbers(from, p.elem.size)
+		if n > 0 && p.elem.flat {
+			to.cloneFlat(from, p.elem.size)
 			return
 		}
 		v := p.value(to)

@@ -232,6 +232,10 @@ func appendInt(b []byte, n int64) []byte {
 	return binary.BigEndian.AppendUint64(append(b, 0xd3), uint64(n))
 }
 
+func appendFloat32(b []byte, f float32) []byte {
+	return binary.BigEndian.AppendUint32(append(b, 0xca), math.Float32bits(f))
+}
+
 func appendFloat(b []byte, f float64) []byte {
 	return binary.BigEndian.AppendUint64(append(b, 0xcb), math.Float64bits(f))
 }

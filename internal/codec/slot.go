@@ -38,6 +38,12 @@ func (x slot) field(at offset) slot { return slot{unsafe.Add(x.p, at)} }
 // byte.
 func (x slot) bytes() []byte { return *(*[]byte)(x.p) }
 
+// textBytes returns the bytes of the string at x, which must not be modified.
+func (x slot) textBytes() []byte {
+	s := *(*string)(x.p)
+	return unsafe.Slice(unsafe.StringData(s), len(s))
+}
+
 // len returns the length of the slice at x, or -1 for a nil slice.
 func (x slot) len() int {
 	if s := *(*[]struct{})(x.p); s != nil {
@@ -86,9 +92,9 @@ func (x slot) assign(y slot, size uintptr) {
 // pointee is like target, for a pointer in an interface.
 func pointee(v any) slot { return boxOf(v) }
 
-// cloneNumbers sets the slice at x to a copy of the one at y, which is not empty. The elements have
+// cloneFlat sets the slice at x to a copy of the one at y, which is not empty. The elements have
 // the given size and contain no pointers. The capacity is the same as after reflect.Value.Grow.
-func (x slot) cloneNumbers(y slot, size uintptr) {
+func (x slot) cloneFlat(y slot, size uintptr) {
 	n := y.len()
 	b := append([]byte(nil), unsafe.Slice((*byte)(y.elements().p), uintptr(n)*size)...)
 	*(*[]byte)(x.p) = b[: n : uintptr(cap(b))/size]

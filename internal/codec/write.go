@@ -3,7 +3,6 @@ package codec
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -51,7 +50,7 @@ func (w *writer) write(b []byte, p *plan, x slot) []byte {
 	case opUint64:
 		return appendUint(b, *at[uint64](x))
 	case opFloat32:
-		return binary.BigEndian.AppendUint32(append(b, 0xca), math.Float32bits(*at[float32](x)))
+		return appendFloat32(b, *at[float32](x))
 	case opFloat64:
 		return appendFloat(b, *at[float64](x))
 	case opText:
@@ -198,7 +197,7 @@ func (w *writer) list(b []byte, p *plan, x slot, n int) []byte {
 }
 
 // structure appends a struct, without the omitempty fields that are empty. Most of a state is short
-// names, small integers and short strings, so it writes those without a call.
+// names, small integers, coordinates and short strings, so it writes those without a call.
 func (w *writer) structure(b []byte, p *plan, x slot) []byte {
 	if !w.enter() {
 		w.depth--
@@ -229,6 +228,8 @@ func (w *writer) structure(b []byte, p *plan, x slot) []byte {
 		case op == opText && len(*at[string](y)) < 32:
 			s := *at[string](y)
 			b = append(append(b, 0xa0|byte(len(s))), s...)
+		case op == opFloat32:
+			b = appendFloat32(b, *at[float32](y))
 		default:
 			if b = w.write(b, f.plan, y); w.err != nil {
 				w.under(".%s", f.name)

@@ -108,6 +108,9 @@ func (l *mutationLog) snapshot() (report.Mutations, report.Nondeterminism) {
 func EncodeProven(db *DB, m *Machine, d *Draft, next *record.Envelope) ([]byte, error) {
 	k := m.Kind
 	rate := sampling.StoredStates
+	if d != nil && d.isTick() {
+		rate = sampling.StoredTicks
+	}
 	if d != nil { // a long draft is compared less often, because each time all of its records are replayed
 		rate = rate.AtMostOneIn(len(d.made.records) / 4)
 	}

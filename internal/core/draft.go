@@ -100,6 +100,7 @@ type draftState struct {
 	// asked and watched are like lent and compared, for the callback of an Update.
 	asked, watched bool
 	callback       any   // the callback of the Update
+	inTx           bool  // that is a DB.Update
 	loan           *loan // of the state that it was given, if watched; otherwise nil
 	blank          any   // the New state that a callback sees for a deleted machine; created on demand
 }
@@ -161,6 +162,9 @@ func (d *Draft) SetOptions(o *savepoint.WriteOptions) (previous *savepoint.Write
 	d.Options = o
 	return previous
 }
+
+// isTick reports whether the write has the option Within, and so is probably one of very many.
+func (d *Draft) isTick() bool { return d.state.unsaved && d.Options.Within > 0 && !d.Head.Recorded }
 
 // Empty reports whether the draft changes nothing.
 func (d *Draft) Empty() bool {

@@ -137,7 +137,10 @@ func (d *Draft) sumLive() {
 	if d.Seq == m.Seq || d.snaps.current || m.Live == nil || d.stateSize() > sampling.SmallState {
 		return
 	}
-	if enc, err := appendState(d.made.payload[:0], d.Value()); err == nil {
+	if sum, size, ok := k.sumValue(d.Value()); ok {
+		k.digests.Spend(now, int64(size))
+		d.Head.State, d.Head.StateSeq = sum, d.Seq
+	} else if enc, err := appendState(d.made.payload[:0], d.Value()); err == nil {
 		d.made.payload = enc
 		k.digests.Spend(now, int64(len(enc)))
 		_ = d.SumHead(enc) // The digest is optional.

@@ -248,7 +248,7 @@ func (d *Draft) afterApply(mv *move, a *application) (err error) {
 	if a.decoder != nil {
 		k.decoders.Put(a.decoder)
 	}
-	if d.copies != nil && d.state.callback != nil { // The draft of an Update is not reused.
+	if d.copies != nil && d.state.inTx { // The draft of a transaction is not reused.
 		flatCopiesPool.Put(d.copies)
 		d.copies = nil
 	}

@@ -191,12 +191,18 @@ func (d *Draft) eventsSnapshotReason() string {
 	n := d.Seq - d.Head.Snapshot
 	if events := m.Kind.policy.Events; events > 0 && n >= uint64(events) {
 		// With the default policy, the snapshot of a large state waits until the next state digest
-		// is due, so that one encoding serves both. The first write after a load does not wait: the
-		// load has cost as much as a snapshot, and the machine may soon be loaded again.
+		// is due, so that one encoding serves both. So does the snapshot of a tick. The first write
+		// after a load does not wait: the load has cost as much as a snapshot, and the machine may
+		// soon be loaded again.
 		interval := sampling.DigestInterval(size)
 		firstSinceLoad := m.Seq == m.LoadedAt
-		waitsForDigest := m.Kind.adaptive && size > sampling.SmallState && !firstSinceLoad
-		digestDue := d.Seq/interval > d.Head.Snapshot/interval
+		costly := size > sampling.SmallState || d.isTick()
+		waitsForDigest := m.Kind.adaptive && costly && !firstSinceLoad
+		after := d.Head.Snapshot
+		if d.isTick() { // A small state gets digests before its snapshot is due.
+			after += uint64(events) - 1
+		}
+		digestDue := d.Seq/interval > after/interval
 		if !waitsForDigest || digestDue {
 			return record.SnapshotEvents
 		}

@@ -138,7 +138,7 @@ func (d *Draft) SumRecord(env *record.Envelope) (err error) {
 			d.state.setEncoded(len(d.made.records)+1, enc)
 		}
 	}
-	env.State, err = d.Machine.digest(enc)
+	env.State, err = d.Machine.digest(enc, env.Name != record.Replaced)
 	if err == nil && !k.Untyped() { // see HeadNeedsSum
 		d.Head.State, d.Head.StateSeq = env.State, seq
 	}

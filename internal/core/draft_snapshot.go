@@ -350,7 +350,7 @@ func (d *Draft) SumHead(enc []byte) error {
 	if !HeadNeedsSum(d.Machine.Kind, d.Seq, &d.Head) {
 		return nil
 	}
-	sum, err := d.Machine.digest(enc)
+	sum, err := d.Machine.digest(enc, false)
 	if err == nil {
 		d.Head.State, d.Head.StateSeq = sum, d.Seq
 	}

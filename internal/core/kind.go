@@ -55,7 +55,8 @@ type Kind struct {
 	// settler normalizes a state that the application built to the form that it has after encoding
 	// and decoding. It is nil if every state already has that form.
 	settler *codec.Settler
-	cloner  *codec.Copier // nil if only a round trip can copy a state
+	summer  *codec.ValueSummer // nil if only an encoded state has a digest
+	cloner  *codec.Copier      // nil if only a round trip can copy a state
 
 	// Its phases.
 	Final         map[string]bool

@@ -169,6 +169,7 @@ func (k *Kind) examineTypes() []string {
 	if len(found) == 0 {
 		k.settler = codec.SettlerOf(k.StateType)
 		k.cloner = codec.CopierOf(k.StateType)
+		k.summer = codec.ValueSummerOf(k.StateType)
 	}
 	return codec.Describe(found)
 }

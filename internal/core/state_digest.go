@@ -27,6 +27,16 @@ func SumState(k *Kind, enc []byte) (record.StateSum, error) {
 	return record.StateSum{Shape: k.Shape, Sum: sum}, nil
 }
 
+// sumValue returns the digest of value, a *S, and about the size of its encoding. ok is false if
+// only SumState can compute the digest.
+func (k *Kind) sumValue(value any) (_ record.StateSum, size int, ok bool) {
+	if k.summer == nil {
+		return record.StateSum{}, 0, false
+	}
+	sum, size, ok := k.summer.Sum(value)
+	return record.StateSum{Shape: k.Shape, Sum: sum}, size, ok
+}
+
 // HeadNeedsSum reports whether h, a machine's head at seq, lacks a digest of the latest state, and
 // this process can add one. It cannot if another version wrote the head, or if the kind's Go types
 // are not available. Without the types the phase in the head cannot be checked, and

@@ -58,10 +58,16 @@ func onlyTooManyBytes(err error) bool {
 	return !elements && errors.Is(err, savepoint.ErrTooLarge)
 }
 
-// digest is like SumState, and records how long it takes for a large state.
-func (m *Machine) digest(enc []byte) (record.StateSum, error) {
+// digest is like SumState, and records how long it takes for a large state. If ofLive is set, enc
+// has just been made from the live state.
+func (m *Machine) digest(enc []byte, ofLive bool) (record.StateSum, error) {
 	if m.spaced != nil {
 		defer storeElapsed(&m.spaced.digestTook, time.Now())
+	}
+	if ofLive {
+		if sum, _, ok := m.Kind.sumValue(m.value()); ok {
+			return sum, nil
+		}
 	}
 	return SumState(m.Kind, enc)
 }

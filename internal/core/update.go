@@ -386,6 +386,7 @@ func (tx *Tx) machine(db *DB, k *Kind, id string, opts []savepoint.WriteOption) 
 	d = untimedDraft(db, m, &o)
 	d.key.actor = actor
 	d.state.callback = tx.callback
+	d.state.inTx = true
 	d.joint = savepoint.KeepsEvents(k.Strategy) && db.guessJoint()
 	tx.drafts = append(tx.drafts, d)
 	tx.held[txKey{k, id}] = txMachine{m, d}

@@ -224,9 +224,9 @@ func (w *write) unlock() {
 	w.db.Release(m)
 	switch {
 	case d == nil:
-	case w.op == OpAppend || w.op == OpGo:
+	case w.op == OpAppend || w.op == OpGo || d.state.callback != nil: // A Machine has let go of it.
 		d.free()
-	default: // A callback may have kept the draft, in its Machine.
+	default: // A feature may have kept the draft.
 		d.freeBuffers()
 	}
 }

@@ -41,8 +41,8 @@ func isDone(a *savepoint.Ack) bool {
 	}
 }
 
-// stallCommits makes the engine's commits wait until resume is called.
-func stallCommits(e *faulty.Engine) (resume func()) {
+// suspendCommits makes the engine's commits wait until resume is called.
+func suspendCommits(e *faulty.Engine) (resume func()) {
 	resumed := make(chan struct{})
 	heal := e.Inject(faulty.Fault{Commit: func(c faulty.Commit) error {
 		<-resumed
@@ -177,7 +177,7 @@ func TestWithin_OutlastsAStall(t *testing.T) {
 			return c.Run()
 		}})
 
-		resume := stallCommits(disk)
+		resume := suspendCommits(disk)
 		assert.Equal(t, 10, fill())
 		ticks := fill(savepoint.Within(time.Second))
 		assert.Greater(t, ticks, 100, "other writes do not take the room of the ticks")
@@ -191,7 +191,7 @@ func TestWithin_OutlastsAStall(t *testing.T) {
 		assert.Equal(t, 10+ticks+1, dbtest.Load(t, s, "a").Value.Count)
 		assert.Equal(t, 10, largest, "the engine gets no larger groups than without the option")
 
-		resume = stallCommits(disk)
+		resume = suspendCommits(disk)
 		for range 100 {
 			s.Go(ctx, "a", oneTick, savepoint.Within(time.Second))
 		}
@@ -211,7 +211,7 @@ func TestWithin_MemoryStaysWithinQueueBytes(t *testing.T) {
 	}
 	disk := faulty.New()
 	s := openTicks(t, savepoint.Options{Engine: disk, QueueBytes: limit})
-	defer stallCommits(disk)()
+	defer suspendCommits(disk)()
 	before := heap()
 	for !isDone(s.Go(t.Context(), "a", oneTick, savepoint.Within(time.Second), savepoint.NoWait())) {
 	}
@@ -242,7 +242,7 @@ func TestWithin_OnlyARealStallIsReported(t *testing.T) {
 		assert.Zero(t, db.Downtime(start))
 		assert.Less(t, db.Stats().Operations["append"].P99, time.Millisecond)
 
-		resume := stallCommits(disk)
+		resume := suspendCommits(disk)
 		play(20)
 		var reasons []string
 		for _, r := range db.Health().Reasons {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
@@ -95,8 +94,8 @@ func openTypedServer(dir string, recorded bool) (s *typedServer, err error) {
 
 func (s *typedServer) start(id string, first setup) (room, error) {
 	r := &typedRoom{server: s, id: id, ref: s.matches.Ref(id)}
-	_, err := r.ref.Append(context.Background(), started{first})
-	return r, err
+	r.previous = r.ref.Go(context.Background(), started{first})
+	return r, r.previous.Err()
 }
 
 func (s *typedServer) checkpoint() error {
@@ -111,10 +110,10 @@ func (s *typedServer) vacuum() error {
 func (s *typedServer) close() error { return s.db.Close() }
 
 type typedRoom struct {
-	server  *typedServer
-	id      string
-	ref     savepoint.Ref[match]
-	pending []*savepoint.Ack // oldest first
+	server   *typedServer
+	id       string
+	ref      savepoint.Ref[match]
+	previous *savepoint.Ack // of the latest write
 }
 
 func (r *typedRoom) tick(c *clients) error {
@@ -125,28 +124,13 @@ func (r *typedRoom) tick(c *clients) error {
 		c.show(m.State())
 		return nil
 	}, savepoint.Within(commitDelay))
-	r.pending = append(r.pending, ack)
-	return r.collect()
-}
-
-// collect drops the oldest Acks as far as they have resolved, and returns the first error among them.
-func (r *typedRoom) collect() error {
-	n := 0
-	for ; n < len(r.pending) && resolved(r.pending[n]); n++ {
-		if err := r.pending[n].Err(); err != nil {
-			return err
-		}
-	}
-	r.pending = slices.Delete(r.pending, 0, n)
-	return nil
-}
-
-func resolved(ack *savepoint.Ack) bool {
+	previous := r.previous
+	r.previous = ack
 	select {
-	case <-ack.Done():
-		return true
+	case <-previous.Done():
+		return previous.Err()
 	default:
-		return false
+		return nil
 	}
 }
 

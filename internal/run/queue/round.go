@@ -13,19 +13,25 @@ type Round struct {
 	awaited  atomic.Bool  // the committer waits until there are none
 	work     *sync.Cond   // wakes the committer
 
-	held  atomic.Bool // the group waits for more items; changed only under work.L
-	due   time.Time   // when timer fires
-	timer *time.Timer
+	held     atomic.Bool // the group waits for more items; changed only under work.L
+	due      time.Time   // when timer fires
+	timer    *time.Timer
+	shortest time.Duration // of the items' delays
 
 	patient int // the group's share of Queue.patient
 }
 
 // hold keeps the group from running for at most delay. work.L must be held.
 func (r *Round) hold(delay time.Duration) {
+	if r.timer != nil && delay >= r.shortest { // An earlier item is due no later.
+		return
+	}
+	r.shortest = delay
 	switch due := time.Now().Add(delay); {
 	case r.timer == nil:
 		r.held.Store(true)
-		r.due, r.timer = due, time.AfterFunc(delay, r.Hurry)
+		r.due = due
+		r.timer = time.AfterFunc(delay, r.Hurry)
 	case due.Before(r.due):
 		r.due = due
 		r.timer.Reset(delay)

@@ -56,6 +56,10 @@ var (
 	// state.
 	StoredStates = Rate{first: comparedFirst, oneIn: 16}
 
+	// StoredTicks replaces StoredStates for the ticks of a real-time game. Each comparison simulates
+	// the ticks again, and even at this rate a match is compared every few minutes.
+	StoredTicks = Rate{first: comparedFirst, oneIn: 64}
+
 	// Sees selects the calls of a view's see function around which the state is compared, by
 	// the size of the last state that was compared. For an incremental view it also selects the reads
 	// at which the watchers' copies are compared with the machine's state.
