@@ -22,6 +22,12 @@
 // "copies" (keepstale.go), a second struct writes to a game, and must be refused if it has missed a
 // change. With "repaired", Kind.Repaired reloads the rooms.
 //
+// # Writes that wait in memory
+//
+// With "within", writes get the option Within, with a short delay or one that outlasts the run
+// (within.go). Such writes are left waiting before operations, kills, handovers and backups. A write
+// counts as durable as soon as its Ack is seen to have resolved, without a call that would hurry it.
+//
 // # Timers, projections and views
 //
 // These run in goroutines alongside the operations, also in a process that is killed. The model

@@ -27,6 +27,9 @@ func (w *world) log(format string, args ...any) {
 	defer w.mu.Unlock()
 	w.trace = append(w.trace, line)
 	w.tell(note{Trace: line})
+	if w.alarm != nil {
+		w.alarm.Reset(stepLimit)
+	}
 }
 
 func (w *world) fail(kind, format string, args ...any) {

@@ -62,6 +62,7 @@ var features = []feature{
 
 	// Writes.
 	{"go", 50, nil, anywhere},
+	{"within", 70, []string{"go"}, anywhere},
 	{"keys", 50, nil, anywhere},
 	{"ifseq", 40, nil, anywhere},
 	{"across", 40, nil, anywhere},

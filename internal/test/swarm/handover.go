@@ -40,6 +40,7 @@ func (w *world) handOver(n name, next release) bool {
 	w.checkDeploys()
 	warm, stop := w.warmUp(n, next)
 	defer stop()
+	w.tick(n)
 	prepared, released, finished := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	verdict := make(chan error)
 	defer close(verdict) // Otherwise Shutdown would still be waiting when a failed run cleans up.
@@ -67,6 +68,7 @@ func (w *world) handOver(n name, next release) bool {
 	<-prepared
 	w.forgetReplacedLogs()
 	w.findBases()
+	w.tick(n)
 	w.opAppend(n)
 	w.awaitBackground()
 

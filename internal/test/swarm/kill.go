@@ -42,6 +42,8 @@ type note struct {
 	Keys       int             `json:",omitempty"`
 	Maybe      *name           `json:",omitempty"` // the game may be Machine from now on
 	Durable    *name           `json:",omitempty"` // the game is Machine on disk
+	Resolved   *name           `json:",omitempty"` // the Ack of the game's record Seq has resolved
+	Seq        uint64          `json:",omitempty"`
 	Machine    *machine        `json:",omitempty"`
 	Atomic     map[name]uint64 `json:",omitempty"` // all of the games reach these seqs, or none does
 	Redacted   *name           `json:",omitempty"`
@@ -259,6 +261,10 @@ func (w *world) readNotes(notes []byte) (possible map[name][]*machine, atomic ma
 			w.redacted = append(w.redacted, *n.Redacted)
 		case n.Durable != nil:
 			possible[*n.Durable] = []*machine{n.Machine}
+		case n.Resolved != nil:
+			states := possible[*n.Resolved]
+			first := slices.IndexFunc(states, func(m *machine) bool { return m.seq() >= n.Seq })
+			possible[*n.Resolved] = states[first:]
 		case n.Maybe != nil:
 			if possible[*n.Maybe] == nil {
 				possible[*n.Maybe] = []*machine{nil}

@@ -105,7 +105,10 @@ func (w *world) do(o op) {
 	o.Game.Kind %= len(w.Strategies)
 	w.moveClock(1)
 	w.awaitBackground()
+	defer w.watchForDelay()()
+	w.maybeTick(o.Game)
 	operation.run(w, o.Game)
+	w.collectAcks()
 	w.awaitBackground()
 	w.learnScores()
 	if w.chance(2) {

@@ -95,10 +95,14 @@ func (w *world) await(done <-chan *failure, limit time.Duration) *failure {
 		case <-time.After(limit):
 		}
 		if w.ops.Load() == before {
-			stacks := make([]byte, 1<<20)
-			return &failure{"the run hangs", string(stacks[:runtime.Stack(stacks, true)])}
+			return &failure{"the run hangs", allStacks()}
 		}
 	}
+}
+
+func allStacks() string {
+	stacks := make([]byte, 1<<20)
+	return string(stacks[:runtime.Stack(stacks, true)])
 }
 
 // scratchDir creates a directory, if possible on a file system where syncs cost nothing.

@@ -118,11 +118,15 @@ func (b *browser) decode(data []byte) *game {
 }
 
 // awaitWatchers waits until the watchers and the spectators show the current state of the model.
-// It does not flush, because they must also receive the writes of Go under SnapshotOnly.
+// It flushes only to end a long delay, because they must also receive the writes of Go under
+// SnapshotOnly.
 func (w *world) awaitWatchers() {
 	for k, store := range w.stores {
 		for _, id := range watchedIDs {
 			n := name{k, id}
+			if (w.on("watch") || w.on("serve")) && w.hasLongDelay(n) {
+				w.flush()
+			}
 			if w.on("watch") {
 				w.eventually("view.Watch falls behind", func() error { return w.watchLags(n) })
 			}
