@@ -5,11 +5,11 @@
 // each write and ACK <machine> <hi> once the write is acknowledged, each line in a single system
 // call. Any error ends the process with a non-zero status. There are four kinds of machines, one
 // for each strategy. The workload includes single appends, Updates of several records, bursts of Go
-// and GoUpdate, Saves, and DB.Updates across several machines. It also includes large events,
-// writes with an idempotency key that are sent twice, and writes that must be rejected. Snapshots
-// are taken, pruned and deleted; a tagged snapshot is acknowledged like a record, as
-// <machine>#tags. The cache is too small to hold all the machines. No machine is deleted, because
-// the output cannot express that.
+// and GoUpdate with and without Within, Saves, and DB.Updates across several machines. It also
+// includes large events, writes with an idempotency key that are sent twice, and writes that must be
+// rejected. Snapshots are taken, pruned and deleted; a tagged snapshot is acknowledged like a
+// record, as <machine>#tags. The cache is too small to hold all the machines. No machine is deleted,
+// because the output cannot express that.
 //
 // Mode "verify" reads paths from stdin. For each path it prints HAVE <machine> <seq> lines,
 // followed by OK, or by BAD and a reason. A machine's contents are a function of its name and a

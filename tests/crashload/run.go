@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/liap-tui/savepoint"
 )
@@ -87,12 +88,16 @@ func life(path string, machines, writers int, seed int64, left *atomic.Int64) {
 
 func (r *runner) writer(rnd *rand.Rand) {
 	for r.left == nil || r.left.Add(-1) >= 0 {
-		if vacuums > 0 && r.writes.Add(1)%vacuums == 0 {
+		count := r.writes.Add(1)
+		if vacuums > 0 && count%vacuums == 0 {
 			_, err := r.w.db.Vacuum(ctx)
 			must(err)
 		}
 		m := r.machines[rnd.Intn(len(r.machines))]
 		switch n := rnd.Intn(100); {
+		case ticking(count) && n >= 10:
+			m.Lock()
+			r.burst(m, rnd, delays[rnd.Intn(len(delays))])
 		case n < 15 && len(r.machines) > 1:
 			r.across(rnd)
 			continue
@@ -104,7 +109,7 @@ func (r *runner) writer(rnd *rand.Rand) {
 			r.several(m, 2+rnd.Intn(3))
 		case n < 85:
 			m.Lock()
-			r.burst(m, rnd)
+			r.burst(m, rnd, 0)
 		case n < 92:
 			m.Lock()
 			r.one(m)
@@ -118,6 +123,13 @@ func (r *runner) writer(rnd *rand.Rand) {
 		m.Unlock()
 	}
 }
+
+// delays are the arguments of Within. With the longest, a kill usually finds writes that are waiting.
+var delays = []time.Duration{time.Millisecond, 10 * time.Millisecond, 30 * time.Millisecond}
+
+// ticking reports whether the nth write falls into a stretch of bursts with Within, with only a few
+// transactions among them. Any other write would end their delay.
+func ticking(n int64) bool { return n%100 >= 20 && n%100 < 45 }
 
 // next assigns the next n records of a machine to a write, and prints its BEGIN line.
 func (m *machine) next(n int) part {
@@ -170,8 +182,9 @@ func (r *runner) several(m *machine, n int) {
 	p.acknowledged()
 }
 
-// burst writes without waiting. Another goroutine waits for the writes, in order.
-func (r *runner) burst(m *machine, rnd *rand.Rand) {
+// burst writes without waiting. Another goroutine waits for the writes, in order. If they have
+// a delay, it does not hurry them.
+func (r *runner) burst(m *machine, rnd *rand.Rand, delay time.Duration) {
 	type pending struct {
 		p   part
 		ack *savepoint.Ack
@@ -184,7 +197,7 @@ func (r *runner) burst(m *machine, rnd *rand.Rand) {
 		}
 		r.waiting <- struct{}{}
 		p := m.next(n)
-		step, o := []part{p}, options(p, true)
+		step, o := []part{p}, append(options(p, true), savepoint.Within(delay))
 		if n == 1 {
 			list = append(list, pending{p, m.store.Go(ctx, m.id, eventAt(m.name, p.Lo, step), o...)})
 		} else {
@@ -192,10 +205,13 @@ func (r *runner) burst(m *machine, rnd *rand.Rand) {
 		}
 	}
 	r.answers.Go(func() {
-		if m.store.Kind() == statesOnly {
+		if m.store.Kind() == statesOnly && delay == 0 {
 			must(r.w.db.Flush(ctx)) // makes such writes durable before their interval has passed
 		}
 		for _, a := range list {
+			if delay > 0 {
+				<-a.ack.Done()
+			}
 			h, err := a.ack.Wait(ctx)
 			landed(a.p, h, err)
 			a.p.acknowledged()
