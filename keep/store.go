@@ -102,11 +102,11 @@ func (s *Store[T]) Save(ctx context.Context, id string, game *T, opts ...savepoi
 // save or Reload succeeds within a few seconds, the game is reported in the log and in the
 // database's health.
 //
-// In a tick loop, send frames directly and call Go once or twice a second. Use Send only for what
-// must never be lost, such as a result or a purchase. A crash then loses the ticks since the last
-// save. After a load, reset the time of the last tick, or the first tick simulates the entire
-// outage. Freeze players until they have rejoined. Each save adds a record, so limit the history
-// with Kind.Retention.
+// In a tick loop, send frames directly and call Go once or twice a second, with [savepoint.Within].
+// Use Send only for what must never be lost, such as a result or a purchase. A crash then loses the
+// ticks since the last stored save. After a load, reset the time of the last tick, or the first
+// tick simulates the entire outage. Freeze players until they have rejoined. Each save adds a
+// record, so limit the history with Kind.Retention.
 func (s *Store[T]) Go(ctx context.Context, id string, game *T, opts ...savepoint.WriteOption) *savepoint.Ack {
 	if s == nil {
 		return nil

@@ -14,8 +14,9 @@ import (
 // that viewer's copy.
 //
 // In return, a watched move does not copy the state. Each Watch loop or stream keeps a private copy
-// and applies new events to it, so Apply runs once more for each watcher. Use NewIncremental for
-// large states that change many times a second, together with Kind.Normalized.
+// and applies new events to it, so Apply runs once more for each watcher. Use NewIncremental, together
+// with Kind.Normalized, where frequent events each change a small part of a large state. If Apply
+// simulates a tick of an entire world, New is faster.
 //
 // Test the declaration by using the View inside savepointtest.Exercise, which checks every call of
 // see. Elsewhere only a sample is checked, so a modification may go unnoticed for many moves. Once

@@ -82,8 +82,9 @@ func New[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) 
 	return v
 }
 
-// Load returns what a viewer may see of a machine now. It returns the same errors as Store.Load.
-// Send players only the Value: the head and the errors are for the server.
+// Load returns what a viewer may see of a machine now. Like Store.Load, it waits until that state is
+// durable, and it returns the same errors. Send players only the Value: the head and the errors
+// are for the server.
 func (v *View[S, V]) Load(ctx context.Context, id, viewer string) (savepoint.State[V], error) {
 	st, err := v.games.Load(ctx, id)
 	return v.show(&st, viewer, err)
