@@ -94,6 +94,7 @@ func TestDir_Get_Released(t *testing.T) {
 		"0.6.0":    "6afc253b5278a8bd4471b02dd21a2376",
 		"0.7.0":    "6afc253b5278a8bd4471b02dd21a2376",
 		"0.8.0":    "6afc253b5278a8bd4471b02dd21a2376",
+		"0.9.0":    "6afc253b5278a8bd4471b02dd21a2376",
 	} {
 		dir := t.TempDir()
 		require.NoError(t, os.MkdirAll(filepath.Join(dir, "docs", "87"), 0o777))
