@@ -87,7 +87,7 @@ func TestReleases_Files(t *testing.T) {
 	paths, err := filepath.Glob("../../../testdata/compat/*/*.zip")
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
-	sample := []string{"format-1/closed.zip", "format-2/killed.zip", "v0.8.0/encrypted.zip"}
+	sample := []string{"format-1/closed.zip", "format-2/killed.zip", "v0.9.0/encrypted.zip"}
 	for _, path := range paths {
 		release, condition := filepath.Base(filepath.Dir(path)), filepath.Base(path)
 		t.Run(release+"/"+condition[:len(condition)-len(".zip")], func(t *testing.T) {
@@ -101,12 +101,19 @@ func TestReleases_Files(t *testing.T) {
 			want, err := os.ReadFile(filepath.Join(dir, compat.Now))
 			require.NoError(t, err)
 
+			if compat.HasBouts(release) && condition == "closed.zip" {
+				requireSwept(t, filepath.Join(dir, compat.File))
+			}
+
 			o := compat.Options(dir)
 			requireBackup(t, dir, string(want))
 
 			g := open(t, dir, dir)
 			require.Equal(t, string(want), holds(t, g))
 			require.NoError(t, g.Verify(t.Context()))
+			if compat.HasBouts(release) {
+				require.NoError(t, g.CheckBouts(t.Context()))
+			}
 			if text, err := os.ReadFile(filepath.Join(dir, compat.Position)); err == nil {
 				pos, err := g.DB.ParsePosition(t.Context(), string(text))
 				require.NoError(t, err)
@@ -152,6 +159,9 @@ func TestReleases_Files(t *testing.T) {
 			}
 			if compat.HasRealms(release) {
 				require.NoError(t, g.CheckRealms(t.Context()))
+			}
+			if compat.HasBouts(release) {
+				require.NoError(t, g.CountBouts(t.Context()))
 			}
 
 			require.NoError(t, g.Write(t.Context()))

@@ -4,7 +4,7 @@
 // the same description. The command in the subdirectory write creates the files.
 //
 // This package and that command are compiled against the release that writes the files, so they use
-// only the API of 0.8.0.
+// only what 0.9.0 has.
 package compat
 
 import (
@@ -26,6 +26,7 @@ import (
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/mirror"
+	"github.com/liap-tui/savepoint/project/leaderboard"
 )
 
 // These are the names in a database's directory. Of the first group, only File always exists.
@@ -227,12 +228,16 @@ var newPurse = savepoint.Kind[Purse]{
 // Games is a database with its registered kinds.
 type Games struct {
 	DB      *savepoint.DB
+	Board   *leaderboard.Board        // of the bouts
 	tables  []*savepoint.Store[Table] // one per strategy, plus an erasable kind if there is a key store
 	rooms   *savepoint.Store[savepoint.Doc]
 	purses  *savepoint.Store[Purse]
 	matches *savepoint.Store[Match]
 	duels   *savepoint.Store[Duel]
 	realms  *keep.Store[Realm]
+	bouts   *savepoint.Store[Bout]
+	scores  *savepoint.Store[leaderboard.Score]
+	markers *savepoint.Store[leaderboard.Marker]
 }
 
 // Open opens the database in dir. A nil o means Options(dir).
@@ -263,7 +268,7 @@ func Register(db *savepoint.DB, erasable bool) (*Games, error) {
 	g.matches, err3 = savepoint.Register(db, matchKind)
 	g.realms, err4 = keep.Register(db, realmKind)
 	g.duels, err5 = savepoint.Register(db, newDuel)
-	return g, errors.Join(err, err2, err3, err4, err5)
+	return g, errors.Join(err, err2, err3, err4, err5, g.registerBouts())
 }
 
 func (g *Games) registerTables(erasable bool) error {

@@ -30,6 +30,11 @@ func (g *Games) Holds(ctx context.Context) (string, error) {
 	if duels := holds(ctx, g.duels); len(duels) > 0 { // see HasDuels
 		kinds["duel"] = duels
 	}
+	if bouts := holds(ctx, g.bouts); len(bouts) > 0 { // see HasBouts
+		kinds["bout"] = bouts
+		kinds[scoreKind] = holds(ctx, g.scores)
+		kinds[markerKind] = holds(ctx, g.markers)
+	}
 	var order []any
 	page, err := g.DB.Query(ctx, savepoint.Query{Limit: 10000})
 	for _, r := range page.Records {
@@ -175,7 +180,7 @@ func (g *Games) Verify(ctx context.Context) (err error) {
 	for _, s := range g.tables {
 		err = errors.Join(err, verify(ctx, s))
 	}
-	return errors.Join(err, verify(ctx, g.rooms), verify(ctx, g.purses), verify(ctx, g.matches), verify(ctx, g.duels), verify(ctx, g.realms.Machines()))
+	return errors.Join(err, verify(ctx, g.rooms), verify(ctx, g.purses), verify(ctx, g.matches), verify(ctx, g.duels), verify(ctx, g.bouts), verify(ctx, g.realms.Machines()))
 }
 
 func verify[S any](ctx context.Context, s *savepoint.Store[S]) (found error) {
@@ -202,7 +207,7 @@ func (g *Games) Write(ctx context.Context) (err error) {
 		}
 		err = errors.Join(err, again, write(ctx, s, joined{"zoe"}, played{Card: "the last one"}))
 	}
-	err = errors.Join(err, write(ctx, g.matches, rolled{}), write(ctx, g.duels, struckTwice{Field: 47, Last: true}), g.writeRealms(ctx))
+	err = errors.Join(err, write(ctx, g.matches, rolled{}), write(ctx, g.duels, struckTwice{Field: 47, Last: true}), write(ctx, g.bouts, scored{}), g.writeRealms(ctx))
 	return errors.Join(err, write(ctx, g.rooms, document.Update{Set: map[string]any{"seen": true}}), write(ctx, g.purses, paid{"copper", 1}))
 }
 
@@ -225,12 +230,13 @@ func write[S any](ctx context.Context, s *savepoint.Store[S], events ...savepoin
 	return nil
 }
 
-// Unarchive restores the logs of all tables, realms and duels from the archive, and returns the number of
-// segments.
+// Unarchive restores the logs of all tables, realms, duels and bouts from the archive, and returns the
+// number of segments.
 func (g *Games) Unarchive(ctx context.Context) (found int, err error) {
 	found, err = unarchive(ctx, g.realms.Machines())
 	n, err2 := unarchive(ctx, g.duels)
-	found, err = found+n, errors.Join(err, err2)
+	m, err3 := unarchive(ctx, g.bouts)
+	found, err = found+n+m, errors.Join(err, err2, err3)
 	for _, s := range g.tables {
 		n, err2 := unarchive(ctx, s)
 		found, err = found+n, errors.Join(err, err2)

@@ -27,7 +27,7 @@ func TestReleases_URL(t *testing.T) {
 	paths, err := filepath.Glob("../../../testdata/compat/*/url/*.zip")
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
-	sample := []string{"v0.3.0/released/old file", "v0.8.0/abandoned/empty disk"}
+	sample := []string{"v0.3.0/released/old file", "v0.9.0/abandoned/empty disk"}
 	for _, path := range paths {
 		release, condition := filepath.Base(filepath.Dir(filepath.Dir(path))), strings.TrimSuffix(filepath.Base(path), ".zip")
 		for _, disk := range []string{"old file", "empty disk"} {
@@ -67,6 +67,9 @@ func continueBackup(t *testing.T, dir, release string, released bool) {
 	require.Equal(t, lease{Term: old.Term + 1, Lasts: old.Lasts}, readLease(t, dir))
 	require.Equal(t, readFile(t, dir, compat.Now), holds(t, g))
 	require.NoError(t, g.Verify(t.Context()))
+	if compat.HasBouts(release) {
+		require.NoError(t, g.CheckBouts(t.Context()))
+	}
 
 	pos, err := g.DB.ParsePosition(t.Context(), readFile(t, dir, compat.Position))
 	require.NoError(t, err)
@@ -82,6 +85,9 @@ func continueBackup(t *testing.T, dir, release string, released bool) {
 	require.NoError(t, g.CheckRealms(t.Context()))
 	if compat.HasDuels(release) {
 		require.NoError(t, g.CheckDuels(t.Context()))
+	}
+	if compat.HasBouts(release) {
+		require.NoError(t, g.CountBouts(t.Context()))
 	}
 	require.NoError(t, g.Write(t.Context()))
 	written := holds(t, g)

@@ -59,6 +59,9 @@ func (s Store) Run(t *testing.T, dir string) {
 			g := s.games(t)
 			require.Equal(t, old.Holds, holds(t, g))
 			require.NoError(t, g.Verify(t.Context()))
+			if compat.HasBouts(release) {
+				require.NoError(t, g.CheckBouts(t.Context()))
+			}
 			if compat.HasMatches(release) {
 				require.NoError(t, g.CheckMatches(t.Context()))
 			}
@@ -67,6 +70,9 @@ func (s Store) Run(t *testing.T, dir string) {
 			}
 			if compat.HasRealms(release) {
 				require.NoError(t, g.CheckRealms(t.Context()))
+			}
+			if compat.HasBouts(release) {
+				require.NoError(t, g.CountBouts(t.Context()))
 			}
 			require.NoError(t, g.Write(t.Context()))
 			written := holds(t, g)
@@ -87,6 +93,7 @@ func (s Store) write(t *testing.T, path string) {
 	require.NoError(t, g.PlayMatches(t.Context()))
 	require.NoError(t, g.PlayRealms(t.Context()))
 	require.NoError(t, g.PlayDuels(t.Context()))
+	require.NoError(t, g.PlayBouts(t.Context()))
 	written := shard{Holds: holds(t, g)}
 	require.NoError(t, g.DB.Close())
 	written.Dump = s.Dump(t)
@@ -99,7 +106,12 @@ func (s Store) write(t *testing.T, path string) {
 }
 
 func (s Store) open(t *testing.T) *savepoint.DB {
-	db, err := savepoint.Open(s.Name, &savepoint.Options{Engine: s.Open(t), Snapshot: savepoint.SnapshotPolicy{OnClose: savepoint.Off}})
+	o := &savepoint.Options{Engine: s.Open(t), Snapshot: savepoint.SnapshotPolicy{OnClose: savepoint.Off}}
+	if os.Getenv(Variable) != "" { // See Games.PlayBouts.
+		o.Now = compat.Clock
+		o.NoVerify = true
+	}
+	db, err := savepoint.Open(s.Name, o)
 	require.NoError(t, err)
 	t.Cleanup(func() { db.Close() })
 	return db

@@ -17,7 +17,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync/atomic"
 	"time"
 
 	"github.com/liap-tui/savepoint"
@@ -155,15 +154,11 @@ func writeResults(ctx context.Context, dir, to string) error {
 	return os.WriteFile(filepath.Join(to, compat.Unarchived), []byte(holds), 0o600)
 }
 
-var seconds atomic.Int64
-
-// clock advances by one second per call, so that the times of the records take little space.
-func clock() time.Time { return time.Date(2026, 1, 1, 0, 0, int(seconds.Add(1)), 0, time.UTC) }
-
 // options returns the options for writing the database in dir.
 func options(dir string) *savepoint.Options {
 	o := compat.Options(dir)
-	o.MustExist, o.Now, o.RetainEvery = false, clock, -1
+	o.MustExist, o.Now, o.RetainEvery = false, compat.Clock, -1
+	o.NoVerify = true // PlayBouts runs the verification.
 	return o
 }
 
@@ -196,7 +191,7 @@ func play(ctx context.Context, dir string, hidden bool, beside ...string) (*comp
 	if err != nil {
 		return nil, err
 	}
-	return g, errors.Join(retain(ctx, g), g.GoOn(ctx), g.PlayMatches(ctx), g.PlayRealms(ctx), g.PlayDuels(ctx))
+	return g, errors.Join(retain(ctx, g), g.GoOn(ctx), g.PlayMatches(ctx), g.PlayRealms(ctx), g.PlayDuels(ctx), g.PlayBouts(ctx))
 }
 
 func retain(ctx context.Context, g *compat.Games) (err error) {

@@ -61,7 +61,7 @@ func playWithURL(ctx context.Context, dir string) (*compat.Games, error) {
 	if g, err = compat.Open(dir, o); err != nil {
 		return nil, err
 	}
-	return g, errors.Join(g.PlayMatches(ctx), awaitBackup(g), g.PlayRealms(ctx), g.PlayDuels(ctx))
+	return g, errors.Join(g.PlayMatches(ctx), awaitBackup(g), g.PlayRealms(ctx), g.PlayDuels(ctx), g.PlayBouts(ctx))
 }
 
 // awaitBackup waits until the continuous backup contains all writes.
