@@ -14,6 +14,7 @@ if [ -n "${2:-}" ]; then
 	git archive "$2" | tar -x -C "$tmp"
 	rm -rf "${tmp:?}/$module"
 	cp -R "$module" "$tmp/$module"
+	grep -q '^func Within(' "$tmp"/*.go || rm "$tmp/$module/within_test.go"
 	"$go" test -C "$tmp/$module" -mod=mod -vet=off -c -o "$tmp/released"
 	flags=(-released "$tmp/released")
 	grep -q 'Recorded bool' "$tmp/kind.go" || recorded=("" "")

@@ -112,6 +112,14 @@ var actions = []func(*run, request){
 		q.Op = opOnce
 		r.send(q)
 	},
+	func(r *run, q request) { // ticks that wait in memory together, of which the last is never sent again
+		ticks := []request{q, r.newMove(q.Game), r.newMove(q.Game), r.newMove(q.Game)}
+		ticks[3].Op = opOnce
+		for i := range ticks {
+			ticks[i].Tick = true
+		}
+		r.race(ticks...)
+	},
 	func(r *run, q request) {
 		q.Op = opTrade
 		r.send(q)

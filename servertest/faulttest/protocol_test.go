@@ -26,6 +26,7 @@ type request struct {
 	Op                 op
 	Game, Other, Label string
 	Move               moved
+	Tick               bool // an append uses Go with Within
 }
 
 type outcome string

@@ -237,7 +237,11 @@ func (s *shard) do(ctx context.Context, q request) (answer, error) {
 		if q.Op == opMove {
 			opts = append(opts, savepoint.Key(q.Move.Name))
 		}
-		h, err := s.games.Append(ctx, q.Game, q.Move, opts...)
+		write := s.games.Append
+		if q.Tick {
+			write = s.tick
+		}
+		h, err := write(ctx, q.Game, q.Move, opts...)
 		return answer{Seq: int(h.Seq), Repeated: h.Repeated}, err
 	case opTrade, opClaim:
 		return answer{}, s.db.Update(ctx, func(tx *savepoint.Tx) error { return s.transact(tx, q) }, savepoint.Key(q.Move.Name))
@@ -261,6 +265,21 @@ func (s *shard) do(ctx context.Context, q request) (answer, error) {
 		return answer{Games: all.Games}, err
 	}
 	return answer{}, fmt.Errorf("unknown operation %q", q.Op)
+}
+
+const tickDelay = 100 * time.Millisecond
+
+// tickOptions holds Within(tickDelay), unless the release lacks that option.
+var tickOptions []savepoint.WriteOption
+
+// tick is like Append, but lets the write wait in memory, where a fault may find it.
+func (s *shard) tick(ctx context.Context, id string, move savepoint.Event[game], opts ...savepoint.WriteOption) (savepoint.Head, error) {
+	ack := s.games.Go(ctx, id, move, slices.Concat(opts, tickOptions)...)
+	select {
+	case <-ack.Done():
+	case <-time.After(2 * tickDelay): // Only Wait is bounded by the engine's timeout.
+	}
+	return ack.Wait(ctx)
 }
 
 func (s *shard) transact(tx *savepoint.Tx, q request) error {
