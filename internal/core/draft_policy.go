@@ -183,6 +183,10 @@ func (d *Draft) acceptsDueSnapshot() bool {
 	return true
 }
 
+// ticksPerSnapshot is the default distance between the snapshots of a real-time game. A longer one
+// would save little, and delay the start after a crash.
+const ticksPerSnapshot = 4 * sampling.DigestEvery
+
 // eventsSnapshotReason returns the reason for a snapshot under SnapshotPolicy.Events, or "" if none
 // is due.
 func (d *Draft) eventsSnapshotReason() string {
@@ -190,19 +194,17 @@ func (d *Draft) eventsSnapshotReason() string {
 	size := d.stateSize()
 	n := d.Seq - d.Head.Snapshot
 	if events := m.Kind.policy.Events; events > 0 && n >= uint64(events) {
-		// With the default policy, the snapshot of a large state waits until the next state digest
-		// is due, so that one encoding serves both. So does the snapshot of a tick. The first write
-		// after a load does not wait: the load has cost as much as a snapshot, and the machine may
-		// soon be loaded again.
+		// With the default policy, the snapshot of a large state or of a tick waits until a state
+		// digest is due, so that one encoding serves both. The first write after a load does not
+		// wait: the load has cost as much as a snapshot, and the machine may soon be loaded again.
 		interval := sampling.DigestInterval(size)
+		if d.isTick() {
+			interval = max(interval, ticksPerSnapshot)
+		}
 		firstSinceLoad := m.Seq == m.LoadedAt
 		costly := size > sampling.SmallState || d.isTick()
 		waitsForDigest := m.Kind.adaptive && costly && !firstSinceLoad
-		after := d.Head.Snapshot
-		if d.isTick() { // A small state gets digests before its snapshot is due.
-			after += uint64(events) - 1
-		}
-		digestDue := d.Seq/interval > after/interval
+		digestDue := d.Seq/interval > d.Head.Snapshot/interval
 		if !waitsForDigest || digestDue {
 			return record.SnapshotEvents
 		}

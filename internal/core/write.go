@@ -37,7 +37,8 @@ func (db *DB) AppendAndWait(
 // WriteEvent is the path of a move. It returns once the move is queued or rejected. op is OpAppend
 // if the caller is going to wait for the Ack, and otherwise OpGo.
 func (db *DB) WriteEvent(ctx context.Context, at Address, ev any, op Op, opts []savepoint.WriteOption) *Ack {
-	w := write{Address: at, db: db, op: op, opt: savepoint.NewWriteOptions(opts)}
+	w := write{Address: at, db: db, op: op, opt: savepoint.BorrowWriteOptions(opts)}
+	defer w.opt.Return()
 	if err := w.lock(ctx); err != nil {
 		return w.ackOf(nil, err)
 	}

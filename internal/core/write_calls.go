@@ -19,7 +19,9 @@ func (db *DB) UpdateAndWait(
 
 // WriteUpdate queues an Update of one machine. op is OpUpdate or OpGoUpdate, as in [DB.WriteEvent].
 func (db *DB) WriteUpdate(ctx context.Context, at Address, fn any, op Op, opts []savepoint.WriteOption) *Ack {
-	return db.Write(ctx, at, op, savepoint.NewWriteOptions(opts), func(d *Draft) error {
+	o := savepoint.BorrowWriteOptions(opts)
+	defer o.Return()
+	return db.Write(ctx, at, op, o, func(d *Draft) error {
 		return at.Kind.Update(fn, d.borrow(ctx, at.ID, fn))
 	})
 }

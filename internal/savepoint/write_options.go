@@ -3,6 +3,7 @@ package savepoint
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -55,6 +56,26 @@ func NewWriteOptions(opts []WriteOption) *WriteOptions {
 	o := new(WriteOptions)
 	o.Add(opts)
 	return o
+}
+
+var optionsPool = sync.Pool{New: func() any { return new(WriteOptions) }}
+
+// BorrowWriteOptions is like NewWriteOptions, for a caller that calls Return after the write.
+func BorrowWriteOptions(opts []WriteOption) *WriteOptions {
+	if len(opts) == 0 {
+		return DefaultWriteOptions
+	}
+	o := optionsPool.Get().(*WriteOptions)
+	o.Add(opts)
+	return o
+}
+
+// Return lets BorrowWriteOptions use o again. There must be no remaining references to it.
+func (o *WriteOptions) Return() {
+	if o != DefaultWriteOptions {
+		*o = WriteOptions{}
+		optionsPool.Put(o)
+	}
 }
 
 // DefaultWriteOptions is the result for no options. It must not be changed.
@@ -114,9 +135,12 @@ func NoWait() WriteOption {
 }
 
 // Within returns the option that lets a write wait for others to share its sync.
-func Within(d time.Duration) WriteOption {
-	return optionFunc(func(o *WriteOptions) { o.Within = d })
-}
+func Within(d time.Duration) WriteOption { return within(d) }
+
+// Unlike a closure, a constant of this type needs no allocation.
+type within time.Duration
+
+func (d within) set(o *WriteOptions) { o.Within = time.Duration(d) }
 
 // Because returns the option that sets the reason for a write.
 func Because(reason string) WriteOption {

@@ -303,3 +303,22 @@ func TestWithin_ThePreviousAckReportsEveryFailure(t *testing.T) {
 		})
 	}
 }
+
+func TestWithin_SpacesOnlyDefaultSnapshots(t *testing.T) {
+	snapshots := func(p savepoint.SnapshotPolicy, opts ...savepoint.WriteOption) (seqs []uint64) {
+		s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{}, tally.Kind("tally", savepoint.Hybrid, p))
+		for range 520 {
+			s.Go(t.Context(), "a", oneTick, opts...)
+		}
+		for info, err := range s.Snapshots(t.Context(), "a", savepoint.SnapshotRange{}) {
+			require.NoError(t, err)
+			seqs = append(seqs, info.Seq)
+		}
+		dbtest.Verified(t, s, "a")
+		return seqs
+	}
+	later := savepoint.Within(time.Second)
+	assert.ElementsMatch(t, []uint64{0, 256, 512}, snapshots(savepoint.SnapshotPolicy{}, later))
+	assert.ElementsMatch(t, []uint64{0, 200, 400}, snapshots(savepoint.SnapshotPolicy{Events: 200}, later))
+	assert.ElementsMatch(t, []uint64{0, 100, 200, 300, 400, 500}, snapshots(savepoint.SnapshotPolicy{}))
+}
