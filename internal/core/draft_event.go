@@ -109,6 +109,7 @@ func (d *Draft) record(mv *move) error {
 		if err := d.recordState(&mv.env); err != nil {
 			return err
 		}
+		d.noteDelta(&mv.env)
 	}
 	if err := d.AddRecord(&mv.env, true); err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 type kindHints struct {
 	slowWalks     atomic.Int32 // see noteWalk
 	wastefulSaves atomic.Int32 // see noteSave
+	flood         floodWatch   // see noteDelta
 }
 
 // tallyHint decides when to log a one-time warning. It increments count if evidence is true, and
