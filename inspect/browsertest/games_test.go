@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net/http"
 	"path/filepath"
 	"testing"
 
@@ -17,6 +18,12 @@ import (
 // serveGame stores one game of a kind, and returns the URL of its page.
 func serveGame[S any](t testing.TB, events savepoint.Events[S], id string, play func(*savepoint.Machine[S])) string {
 	t.Helper()
+	return serve(t, inspectGame(t, events, id, play)) + "machine?kind=game&id=" + id
+}
+
+// inspectGame stores one game of the kind "game", and returns the inspector of its database.
+func inspectGame[S any](t testing.TB, events savepoint.Events[S], id string, play func(*savepoint.Machine[S])) http.Handler {
+	t.Helper()
 	db, err := savepoint.Open(filepath.Join(t.TempDir(), "games.db"), &savepoint.Options{Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, db.Close()) })
@@ -24,7 +31,7 @@ func serveGame[S any](t testing.TB, events savepoint.Events[S], id string, play 
 	require.NoError(t, err)
 	_, err = s.Update(t.Context(), id, func(m *savepoint.Machine[S]) error { play(m); return nil })
 	require.NoError(t, err)
-	return serve(t, inspect.Handler(db, inspect.Options{})) + "machine?kind=game&id=" + id
+	return inspect.Handler(db, inspect.Options{})
 }
 
 // becomes is an event that replaces the state.

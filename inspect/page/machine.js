@@ -9,6 +9,7 @@ import { Finder } from './finder.js';
 import { act } from './actions.js';
 import { isKept, plain, useFields } from './path.js';
 import { Picture } from './picture.js';
+import { playback } from './playback.js';
 import { byline, deadlineNote, outageNotes } from './timers.js';
 import { report } from './quarantine.js';
 import { unshown, failureOf } from './unshown.js';
@@ -22,7 +23,8 @@ const icon = name => el('svg', { viewBox: '0 0 16 16', width: 16, height: 16, 'a
 
 export function machine(main, query, { name, about, visit }) {
 	const { kind, id } = query;
-	let game, reading, at = -1, base = 0, as = query.as || '', follow = !query.at, speed = 5, timer = 0, unlisten, ended = false, asked = 0, drawn = -99;
+	let game, reading, at = -1, base = 0, as = query.as || '', follow = !query.at, speed = 5, unlisten, ended = false, asked = 0, drawn = -99;
+	let stopPlaying; // set during a playback
 	let states = new Map(); // by seq
 	let batch = 2; // how many states to request together, which depends on their size
 
@@ -30,7 +32,7 @@ export function machine(main, query, { name, about, visit }) {
 	const play = el('button', { class: 'play', title: 'Play (Space)', 'aria-label': 'Play', onclick: () => toggle() }, icon('play'));
 	const move = el('input', { type: 'number', min: 0, 'aria-label': 'Move', onchange: () => goTyped(Math.floor(+move.value)) });
 	const of = el('span', { class: 'of' }), compared = el('button', { onclick: () => compare() }, 'Compare from here');
-	const pace = el('select', { 'aria-label': 'Speed', onchange: () => { speed = +pace.value; if (timer) { toggle(); toggle(); } } }, speeds.map(s => el('option', { value: s, selected: s === speed }, s + ' / s')));
+	const pace = el('select', { 'aria-label': 'Speed', onchange: () => { speed = +pace.value; if (stopPlaying) { toggle(); toggle(); } } }, speeds.map(s => el('option', { value: s, selected: s === speed }, s + ' / s')));
 	const live = el('button', { class: 'live', onclick: () => (follow ? halt() : newest()) }, el('i', {}), 'Follow');
 	const timeline = new Timeline(i => seek(i)), records = new Moves(i => seek(i), () => finder.start());
 	const finder = new Finder(query, () => records.filters(), go, () => { if (game) { finder.mark(game); show(); } });
@@ -148,7 +150,7 @@ export function machine(main, query, { name, about, visit }) {
 
 	function offer() {
 		if (actions.hidden || !game?.seq.length) return;
-		if (timer) toggle();
+		if (stopPlaying) toggle();
 		halt();
 		const seq = game.seq[at];
 		act({ kind, id, at: seq }, a => (a.action === 'fork' ? visit(address('machine', { kind, id: a.new_id })) : again(a.action === 'mark' ? seq : undefined)), go);
@@ -202,12 +204,12 @@ export function machine(main, query, { name, about, visit }) {
 	function halt() { follow = false; show(); }
 
 	function toggle() {
-		if (timer) { clearInterval(timer); timer = 0; } else {
+		if (stopPlaying) { stopPlaying(); stopPlaying = undefined; } else {
 			if (game.seq[at] >= game.head.seq) go(0);
-			timer = setInterval(() => { if (!asked && !by(1)) toggle(); }, 1000 / speed);
+			stopPlaying = playback(speed, () => asked > 0 || !!reading, n => { if (!by(n)) toggle(); });
 		}
-		put(play, icon(timer ? 'stop' : 'play'));
-		play.ariaLabel = timer ? 'Stop' : 'Play';
+		put(play, icon(stopPlaying ? 'stop' : 'play'));
+		play.ariaLabel = stopPlaying ? 'Stop' : 'Play';
 		play.title = play.ariaLabel + ' (Space)';
 	}
 
@@ -350,7 +352,7 @@ export function machine(main, query, { name, about, visit }) {
 	}, () => {}); // resolve has shown the error
 
 	return {
-		end() { ended = true; reading?.abort(); finder.end(); unlisten?.(); clearInterval(timer); timeline.end(); records.end(); },
+		end() { ended = true; reading?.abort(); finder.end(); unlisten?.(); stopPlaying?.(); timeline.end(); records.end(); },
 		back() { if (at >= 0) { states = new Map(); load(); diagnose(); } }, // The server may be running different code now.
 		download: () => address('download', { kind, id, at: game?.seq[at] }),
 		key(e) {
