@@ -19,10 +19,11 @@
 // the kind and loads those games in one call. docs/ADOPTING.md is a guide.
 //
 // Each save stores a patch with the fields that changed, and nothing if none did. A value that
-// moves, such as a card from the deck to a hand, is stored again. Loading applies patches and runs
-// none of your rules. Your rules may therefore use clocks and random numbers, and may change from
-// one release to the next. The savepoint command and the inspector show the games field by field,
-// at any move, without your types.
+// moves, such as a card from the deck to a hand, is stored again, and a large list is stored whole
+// if that takes less space than its changes. Loading applies patches and runs none of your rules.
+// Your rules may therefore use clocks and random numbers, and may change from one release to the
+// next. The savepoint command and the inspector show the games field by field, at any move, without
+// your types.
 //
 // # What is stored
 //

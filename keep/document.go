@@ -102,7 +102,8 @@ func (d *Document) storedMeta() (m meta) {
 
 // A Patch is the event that a save stores, under the name "changed". Its stored form is a document
 // of the fields that changed, such as {"players": {1: {"score": 12}}, "turn": 2}.
-// [savepoint.DB.Events] and [savepoint.DB.Feed] return that document.
+// [savepoint.DB.Events] and [savepoint.DB.Feed] return that document. It may hold the whole of a
+// list or a map in which nearly everything has changed.
 type Patch struct {
 	b       []byte
 	outline patch.Outline // of the document that b was just computed from

@@ -19,6 +19,7 @@ type store struct {
 	bridge       bridge.DB
 	machines     *savepoint.Store[Document]
 	maxPatch     int
+	storedSize   func([]byte) int
 	snapshotOnly bool
 	shared       bool
 	opening      opening
@@ -55,6 +56,7 @@ func register(db *savepoint.DB, k *anyKind) (*store, error) {
 	}
 	s := &store{
 		typ: g, bridge: bridge.Of(db), machines: machines, maxPatch: options.MaxEvent, snapshotOnly: options.Strategy == savepoint.SnapshotOnly,
+		storedSize:    storedSizeFor(options),
 		watchDocument: view.New(machines, func(d *Document, _ string) Document { return *d }).Watch,
 		buffers:       sync.Pool{New: func() any { return new([]byte) }},
 		tracked:       new(sync.Map), opening: g.rooms.open(db), shared: options.Shared,

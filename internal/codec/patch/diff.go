@@ -13,17 +13,20 @@ import (
 // Diff returns the patch that turns the document a into b, or nil if they are equal. Both must be
 // valid documents, as checked by codec.Scan.
 func Diff(a, b []byte) []byte {
-	patch, _ := DiffOutlined(a, b)
+	patch, _ := DiffOutlined(a, b, nil)
 	return patch
 }
 
 // DiffOutlined is like Diff, but also returns an Outline of document a, which speeds up applying
 // the returned patch to that document. The Outline is valid only for this patch.
-func DiffOutlined(a, b []byte) ([]byte, Outline) {
+//
+// If storedSize is not nil, it returns the space that some bytes take once they are stored. The
+// patch then replaces a large value where that takes less space than editing it.
+func DiffOutlined(a, b []byte, storedSize func([]byte) int) ([]byte, Outline) {
 	if bytes.Equal(a, b) {
 		return nil, Outline{}
 	}
-	d := differ{a: a, b: b, searches: maxFailedSearches}
+	d := differ{a: a, b: b, searches: maxFailedSearches, storedSize: storedSize}
 	d.value(0, 0)
 	return d.out, Outline{&a[0], d.runs}
 }
@@ -36,6 +39,8 @@ type differ struct {
 	a, b, out []byte
 	runs      []run
 	searches  int // how many more searches may fail; see align
+
+	storedSize func([]byte) int // see DiffOutlined
 }
 
 // minSplice is the minimum length in bytes of a string or binary value that a patch may edit with
@@ -51,8 +56,7 @@ func (d *differ) value(i, j int) (endA, endB int) {
 			return endA, endB
 		}
 	}
-	// Between edits and a replacement of similar size, edits are easier to read.
-	if size := endB - j; !edited || len(d.out)-start > size+size/4+16 {
+	if !edited || (len(d.out) > start && d.replaces(d.out[start:], d.b[j:endB])) {
 		d.out = d.out[:start]
 		d.set(d.b[j:endB])
 	}

@@ -40,7 +40,7 @@ func diff(t testing.TB, a, b any) []byte {
 	got, err := Apply(from, p)
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(to, got), "from %v\nto %v\npatch %x", a, b, p)
-	p, outline := DiffOutlined(from, to)
+	p, outline := DiffOutlined(from, to, nil)
 	decoded, ok := ApplyDecoded(decode(t, from), decode(t, p))
 	require.True(t, ok)
 	require.Empty(t, codec.Diff(decode(t, got), decoded, 1))
@@ -115,6 +115,51 @@ func TestDiff_StaysSmall(t *testing.T) {
 	changed := bytes.Clone(grid)
 	changed[5], changed[900_000] = 1, 2
 	require.Less(t, len(diff(t, grid, changed)), 100)
+}
+
+func TestDiffOutlined_ReplacesWhatIsSmallerWhole(t *testing.T) {
+	// Each element takes 9 bytes, and its edit 10 or 11.
+	floats := func(n int, offset float64) (l list) {
+		for i := range n {
+			l = append(l, float64(i)+offset)
+		}
+		return l
+	}
+	// A tenth of the keys differ between generations, and a key that is gone needs an edit.
+	byID := func(generation int64) indexed {
+		m := indexed{}
+		for i := range int64(200) {
+			m[i+20*generation] = float64(i) + float64(generation)/2
+		}
+		return m
+	}
+	for name, c := range map[string]struct {
+		a, b  any
+		whole bool
+	}{
+		"large array":    {floats(200, 0.25), floats(200, 0.5), true},
+		"large map":      {byID(0), byID(1), true},
+		"small array":    {floats(100, 0.25), floats(100, 0.5), false},
+		"shorter edits":  {floats(200, 0.25), append(floats(160, 0.5), floats(200, 0.25)[160:]...), false},
+		"new text":       {append(floats(200, 0.25), "ann"), append(floats(200, 0.5), "bob"), true},
+		"unchanged text": {append(floats(200, 0.25), object{"name": "ann"}), append(floats(200, 0.5), object{"name": "ann"}), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := object{"same": "text", "value": c.a}
+			b := object{"same": "text", "value": c.b}
+			from, to := encode(t, a), encode(t, b)
+			p, outline := DiffOutlined(from, to, func(b []byte) int { return len(b) })
+			got, err := outline.Apply(from, p)
+			require.NoError(t, err)
+			require.Equal(t, to, got)
+			if edits := diff(t, a, b); c.whole {
+				require.Less(t, len(p), len(to))
+				require.Greater(t, len(edits), len(to))
+			} else {
+				require.Equal(t, edits, p)
+			}
+		})
+	}
 }
 
 func TestDiff_LargeMaps(t *testing.T) {

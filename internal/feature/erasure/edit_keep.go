@@ -91,6 +91,7 @@ func (r *redactor) editGame() error {
 		e := &r.records[i]
 		var doc []byte
 		var err error
+		previous := stored
 		switch e.was.Name {
 		case record.Replaced:
 			stored = e.was.Payload
@@ -110,11 +111,8 @@ func (r *redactor) editGame() error {
 				e.now.Payload = doc
 				redacted = doc
 			case record.Changed:
-				e.now.Payload = patch.Diff(redacted, doc)
+				e.now.Payload = redactedPatch(e.was.Payload, transition{previous, stored}, transition{redacted, doc})
 				redacted = doc
-				if e.now.Payload == nil {
-					e.now.Payload = patch.Empty
-				}
 			}
 			err = r.setMeta(e, &meta)
 		}
@@ -132,6 +130,26 @@ func (r *redactor) editGame() error {
 		}
 	}
 	return nil
+}
+
+// A transition is a pair of states, before and after a record.
+type transition struct{ before, after []byte }
+
+// redactedPatch returns the patch for the transition now, which is the redacted form of was. That is
+// stored, the patch of was, if the redaction does not concern it. A save may have preferred a whole
+// value to its edits, so stored can differ from the result of patch.Diff.
+func redactedPatch(stored []byte, was, now transition) []byte {
+	change := patch.Diff(now.before, now.after)
+	if change == nil {
+		return patch.Empty
+	}
+	if bytes.Equal(change, stored) || !bytes.Equal(change, patch.Diff(was.before, was.after)) {
+		return change
+	}
+	if after, err := patch.Apply(now.before, stored); err != nil || !bytes.Equal(after, now.after) {
+		return change
+	}
+	return stored
 }
 
 // editNewer passes the state in n, if there is one, to the callback. It returns n if nothing

@@ -34,6 +34,16 @@ type table[M any] struct {
 	started  sync.Once // has run unless stage is 0
 	dealer   io.Closer // a *dealer if a die has been rolled, and otherwise a connection or nil
 	odometer *odometer // shows trail, and is shared with the seats
+	dust     []int64   // the result of dustOf
+}
+
+// dustOf returns a list in which every move changes every element, so that a save stores it whole
+// if patch.minWeighed is lowered.
+func dustOf(trail int64) (dust []int64) {
+	for i := int64(1); i <= 8 && trail != 0; i++ {
+		dust = append(dust, trail*i)
+	}
+	return dust
 }
 
 // A dealer looks like a connection, but is registered.
@@ -192,6 +202,7 @@ func (t *table[M]) core() core {
 	check(t.latest == last, "not the latest")
 	check(hasRun(&t.started) == (t.stage != 0), "wrong Once")
 	check(t.odometer != nil && t.odometer.read() == t.trail, "wrong odometer")
+	check(slices.Equal(t.dust, dustOf(t.trail)), "wrong dust")
 	if r, ok := t.effect.(*rolled); ok {
 		c.Roll, c.Die = r.roll, r.die
 		d, _ := t.dealer.(*dealer)
@@ -206,6 +217,7 @@ func (t *table[M]) core() core {
 // setCore changes the table in place. The players who stay keep their seats.
 func (t *table[M]) setCore(c core) {
 	t.stage, t.trail, t.padding = c.Stage, c.Trail, c.Padding
+	t.dust = dustOf(c.Trail)
 	if t.started = (sync.Once{}); c.Stage != 0 {
 		t.started.Do(func() {})
 	}
