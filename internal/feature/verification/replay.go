@@ -72,6 +72,8 @@ func (v *Verifier) compareSnapshot(ctx context.Context, s *record.Snapshot) erro
 	}
 	v.snapshot, v.outcome = s.Seq, core.IsOutcome(s.Tags)
 	switch {
+	case v.excusesAllBefore(s):
+		return v.skipTo(ctx, s)
 	case !v.outcome || v.strict:
 		return v.replayTo(ctx, s)
 	case v.Trial != nil && len(s.Outcome.Events) > 0:
@@ -145,9 +147,9 @@ func (v *Verifier) replayTo(ctx context.Context, s *record.Snapshot) error {
 	return v.startAt(ctx, s)
 }
 
-// skipTo continues the replay from s, a snapshot that holds the state after a nondeterministic
-// event. The records before s are checked against their digest but not applied, since they may be
-// nondeterministic too.
+// skipTo continues the replay from the snapshot s. The records before s are checked against their
+// digest but not applied. It is for a difference that would mean nothing, as before the outcome of
+// a nondeterministic event: the earlier records may be nondeterministic too.
 func (v *Verifier) skipTo(ctx context.Context, s *record.Snapshot) error {
 	r := &v.replay
 	log := v.DB.LogOf(v.Kind, v.Machine.ID)

@@ -39,7 +39,7 @@ func (v *Verifier) excuseDifference(ctx context.Context, seq uint64) bool {
 	if v.checksAllRules() {
 		return false
 	}
-	declared := v.declared || (v.Compacts && v.Kind.Ended(&v.Head))
+	declared := v.declared || v.compactsEnded()
 	storedAtClose := v.Trial != nil && v.Trial.Closing
 	stored := seq <= v.Head.Snapshot || v.Head.Deleted || storedAtClose
 	if !declared || !stored {
@@ -57,6 +57,15 @@ func (v *Verifier) excuseDifference(ctx context.Context, seq uint64) bool {
 	v.Report.Skipped++
 	return true
 }
+
+// excusesAllBefore reports whether excuseDifference would accept any difference up to the snapshot
+// s, so that a replay has nothing to find. Reading a StateTail is a replay too, which may fail.
+func (v *Verifier) excusesAllBefore(s *record.Snapshot) bool {
+	stored := s.Seq <= v.Head.Snapshot && !record.IsStateTail(s.State)
+	return v.compactsEnded() && stored && !v.checksAllRules()
+}
+
+func (v *Verifier) compactsEnded() bool { return v.Compacts && v.Kind.Ended(&v.Head) }
 
 // A RuleChange is a difference that a version has declared.
 type RuleChange struct {
