@@ -16,6 +16,7 @@ type StateQuery struct {
 
 	MustExist  bool   // a missing machine is ErrNotFound, instead of having the result of New
 	Shown      bool   // a past state is only looked at, so Kind.Validate is not asked
+	Compares   bool   // the state will be compared with what was played; see Agreement
 	MaxReplay  int    // how many records may be replayed; 0 = no limit
 	AssumedSeq uint64 // the seq to assume if the head is corrupt; 0 = a corrupt head is an error
 }

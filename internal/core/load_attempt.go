@@ -283,6 +283,9 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 		// Application decoders must never see the engine's memory.
 		env.Payload = b[len(b)-len(env.Payload):]
 		err = a.replay.Next(e)
+		if err == nil && a.Compares {
+			a.compareDigest(e)
+		}
 	}
 	if err != nil {
 		return err

@@ -21,6 +21,7 @@ type LoadedState struct {
 	newer    *record.Newer // of record Seq
 
 	FirstApplied uint64 // as in Replay
+	Agreement    Agreement
 	// TailEnd is the last event of the record.StateTail that the replay started from, or 0.
 	// FirstApplied does not count the events of that tail.
 	TailEnd  uint64

@@ -56,7 +56,7 @@ func checkPast(ctx context.Context, db *core.DB, k *core.Kind, id string, s *cor
 		return span, err
 	}
 	log := db.LogOf(k, id)
-	span, err = CheckState(ctx, log, s.Seq, s.LogVersion())
+	span, err = playedCheck{log: log, seq: s.Seq, seen: s.LogVersion(), read: s}.state(ctx)
 	if err == nil && span.confirmed == 0 {
 		span.warnOfRepair(db, k, id)
 	}
@@ -73,7 +73,7 @@ func firstOfEarlierRun(ctx context.Context, db *core.DB, k *core.Kind, id string
 		return nil, nil
 	}
 	env, pos, err := db.LogOf(k, id).Record(ctx, s.FirstApplied)
-	if err != nil || (playedHere(db, k, pos, env.Version) && s.Head.Version == k.PackedVersion) {
+	if err != nil || (db.PlayedHere(k, pos, env.Version) && s.Head.Version == k.PackedVersion) {
 		return nil, core.WrapEngineError(k, id, err)
 	}
 	return &env, nil
@@ -107,18 +107,23 @@ type PlayedSpan struct {
 // saw. It replays from the snapshot before seq to the next one, and compares the result with each
 // stored state and digest on the way. seen is the version of the log that the caller has read.
 func CheckPlayed(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64, seen core.LogVersion) (PlayedSpan, error) {
-	return checkUpTo(ctx, db.LogOf(k, id), seq, engine.All, seen)
+	return playedCheck{log: db.LogOf(k, id), seq: seq, seen: seen}.upTo(ctx, engine.All)
 }
 
 // CheckState is like CheckPlayed for a single state. It ends at the next digest, if that decides.
 func CheckState(ctx context.Context, log core.StoredLog, seq uint64, seen core.LogVersion) (PlayedSpan, error) {
-	limit, err := nextDigest(ctx, log, seq)
+	return playedCheck{log: log, seq: seq, seen: seen}.state(ctx)
+}
+
+// state implements CheckState.
+func (c playedCheck) state(ctx context.Context) (PlayedSpan, error) {
+	limit, err := nextDigest(ctx, c.log, c.seq)
 	if err != nil {
 		return PlayedSpan{}, err
 	}
-	span, err := checkUpTo(ctx, log, seq, limit, seen)
+	span, err := c.upTo(ctx, limit)
 	if err == nil && span.confirmed == 0 && span.Until == limit {
-		span, err = checkUpTo(ctx, log, seq, engine.All, seen)
+		span, err = c.upTo(ctx, engine.All)
 	}
 	return confirmedPart(span, err)
 }
@@ -133,14 +138,16 @@ func confirmedPart(span PlayedSpan, err error) (PlayedSpan, error) {
 	return span, err
 }
 
-// checkUpTo is like CheckPlayed, but replays no record after limit.
-func checkUpTo(ctx context.Context, log core.StoredLog, seq, limit uint64, seen core.LogVersion) (PlayedSpan, error) {
-	c := playedCheck{log: log, seq: seq, limit: limit, replacedAt: engine.All, PlayedSpan: PlayedSpan{Until: seq}}
-	err := c.run(ctx, seen)
+// upTo implements CheckPlayed, but replays no record after limit. It works on a copy of c.
+func (c playedCheck) upTo(ctx context.Context, limit uint64) (PlayedSpan, error) {
+	c.limit = limit
+	c.replacedAt = engine.All
+	c.Until = c.seq
+	err := c.run(ctx)
 	if !errors.Is(err, errs.ErrOtherRules) {
-		err = core.WrapEngineError(log.Kind, log.ID, err)
+		err = core.WrapEngineError(c.log.Kind, c.log.ID, err)
 	}
-	if err = c.log.Explain(ctx, seen, err); core.IsDamaged(err) { // Without the records there is no evidence.
+	if err = c.log.Explain(ctx, c.seen, err); core.IsDamaged(err) { // Without the records there is no evidence.
 		err = nil
 	}
 	return c.PlayedSpan, err
@@ -148,9 +155,12 @@ func checkUpTo(ctx context.Context, log core.StoredLog, seq, limit uint64, seen 
 
 // A playedCheck holds the state of one call of CheckPlayed.
 type playedCheck struct {
+	log  core.StoredLog
+	seq  uint64
+	seen core.LogVersion
+	read *core.LoadedState // a state at or before seq that the caller has computed, or nil
+
 	PlayedSpan
-	log   core.StoredLog
-	seq   uint64
 	limit uint64
 	head  record.Head
 	// replacedAt is the first record after seq with a full state. The states from there on do not
@@ -162,6 +172,7 @@ type playedCheck struct {
 
 	replay  core.Replay
 	sources map[uint64][]byte // by seq, the states from which later records were made
+	resumed bool              // the replay has a copy of read's state, and passes the records up to it
 	// handedBack is the latest record so far with which a rollback has handed the machine back.
 	handedBack uint64
 	// redacted reports that a record was redacted. savepoint 0.4.0 and earlier left its text in
@@ -171,8 +182,8 @@ type playedCheck struct {
 	doubtful bool
 }
 
-func (c *playedCheck) run(ctx context.Context, seen core.LogVersion) error {
-	if err := c.findSpan(ctx, seen); err != nil || c.from == nil || c.from.Seq == c.seq {
+func (c *playedCheck) run(ctx context.Context) error {
+	if err := c.findSpan(ctx, c.seen); err != nil || c.from == nil || c.from.Seq == c.seq {
 		return err
 	}
 	err := c.replaySpan(ctx)
@@ -202,6 +213,8 @@ func (c *playedCheck) replaySpan(ctx context.Context) error {
 		next := r.Next
 		if endsSpan {
 			next = c.compareRecorded
+		} else if c.resumed && e.Seq <= c.read.Seq {
+			next = c.passRead
 		}
 		replaced := c.replacedByRepair(e)
 		if failure := next(e); failure != nil {
@@ -257,20 +270,29 @@ func (c *playedCheck) contradicts(ctx context.Context, e *machinelog.Entry, fail
 }
 
 // start starts the replay where a read of the record in question does, and notes which states
-// the later records were made from.
+// the later records were made from. If it can, it takes over the result of that read.
 func (c *playedCheck) start(ctx context.Context) error {
 	c.replay, c.sources = c.log.Kind.NewReplay(c.log.ID), map[uint64][]byte{}
+	var firstApplied uint64
 	whole, err := c.log.Last(ctx, machinelog.Records(c.from.Seq, c.Until), func(e *machinelog.Entry) bool {
 		if source, _, ok := CopiedFrom(e.Seq, e.Record); ok {
 			c.sources[source] = nil
 		}
+		if isEvent(e.Record) && !e.Record.Recorded() {
+			firstApplied = e.Seq
+		}
 		return e.Standalone() && e.Seq <= c.seq
 	})
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	c.resumed = c.resume(firstApplied)
+	switch {
 	case whole > 0:
 		c.replay.Seq = whole - 1
+		return nil
+	case c.resumed:
+		c.replay.Seq = c.from.Seq
 		return nil
 	}
 	return c.replay.Start(c.from)
@@ -304,7 +326,7 @@ func (c *playedCheck) compareRecord(ctx context.Context, e *machinelog.Entry) {
 			c.compareStates(source, st, r.State, env.State.Shape)
 		}
 	case r.FirstApplied > 0:
-		match := c.log.MatchSum(ctx, e.Seq, r.State, env.Version, c.sumAt(e))
+		match := c.matchSum(ctx, e)
 		if match == core.SumDiffers || !c.head.DoubtfulSums {
 			c.note(e.Seq, match)
 		}
@@ -451,10 +473,4 @@ func CopiedFrom(seq uint64, env *record.Envelope) (source uint64, paused time.Du
 		source, ok = previous(seq, env), true
 	}
 	return source, paused, ok && source < seq
-}
-
-// playedHere reports whether this process has written the record with the given position and
-// version, so that the record follows its rules.
-func playedHere(db *core.DB, k *core.Kind, pos, version uint64) bool {
-	return pos > db.PosAtOpen && version == k.PackedVersion
 }

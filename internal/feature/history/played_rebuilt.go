@@ -24,6 +24,7 @@ func CheckAndCorrect(ctx context.Context, db *core.DB, k *core.Kind, id string, 
 		return err
 	}
 	s.State = r.State
+	s.Agreement = core.Agreement{}
 	return nil
 }
 

@@ -21,6 +21,7 @@ func Query(db *core.DB, a core.Address, p Point, rules Rules) core.StateQuery {
 	q := a.Latest()
 	if p.What != PointLatest { // The latest state is never refused.
 		q.Point = &queryPoint{pointReader{db: db, StoredLog: db.LogOf(a.Kind, a.ID), point: p}, rules}
+		q.Compares = true
 	}
 	return q
 }

@@ -175,10 +175,14 @@ func statesAfter(
 			return err
 		}
 		applied := isEvent(&e.Envelope) && !e.Envelope.Recorded() && k.Patched == nil
-		doubtful := applied && !playedHere(db, k, e.Pos, e.Envelope.Version)
+		doubtful := applied && !db.PlayedHere(k, e.Pos, e.Envelope.Version)
 		unchecked := e.Seq > checked.Until
 		if doubtful && unchecked {
-			if checked, err = confirmedPart(CheckPlayed(ctx, db, k, head.ID, e.Seq, from.LogVersion())); err != nil {
+			check := playedCheck{log: db.LogOf(k, head.ID), seq: e.Seq, seen: from.LogVersion()}
+			if e.Seq == from.Seq+1 { // Applying a record changes from.State.
+				check.read = from
+			}
+			if checked, err = confirmedPart(check.upTo(ctx, engine.All)); err != nil {
 				return err
 			}
 			checked.warnOfRepair(db, k, head.ID)

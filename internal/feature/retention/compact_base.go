@@ -111,7 +111,9 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 			return nil
 		}
 	}
-	read, err := c.db.ReadState(ctx, k.At(c.id).After(c.to).Show())
+	q := k.At(c.id).After(c.to).Show()
+	q.Compares = true
+	read, err := c.db.ReadState(ctx, q)
 	r, tried := read.LoadedState, read.Tried
 	if err == nil {
 		err = history.CheckAndCorrect(ctx, c.db, k, c.id, r)
