@@ -213,6 +213,10 @@ func (p *process) run(ctx context.Context) error {
 func (p *process) stop() error {
 	p.closeControl(true)
 	p.front.shutdown(p.Drain, p.Timeout)
+	if !p.front.gate.empty() {
+		p.Logger.Warn("handover: the shutdown has waited in vain for running requests: let each handler return when its request's context is done",
+			"timeout", p.Timeout)
+	}
 	return errors.Join(p.term.stop(), p.term.db.Close())
 }
 

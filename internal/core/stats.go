@@ -177,7 +177,7 @@ func (db *DB) CheckHealth() report.Health {
 			c.Stopped = err
 		}
 	}
-	c.Queue.Steps = max(0, c.Queue.Steps-db.queue.Held())
+	c.Delayed, c.QueueBytes = db.queue.Patient()
 	c.FailedReads = db.Metrics.failedApplicationReads()
 	c.FailedPast = db.Metrics.failed[OpAt].Load()
 	c.RunsTimers = !db.Options.Shared && !db.Options.ReadOnly

@@ -243,12 +243,17 @@ func TestWithin_OnlyARealStallIsReported(t *testing.T) {
 		assert.Less(t, db.Stats().Operations["append"].P99, time.Millisecond)
 
 		resume := suspendCommits(disk)
-		play(20)
-		var reasons []string
-		for _, r := range db.Health().Reasons {
-			reasons = append(reasons, r.What)
+		reasons := func() (all []string) {
+			for _, r := range db.Health().Reasons {
+				all = append(all, r.What)
+			}
+			return all
 		}
-		assert.Equal(t, []string{"hangs", "queue"}, reasons)
+		play(4)
+		assert.Equal(t, []string{"queue"}, reasons())
+		play(16)
+		assert.Equal(t, []string{"hangs", "queue"}, reasons())
+		assert.InEpsilon(t, 40*time.Minute, db.Health().QueueFull, 0.5, "only the bytes limit the ticks")
 		assert.Greater(t, db.Downtime(start), 15*time.Second)
 		resume()
 		require.NoError(t, db.Flush(ctx))

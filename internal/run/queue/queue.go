@@ -216,14 +216,12 @@ func (q *Queue[T]) mayHold() bool {
 	return !q.closed && len(q.items) <= q.maxItems/4 && q.bytes <= q.claim.AtMost(q.maxBytes)/4
 }
 
-// Held returns the number of items that are waiting only because they are patient.
-func (q *Queue[T]) Held() int {
+// Patient returns the number of queued and running patient items, and the only limit that applies
+// to them.
+func (q *Queue[T]) Patient() (items int, maxBytes int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.items) == 0 || !q.round.held.Load() {
-		return 0
-	}
-	return len(q.items)
+	return q.patient, q.claim.AtMost(q.maxBytes)
 }
 
 // Len returns the number of reserved slots and the total size in bytes of the queued and running

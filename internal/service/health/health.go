@@ -19,6 +19,8 @@ type Counts struct {
 	Commits       histogram.Histogram // the latencies of all commits
 	CommitFailed  *time.Time          // when the latest commit failed as a whole; nil after a success
 	FailedPast    int64               // the part of FailedReads that asked for a past state
+	Delayed       int                 // the part of Queue.Steps that has the option Within
+	QueueBytes    int64               // the limit for Queue.Bytes
 	NoCache       bool
 	RunsTimers    bool   // no other process can be responsible for the timers
 	StrictLease   bool   // writes fail while the lease of the backup is uncertain
@@ -97,10 +99,7 @@ func (j *Judge) Health(c *Counts, now time.Time) report.Health {
 	v := verdict{limits: &j.limits, now: c, before: before.counts, at: now}
 	v.Window, v.Unavailable = now.Sub(before.at), c.Unavailable
 	v.DiskFull = j.diskFull(c, now)
-	if grown := c.Queue.Steps - before.counts.Queue.Steps; grown > 0 && v.Window > 0 {
-		v.QueueFull = duration(float64(max(0, c.Queue.Limit-c.Queue.Steps)) / float64(grown) * float64(v.Window))
-	}
-	for _, judge := range []func(){v.available, v.writing, v.disk, v.latency, v.errors, v.failures, v.cache, v.feeds, v.data, v.lease, v.continuous} {
+	for _, judge := range []func(){v.available, v.writing, v.queue, v.disk, v.latency, v.errors, v.failures, v.cache, v.feeds, v.data, v.lease, v.continuous} {
 		judge()
 	}
 	v.sockets(j.sockets)
@@ -190,10 +189,6 @@ func (v *verdict) writing() {
 	}
 	if took := v.now.Queue.Committing; took > hangs && v.now.Unavailable == 0 {
 		v.add(report.Failing, "hangs", "a commit has been running for %v and is blocking other writes: check the disk", took.Round(time.Second))
-	}
-	full := float64(v.now.Queue.Steps) / float64(max(1, v.now.Queue.Limit))
-	if v.limits.Queue > 0 && full > v.limits.Queue {
-		v.add(report.Degraded, "queue", "%s %s queued (Options.Queue is %d): the disk cannot keep up", plural.Count(v.now.Queue.Steps, "write"), plural.Pick(v.now.Queue.Steps, "is", "are"), v.now.Queue.Limit)
 	}
 }
 
