@@ -403,3 +403,22 @@ func TestHTTP_ShutdownFinishesRequests(t *testing.T) {
 	assert.Empty(t, h.moves.failed())
 	h.finish(s)
 }
+
+func TestHTTP_ShutdownReportsAStuckHandler(t *testing.T) {
+	h, stuck := newHost(t), make(chan struct{})
+	defer close(stuck)
+	routes := func(mux *http.ServeMux, _ *savepoint.Store[game]) {
+		mux.HandleFunc("POST /stuck", func(w http.ResponseWriter, _ *http.Request) {
+			conn, _, err := http.NewResponseController(w).Hijack()
+			if assert.NoError(t, err) {
+				fmt.Fprint(conn, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+				<-stuck
+			}
+		})
+	}
+	s := h.run(release{Name: "only", Timeout: 100 * time.Millisecond, routes: routes})
+	h.post("/stuck")
+	s.cancel()
+	require.NoError(t, s.wait())
+	assert.True(t, s.logged("waited in vain"))
+}
