@@ -2,8 +2,10 @@ package keep_test
 
 import (
 	"bytes"
+	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/liap-tui/savepoint"
@@ -113,4 +115,52 @@ func TestRedact_KeepsAWholeValueThatItDoesNotChange(t *testing.T) {
 	// The edits between the states stay the same, but the whole value holds the field.
 	redact(func(f *flock) { f.Birds[0].Wings = 0 })
 	assert.Zero(t, load(t, s, "g").Birds[0].Wings)
+}
+
+// A herd is a flock in which a player has left data that is not a string value.
+type herd struct{ Beasts []beast }
+
+type beast struct {
+	X, Y, VX, VY float32
+	Owner        int64
+	FedBy        map[string]int
+}
+
+func TestRedact_CommandReachesWholeValues(t *testing.T) {
+	const owner = 4711471147
+	path := tempFile(t)
+	kind := keep.Kind[herd]{Name: "herd"}
+	db := open(t, path, nil)
+	s := register(t, db, kind)
+	h := &herd{Beasts: make([]beast, 200)}
+	h.Beasts[0] = beast{Owner: owner, FedBy: map[string]int{"zebulon": 1}}
+	r := rand.New(rand.NewPCG(1, 0))
+	var played [][]beast
+	for range 4 {
+		for i := range h.Beasts {
+			b := &h.Beasts[i]
+			b.X, b.Y, b.VX, b.VY = r.Float32(), r.Float32(), r.Float32(), r.Float32()
+			if i > 0 {
+				b.Owner++
+			}
+		}
+		save(t, s, "g", h)
+		played = append(played, slices.Clone(h.Beasts))
+	}
+	require.True(t, bytes.Contains(lastPatch(t, s, "g"), []byte("zebulon")), "the list is not stored whole")
+	require.NoError(t, db.Close())
+
+	command(t, "redact", path, "g", "1", "-clear", "State.Beasts.0.Owner", "-clear", "State.Beasts.0.FedBy", "-yes")
+	exported := command(t, "export", path)
+	assert.False(t, strings.Contains(exported, "zebulon"), "the key has survived")
+	assert.False(t, strings.Contains(exported, fmt.Sprint(owner)), "the number has survived")
+	s = register(t, open(t, path, nil), kind)
+	for i, beasts := range played {
+		then := must(s.At(t.Context(), "g", savepoint.AtSeq(uint64(i+1)))).Value.Beasts
+		assert.Zero(t, then[0].Owner)
+		assert.Empty(t, then[0].FedBy)
+		assert.Equal(t, beasts[0].X, then[0].X)
+		assert.Equal(t, beasts[1:], then[1:])
+	}
+	assert.Empty(t, must(s.Machines().Verify(t.Context(), "g")).Divergences)
 }

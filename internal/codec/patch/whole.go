@@ -29,8 +29,8 @@ func (d *differ) replaces(edits, value []byte) bool {
 	if len(edits) <= worthWeighing {
 		return false
 	}
-	// Text that has not changed is not stored again, so that redacting the record that has set a name
-	// still removes it from the later states.
+	// Text that has not changed is not stored again, so that release 0.9.0 too removes a name from the
+	// later states when it redacts the record that has set it.
 	return d.storedSize(value) < d.storedSize(edits) && textSize(value) == textSize(edits)
 }
 

@@ -92,6 +92,9 @@ func (r *redactedReplay) replayRecord(e *redactedRecord) error {
 	if err := cmp.Or(sourceErr, repairErr); err != nil {
 		return err
 	}
+	if err := r.followWholeValues(e); err != nil {
+		return err
+	}
 	if err := r.followLabels(e); err != nil {
 		return err
 	}
