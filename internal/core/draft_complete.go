@@ -49,7 +49,9 @@ func (d *Draft) complete(ctx context.Context, w *engine.Write) error {
 			return err
 		}
 	}
-	if (d.snaps.current || d.snaps.outgoing) && k.policy.Prunes() {
+	// Once a migration is queued, the snapshot index cannot be read without waiting for the disk.
+	migratesInTick := d.first != nil && d.isTick()
+	if (d.snaps.current || d.snaps.outgoing || migratesInTick) && k.policy.Prunes() {
 		if err := d.prune(ctx); err != nil {
 			return err
 		}

@@ -67,6 +67,9 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 	s.acks = m.takeUnsaved()
 	d.addMigrationTo(s)
 	s.within = op.within(d.Options)
+	if len(s.acks) > 0 { // Those writes have waited already.
+		s.within = min(s.within, time.Nanosecond)
+	}
 	db.push(s, d.made.firstSize+d.made.size)
 	if d.key.earlier != nil { // the step only makes the earlier write durable
 		return d.key.earlier, nil
@@ -184,6 +187,9 @@ func (d *Draft) publish(ack *Ack) {
 	d.noteTimer()
 	if d.snaps.current {
 		m.dependsOn = ""
+	}
+	if m.unindexed && m.pending.Load() == 0 { // Otherwise a later snapshot would wait for unrelated writes.
+		m.unindexed = false
 	}
 	mayChangeSnapshots := d.first != nil || len(d.snaps.made)+len(d.snaps.drop) > 0
 	if m.snaps == nil && mayChangeSnapshots {

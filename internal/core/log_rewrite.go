@@ -176,8 +176,8 @@ func (db *DB) PushPurge(m *Machine, head *engine.Head, start time.Time) *Ack {
 
 // AmendHead calls amend with a machine's stored head. If amend returns true, AmendHead queues a
 // write that stores the amended head and changes nothing else. The Ack is nil if nothing was
-// queued, which also happens if the machine is missing or has unsaved writes. If there is an Ack,
-// the caller must wait for it and then call DropUnused.
+// queued, which also happens if the machine is missing or has records that are not durable. If
+// there is an Ack, the caller must wait for it and then call DropUnused.
 func (db *DB) AmendHead(
 	ctx context.Context, at Address, amend func(h *record.Head, seq uint64) bool,
 ) (*Machine, *Ack, error) {
@@ -202,6 +202,9 @@ func (db *DB) AmendHead(
 func (db *DB) amendLockedHead(
 	ctx context.Context, m *Machine, amend func(h *record.Head, seq uint64) bool,
 ) (*Ack, error) {
+	if !m.IsDurable() { // Those records bring a new head, and waiting for them would hold up the game.
+		return nil, nil
+	}
 	if err := m.AwaitQueued(ctx); err != nil {
 		return nil, err
 	}

@@ -88,6 +88,17 @@ func TestWithin_EarliestDeadlineCounts(t *testing.T) {
 	}
 }
 
+func TestWithin_UnsavedWritesDoNotWaitTwice(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		k := tally.Kind("tally", savepoint.SnapshotOnly, savepoint.SnapshotPolicy{Events: 2})
+		s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{}, k)
+		first := s.Go(ctx, "a", oneTick, savepoint.Within(time.Second))
+		s.Go(ctx, "a", oneTick, savepoint.Within(time.Minute)) // This one queues both.
+		time.Sleep(time.Second)
+		assert.True(t, hasResolved(first))
+	})
+}
+
 func TestWithin_NobodyElseWaits(t *testing.T) {
 	ctx, later := context.Background(), savepoint.Within(time.Minute)
 	errorOf := func(_ any, err error) error { return err }
@@ -197,6 +208,65 @@ func TestWithin_OutlastsAStall(t *testing.T) {
 		}
 		assert.Equal(t, 10, fill(), "the ticks do not take the room of other writes")
 		resume()
+	})
+}
+
+// playsThroughAStall reports whether machine "a" accepts ticks for ten minutes, and so past several
+// snapshots, while the disk is stalled.
+func playsThroughAStall(s tallies, disk *faulty.Engine) bool {
+	resume := suspendCommits(disk)
+	played := make(chan struct{}, 1)
+	go func() {
+		for range 600 {
+			s.Go(context.Background(), "a", oneTick, savepoint.Within(time.Second))
+			time.Sleep(time.Second)
+		}
+		played <- struct{}{}
+	}()
+	time.Sleep(11 * time.Minute)
+	inTime := len(played) > 0
+	resume()
+	<-played
+	return inTime
+}
+
+func TestWithin_ASnapshotDoesNotWaitForTheDisk(t *testing.T) {
+	v2 := tally.V2(func(savepoint.Doc) {})
+	for name, c := range map[string]struct {
+		kind   savepoint.Kind[tally.State]
+		before func(*testing.T, tallies)
+	}{
+		"after a restart":             {tally.Plain(), func(*testing.T, tallies) {}},
+		"after a migration by a tick": {v2, func(*testing.T, tallies) {}},
+		"after a migration by a move": {v2, func(t *testing.T, s tallies) { tally.Add(t, s, "a", 1) }},
+		"after a compaction": {tally.Plain(), func(t *testing.T, s tallies) {
+			tally.Add(t, s, "a", 1)
+			dbtest.Must(t)(s.Compact(t.Context(), "a", savepoint.AtSeq(2)))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				disk := faulty.New(faulty.KeepOpen())
+				dbtest.Use(t, dbtest.OnEngine(disk), tally.Plain(), func(s tallies) { tally.Add(t, s, "a", 5) })
+				dbtest.Use(t, dbtest.OnEngine(disk), c.kind, func(s tallies) {
+					c.before(t, s)
+					assert.True(t, playsThroughAStall(s, disk))
+				})
+			})
+		})
+	}
+}
+
+// The digest of an evicted machine is stored in the background, by when it may be in play again.
+func TestWithin_ALateDigestDoesNotHoldUpAGame(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := faulty.New()
+		s := openTicks(t, savepoint.Options{Engine: disk, Cache: savepoint.CacheOptions{Machines: 2, TTL: time.Minute}})
+		for _, id := range []string{"a", "b", "c", "d", "e"} {
+			dbtest.OverBudget(s.DB(), "tally")
+			tally.Add(t, s, id, 3)
+		}
+		assert.True(t, playsThroughAStall(s, disk))
 	})
 }
 
