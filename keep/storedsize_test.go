@@ -118,7 +118,10 @@ func TestRedact_KeepsAWholeValueThatItDoesNotChange(t *testing.T) {
 }
 
 // A herd is a flock in which a player has left data that is not a string value.
-type herd struct{ Beasts []beast }
+type herd struct {
+	Keeper string
+	Beasts []beast
+}
 
 type beast struct {
 	X, Y, VX, VY float32
@@ -126,17 +129,15 @@ type beast struct {
 	FedBy        map[string]int
 }
 
-func TestRedact_CommandReachesWholeValues(t *testing.T) {
-	const owner = 4711471147
-	path := tempFile(t)
-	kind := keep.Kind[herd]{Name: "herd"}
-	db := open(t, path, nil)
-	s := register(t, db, kind)
+const herdOwner = 4711471147
+
+// saveHerd saves the game "g" four times, and returns its beasts after each save.
+func saveHerd(t *testing.T, s *keep.Store[herd]) (played [][]beast) {
 	h := &herd{Beasts: make([]beast, 200)}
-	h.Beasts[0] = beast{Owner: owner, FedBy: map[string]int{"zebulon": 1}}
+	h.Beasts[0] = beast{Owner: herdOwner, FedBy: map[string]int{"zebulon": 1}}
 	r := rand.New(rand.NewPCG(1, 0))
-	var played [][]beast
-	for range 4 {
+	for day := range 4 {
+		h.Keeper = fmt.Sprint("keeper ", day)
 		for i := range h.Beasts {
 			b := &h.Beasts[i]
 			b.X, b.Y, b.VX, b.VY = r.Float32(), r.Float32(), r.Float32(), r.Float32()
@@ -148,12 +149,40 @@ func TestRedact_CommandReachesWholeValues(t *testing.T) {
 		played = append(played, slices.Clone(h.Beasts))
 	}
 	require.True(t, bytes.Contains(lastPatch(t, s, "g"), []byte("zebulon")), "the list is not stored whole")
+	return played
+}
+
+func TestRedact_ReachesAWholeValueThatItAlsoEdits(t *testing.T) {
+	s := register(t, open(t, tempFile(t), nil), keep.Kind[herd]{Name: "herd"})
+	saveHerd(t, s)
+	replace := func(v interface {
+		MarshalMsgpack() ([]byte, error)
+		UnmarshalMsgpack([]byte) error
+	}, from, to string) error {
+		return v.UnmarshalMsgpack(bytes.ReplaceAll(must(v.MarshalMsgpack()), []byte(from), []byte(to)))
+	}
+	require.NoError(t, s.Machines().Redact(t.Context(), "g", []uint64{1, 2}, func(r *savepoint.Record[keep.Document]) error {
+		if p, ok := r.Event.(keep.Patch); ok {
+			defer func() { r.Event = p }()
+			return replace(&p, "keeper", "xxxxxx")
+		}
+		return replace(&r.Event.(*savepoint.Replaced[keep.Document]).State, "zebulon", "xxxxxxx")
+	}))
+	assert.Equal(t, map[string]int{"xxxxxxx": 1}, load(t, s, "g").Beasts[0].FedBy)
+}
+
+func TestRedact_CommandReachesWholeValues(t *testing.T) {
+	path := tempFile(t)
+	kind := keep.Kind[herd]{Name: "herd"}
+	db := open(t, path, nil)
+	s := register(t, db, kind)
+	played := saveHerd(t, s)
 	require.NoError(t, db.Close())
 
 	command(t, "redact", path, "g", "1", "-clear", "State.Beasts.0.Owner", "-clear", "State.Beasts.0.FedBy", "-yes")
 	exported := command(t, "export", path)
 	assert.False(t, strings.Contains(exported, "zebulon"), "the key has survived")
-	assert.False(t, strings.Contains(exported, fmt.Sprint(owner)), "the number has survived")
+	assert.False(t, strings.Contains(exported, fmt.Sprint(herdOwner)), "the number has survived")
 	s = register(t, open(t, path, nil), kind)
 	for i, beasts := range played {
 		then := must(s.At(t.Context(), "g", savepoint.AtSeq(uint64(i+1)))).Value.Beasts

@@ -155,22 +155,24 @@ func redactedPatch(stored []byte, was, now transition) []byte {
 // followWholeValues keeps e, the next record, from bringing erased data back. Its patch may hold a
 // whole list or map, and so repeat what an earlier record has set. It is then reduced to its edits.
 func (r *redactedReplay) followWholeValues(e *redactedRecord) error {
-	isUneditedPatch := e.was.Name == record.Changed && bytes.Equal(e.was.Payload, e.now.Payload)
-	if !r.gameChanged || !isUneditedPatch { // Only a game of package keep sets gameChanged.
+	if !r.gameChanged || e.now.Name != record.Changed { // Only a game of package keep sets gameChanged.
 		return nil
 	}
 	original, redacted := r.states()
 	original, redacted = r.Kind.WithoutOrigin(original), r.Kind.WithoutOrigin(redacted)
-	next, err := patch.Apply(original, e.was.Payload)
+	next, err := patch.Apply(original, e.now.Payload)
 	if err != nil {
 		return nil // The replay reports it.
 	}
 	edits := patch.Diff(original, next)
-	if edits == nil || bytes.Equal(edits, e.was.Payload) {
+	if edits == nil {
+		edits = patch.Empty
+	}
+	if bytes.Equal(edits, e.now.Payload) {
 		return nil
 	}
 	if edited, err := patch.Apply(redacted, edits); err == nil {
-		if asStored, _ := patch.Apply(redacted, e.was.Payload); bytes.Equal(asStored, edited) {
+		if asStored, _ := patch.Apply(redacted, e.now.Payload); bytes.Equal(asStored, edited) {
 			return nil
 		}
 	}
