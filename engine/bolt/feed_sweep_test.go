@@ -373,3 +373,34 @@ func TestSweep_Restore(t *testing.T) {
 		return nil
 	})
 }
+
+// A freed page may hold an index page from before a restore. A salvage must not use it.
+func TestSweep_SalvageAfterRestore(t *testing.T) {
+	const events = format.MaxPageEntries + 7
+	path := filepath.Join(t.TempDir(), "test.db")
+	e := openAt(t, path, config{})
+	w := writeOf("a", 0, events)
+	commitBolt(t, e, w)
+	want := fed(t, e, 0)
+	commitBolt(t, e, trimOf("a", events, events))
+	require.NoError(t, sweepIndex(t.Context(), e))
+	swept := make([]byte, os.Getpagesize())
+	require.NoError(t, e.view(func(tx *txn) error {
+		_, value := tx.positions.cursor().last()
+		copy(swept, value)
+		return nil
+	}))
+	commitBolt(t, e, restoreOf(w))
+	require.NoError(t, e.Close())
+
+	// The old index page is appended, because bbolt may have reused its place.
+	file, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(path, append(file, swept...), 0o600))
+	to := filepath.Join(t.TempDir(), "new.db")
+	_, err = Salvage(t.Context(), path, to, SalvageOptions{})
+	require.NoError(t, err)
+	got := fed(t, openAt(t, to, config{}), 0)
+	require.Equal(t, len(want), len(got))
+	require.Equal(t, want, got)
+}

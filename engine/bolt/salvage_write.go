@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
 	"github.com/liap-tui/savepoint/internal/storage/format"
@@ -103,12 +104,16 @@ func (s *salvage) putHeads(ctx context.Context) error {
 	})
 }
 
-// putPages copies the index pages that were found, with their summaries, to the new file. It skips
-// a page that overlaps one already copied.
+// putPages copies the live index pages, with their summaries, to the new file. An older version of a
+// page may lack restored events, and would hide them from the feed and from queries. Opening the new
+// file rebuilds the missing pages from the events.
 func (s *salvage) putPages() error {
+	if s.rootMayBeStale {
+		return nil
+	}
 	next := uint64(1)
 	put := func(from []foundValue) error {
-		all := versionsOf(from, s.isLive)
+		all := slices.DeleteFunc(versionsOf(from, s.isLive), func(v foundVersion) bool { return !v.live })
 		for i := range all {
 			page := &all[i]
 			last := ^page.seq
