@@ -22,18 +22,18 @@ import (
 // recomputedEvery is the least number of records before a recomputed snapshot.
 var recomputedEvery = threshold.New[uint64]("savepoint.recomputedEvery", 1024, 8)
 
-// RecomputeSnapshots returns snapshots for the long runs of unrecorded moves before record to that
-// have none. It replays each run once, and ends it at the first digest that differs. h is the
-// machine's head. The caller must check that the log is unchanged before it stores them.
-func (db *DB) RecomputeSnapshots(ctx context.Context, at Address, h *record.Head, to uint64) (made []*record.Snapshot, err error) {
+// RecomputeSnapshots returns snapshots for the long runs of unrecorded moves that came back from the
+// archive and have none. It replays each run once, and ends it at the first digest that differs. h
+// is the machine's head. The caller must check that the log is unchanged before it stores them.
+func (db *DB) RecomputeSnapshots(ctx context.Context, at Address, h *record.Head) (made []*record.Snapshot, err error) {
 	k := at.Kind
 	periodic := k.StoresResults() && (k.policy.Events > 0 || k.policy.Every > 0)
-	if !periodic || k.Untyped() || h.Recorded || h.DoubtfulSums || to <= h.Base+recomputedEvery {
+	if !periodic || k.Untyped() || h.Recorded || h.DoubtfulSums || h.Snapshot <= h.Base+recomputedEvery {
 		return nil, nil
 	}
 	log := db.LogOf(k, at.ID)
 	now := Micros(db.Options.Now())
-	runs, err := log.planSnapshots(ctx, h, to, now)
+	runs, err := log.planSnapshots(ctx, h, now)
 	if err != nil {
 		return nil, err
 	}
@@ -54,10 +54,11 @@ type bareRun struct {
 }
 
 // planSnapshots chooses the records that get a snapshot, among those that the kind's policy keeps.
-func (l StoredLog) planSnapshots(ctx context.Context, h *record.Head, to uint64, now int64) (runs []bareRun, err error) {
+func (l StoredLog) planSnapshots(ctx context.Context, h *record.Head, now int64) (runs []bareRun, err error) {
 	var stored []snapshots.Entry
+	var to uint64 // the latest snapshot that was the base after a compaction
 	err = l.RetryPruned(ctx, func() error {
-		stored = nil
+		stored, to = nil, 0
 		_, err := l.Walk(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
 			switch {
 			case e.Seq < h.Base:
@@ -65,6 +66,9 @@ func (l StoredLog) planSnapshots(ctx context.Context, h *record.Head, to uint64,
 				return l.Lost(e)
 			default:
 				stored = append(stored, snapshots.EntryOf(e.Snapshot))
+				if e.Snapshot.FollowsRemoved() {
+					to = e.Seq
+				}
 			}
 			return nil
 		})

@@ -351,3 +351,33 @@ func TestUnarchive_RedactReachesItsSnapshots(t *testing.T) {
 		dbtest.Verified(t, s, "g")
 	})
 }
+
+// TestUnarchive_ARepeatedCallAddsTheSnapshots loses the write with the snapshots, as a crash would.
+func TestUnarchive_ARepeatedCallAddsTheSnapshots(t *testing.T) {
+	club, k := archivedDarts(t), countedDarts(0, countedThrow{})
+	club.serve(t, k, func(s *savepoint.Store[darts]) {
+		defer club.engine.Inject(faulty.RejectSteps(func(_, _ int, step engine.Step) error {
+			if w := step.Writes[0]; len(w.Snapshots) > 0 && len(w.Restore) == 0 {
+				return engine.ErrDiskFull
+			}
+			return nil
+		}))()
+		dbtest.Must(t)(s.Unarchive(t.Context(), "g"))
+		require.Empty(t, recomputed(t, s))
+	})
+	club.serve(t, k, func(s *savepoint.Store[darts]) {
+		dbtest.Must(t)(s.Unarchive(t.Context(), "g"))
+		assert.Len(t, recomputed(t, s), 3)
+		assert.Zero(t, appliedBy(func() { dbtest.Must(t)(s.Unarchive(t.Context(), "g")) }))
+	})
+}
+
+func TestUnarchive_LeavesOtherGamesAlone(t *testing.T) {
+	club, k := newDartsClub(t), countedDarts(0, countedThrow{})
+	sparse := k
+	sparse.Snapshot.Events = 2000
+	club.serve(t, sparse, func(s *savepoint.Store[darts]) { club.play(t, s, 1100, countedThrow{Last: true}) })
+	club.serve(t, k, func(s *savepoint.Store[darts]) {
+		assert.Zero(t, appliedBy(func() { dbtest.Must(t)(s.Unarchive(t.Context(), "g")) }))
+	})
+}

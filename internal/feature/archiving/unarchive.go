@@ -23,7 +23,7 @@ func Unarchive(ctx context.Context, db *core.DB, k *core.Kind, id string) (*repo
 	rep := &report.Compact{Kind: k.Name, ID: id}
 	u := Unarchiver{DB: db, Kind: k, ID: id, Report: rep}
 	err := u.Run(ctx)
-	if err == nil && rep.Segments > 0 {
+	if err == nil || errors.Is(err, savepoint.ErrNotFound) { // An earlier call may have been interrupted.
 		u.addSnapshots(ctx)
 	}
 	rep.Took = time.Since(start)
@@ -41,7 +41,6 @@ type Unarchiver struct {
 	Report *report.Compact // counts what has been restored
 
 	firstPos, lastPos uint64 // of the restored records
-	lastSeq           uint64
 }
 
 // Run restores segments until the archive has no older one.
@@ -185,7 +184,6 @@ func (u *Unarchiver) putBack(ctx context.Context, seen core.LogVersion, base *re
 	}
 	count := func(*core.Machine) {
 		u.Report.Base = s.After
-		u.lastSeq = max(u.lastSeq, s.To)
 		u.Report.Segments++
 		u.Report.Records += len(s.Records)
 		u.Report.Bytes += size

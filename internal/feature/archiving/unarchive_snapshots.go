@@ -30,7 +30,7 @@ func (u *Unarchiver) tryAddSnapshots(ctx context.Context) error {
 		return err
 	}
 	seen := core.LogVersionOf(&stored, &before)
-	made, err := db.RecomputeSnapshots(ctx, at, &before, u.lastSeq)
+	made, err := db.RecomputeSnapshots(ctx, at, &before)
 	if err != nil || len(made) == 0 {
 		return log.Explain(ctx, seen, err)
 	}
