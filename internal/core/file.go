@@ -114,6 +114,7 @@ func (db *DB) readEras() error {
 	if !ok {
 		return nil
 	}
+	db.hasFeed = true
 	h, err := f.History(context.Background())
 	db.Eras = h.Eras
 	db.PosAtOpen = h.Last
@@ -125,4 +126,13 @@ func (db *DB) readEras() error {
 		return fmt.Errorf("read the metadata that identifies the database's timeline: %w", err)
 	}
 	return nil
+}
+
+// WrittenSinceOpen reports whether the record at pos was written after Open. An engine without a
+// feed does not report its last position, so the first commit has to show it.
+func (db *DB) WrittenSinceOpen(pos uint64) bool {
+	if !db.hasFeed {
+		return contract.SinceFirstCommit(db.Engine, pos)
+	}
+	return pos > db.PosAtOpen
 }

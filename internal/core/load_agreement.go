@@ -15,7 +15,7 @@ type Agreement struct {
 // PlayedHere reports whether this process has written the record with the given position and
 // version, so that the record follows its rules.
 func (db *DB) PlayedHere(k *Kind, pos, version uint64) bool {
-	return pos > db.PosAtOpen && version == k.PackedVersion
+	return db.WrittenSinceOpen(pos) && version == k.PackedVersion
 }
 
 // compareDigest updates the attempt's Agreement for e, the record that it has just applied.

@@ -381,3 +381,27 @@ func TestUnarchive_LeavesOtherGamesAlone(t *testing.T) {
 		assert.Zero(t, appliedBy(func() { dbtest.Must(t)(s.Unarchive(t.Context(), "g")) }))
 	})
 }
+
+// TestRules_AnEngineWithoutAFeed changes a rule without declaring it. Such an engine does not report
+// the last position of the earlier runs.
+func TestRules_AnEngineWithoutAFeed(t *testing.T) {
+	type store = *savepoint.Store[darts]
+	ctx, at := t.Context(), dbtest.OnEngine(faulty.New(faulty.KeepOpen()))
+	o := savepoint.Options{Logger: slog.New(slog.DiscardHandler), NoVerify: true}
+	dbtest.UseWith(t, at, o, countedDarts(0, countedThrow{}), func(s store) {
+		dbtest.AppendAll(t, s, "g", countedThrow{Who: "Bert"}, countedThrow{}, countedThrow{})
+	})
+	dbtest.UseWith(t, at, o, countedDarts(0, longLegThrow{}), func(s store) {
+		_, err := s.At(ctx, "g", savepoint.AtSeq(1))
+		assert.ErrorIs(t, err, errs.ErrOtherRules, "before the first write")
+		dbtest.AppendAll(t, s, "own", longLegThrow{Who: "Bert"}, longLegThrow{}, longLegThrow{})
+		_, err = s.At(ctx, "g", savepoint.AtSeq(1))
+		assert.ErrorIs(t, err, errs.ErrOtherRules, "after it")
+		applied := appliedBy(func() { dbtest.Must(t)(s.At(ctx, "own", savepoint.AtSeq(1))) })
+		assert.Equal(t, 1, applied, "the moves of this run need no check")
+		require.True(t, dbtest.Succeeds[bool](t)(s.DeleteSnapshot(ctx, "g", 3)))
+	})
+	dbtest.UseWith(t, at, o, countedDarts(0, countedThrow{}), func(s store) {
+		assert.Equal(t, 3, dbtest.Load(t, s, "g").Value.Leg, "Close has stored a state that nobody played")
+	})
+}

@@ -55,7 +55,7 @@ func (m Machines) lacksSnapshot(h *record.Head, seq uint64) bool {
 }
 
 // ownMove reports whether this process has played or imported a machine's latest record.
-func (m Machines) ownMove(stored *engine.Head) bool { return stored.Pos > m.DB.PosAtOpen }
+func (m Machines) ownMove(stored *engine.Head) bool { return m.DB.WrittenSinceOpen(stored.Pos) }
 
 func (m Machines) OtherRules(version uint64) bool { return !m.Kind.SameRules(version) }
 

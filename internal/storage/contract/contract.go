@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/text/plural"
@@ -18,7 +19,8 @@ import (
 // Checked wraps an engine and validates its results.
 type Checked struct {
 	engine.Engine
-	pos uint64 // the last position that Commit returned; callers serialize commits
+	pos   uint64        // the last position that Commit returned; callers serialize commits
+	first atomic.Uint64 // the first position that Commit has assigned, or 0
 }
 
 // New wraps e in a Checked. Use As to reach its optional interfaces.
@@ -27,6 +29,19 @@ func New(e engine.Engine) *Checked { return &Checked{Engine: e} }
 // Begin tells c the last position that the database has assigned so far, so that c can check the
 // positions of new records. Call it before the first Commit.
 func (c *Checked) Begin(pos uint64) { c.pos = pos }
+
+// SinceFirstCommit reports whether pos is not before the first record that was committed through e.
+// It is false unless e is a Checked, or a Layer around one.
+func SinceFirstCommit(e engine.Engine, pos uint64) bool {
+	switch e := e.(type) {
+	case Layer:
+		return SinceFirstCommit(e.Inner(), pos)
+	case *Checked:
+		first := e.first.Load()
+		return first > 0 && pos >= first
+	}
+	return false
+}
 
 // Layer is an engine that wraps another engine.
 type Layer interface {
@@ -134,6 +149,7 @@ func (c *Checked) checkResult(s *engine.Step, r *engine.Result) error {
 			return broken("machine %q has position %d after %s, but position %d was already assigned", w.Machine, pos, plural.Count(added, "more record"), c.pos)
 		case added > 0:
 			c.pos = pos
+			c.first.CompareAndSwap(0, pos-added+1)
 		}
 	}
 	return nil
