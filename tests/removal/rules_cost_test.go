@@ -351,3 +351,57 @@ func TestUnarchive_RedactReachesItsSnapshots(t *testing.T) {
 		dbtest.Verified(t, s, "g")
 	})
 }
+
+// TestUnarchive_ARepeatedCallAddsTheSnapshots loses the write with the snapshots, as a crash would.
+func TestUnarchive_ARepeatedCallAddsTheSnapshots(t *testing.T) {
+	club, k := archivedDarts(t), countedDarts(0, countedThrow{})
+	club.serve(t, k, func(s *savepoint.Store[darts]) {
+		defer club.engine.Inject(faulty.RejectSteps(func(_, _ int, step engine.Step) error {
+			if w := step.Writes[0]; len(w.Snapshots) > 0 && len(w.Restore) == 0 {
+				return engine.ErrDiskFull
+			}
+			return nil
+		}))()
+		dbtest.Must(t)(s.Unarchive(t.Context(), "g"))
+		require.Empty(t, recomputed(t, s))
+	})
+	club.serve(t, k, func(s *savepoint.Store[darts]) {
+		dbtest.Must(t)(s.Unarchive(t.Context(), "g"))
+		assert.Len(t, recomputed(t, s), 3)
+		assert.Zero(t, appliedBy(func() { dbtest.Must(t)(s.Unarchive(t.Context(), "g")) }))
+	})
+}
+
+func TestUnarchive_LeavesOtherGamesAlone(t *testing.T) {
+	club, k := newDartsClub(t), countedDarts(0, countedThrow{})
+	sparse := k
+	sparse.Snapshot.Events = 2000
+	club.serve(t, sparse, func(s *savepoint.Store[darts]) { club.play(t, s, 1100, countedThrow{Last: true}) })
+	club.serve(t, k, func(s *savepoint.Store[darts]) {
+		assert.Zero(t, appliedBy(func() { dbtest.Must(t)(s.Unarchive(t.Context(), "g")) }))
+	})
+}
+
+// TestRules_AnEngineWithoutAFeed changes a rule without declaring it. Such an engine does not report
+// the last position of the earlier runs.
+func TestRules_AnEngineWithoutAFeed(t *testing.T) {
+	type store = *savepoint.Store[darts]
+	ctx, at := t.Context(), dbtest.OnEngine(faulty.New(faulty.KeepOpen()))
+	o := savepoint.Options{Logger: slog.New(slog.DiscardHandler), NoVerify: true}
+	dbtest.UseWith(t, at, o, countedDarts(0, countedThrow{}), func(s store) {
+		dbtest.AppendAll(t, s, "g", countedThrow{Who: "Bert"}, countedThrow{}, countedThrow{})
+	})
+	dbtest.UseWith(t, at, o, countedDarts(0, longLegThrow{}), func(s store) {
+		_, err := s.At(ctx, "g", savepoint.AtSeq(1))
+		assert.ErrorIs(t, err, errs.ErrOtherRules, "before the first write")
+		dbtest.AppendAll(t, s, "own", longLegThrow{Who: "Bert"}, longLegThrow{}, longLegThrow{})
+		_, err = s.At(ctx, "g", savepoint.AtSeq(1))
+		assert.ErrorIs(t, err, errs.ErrOtherRules, "after it")
+		applied := appliedBy(func() { dbtest.Must(t)(s.At(ctx, "own", savepoint.AtSeq(1))) })
+		assert.Equal(t, 1, applied, "the moves of this run need no check")
+		require.True(t, dbtest.Succeeds[bool](t)(s.DeleteSnapshot(ctx, "g", 3)))
+	})
+	dbtest.UseWith(t, at, o, countedDarts(0, countedThrow{}), func(s store) {
+		assert.Equal(t, 3, dbtest.Load(t, s, "g").Value.Leg, "Close has stored a state that nobody played")
+	})
+}
