@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.24.0
-	github.com/liap-tui/savepoint v0.0.0-20270103181342-07aacbf11d5e
+	github.com/liap-tui/savepoint v0.0.0-20270104051028-919a082363a9
 	github.com/stretchr/testify v1.12.1
 )
 
