@@ -26,7 +26,7 @@ var notRun = []struct{ command, why string }{
 	{`^go test( \./\.\.\.)?$`, "is the first step of CI"},
 	{`^make `, "is a step of CI, a longer form of one, or changes the tree; TestDocs_Names finds the target"},
 	{`^((SAVEPOINT|CRASHLOAD)_\w+=\S+ )+go test `, "is a long test, which CI runs at a smaller size; only make long runs the one for etcd"},
-	{`go test .*-bench|go run (-C bench/extended )?\./cmd/(compare|tables)`, "measures for minutes: make bench-short and make long run it briefly"},
+	{`go test .*-bench|go run (-C bench/extended )?\./cmd/(arena|compare|tables)`, "measures for minutes: make bench-short and make long run it briefly"},
 	{`^(go build -C bench/extended .*/soak$|systemd-run )`, "plays for ten minutes, and needs systemd for the memory limit: TestRun of bench/extended/cmd/soak plays briefly"},
 	{`liaptui -http \S+$`, "serves until it is stopped: TestRun_Page"},
 	{`^savepoint (page \S+|tail \S+ -f)$`, "serves or follows until it is stopped: TestPage and TestLive_Tail of package cli"},
