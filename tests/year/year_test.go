@@ -189,6 +189,7 @@ func TestYear(t *testing.T) {
 		long.Sweep(t)
 	}
 	for seed := range long.Seeds(t, 1) {
+		idle := runtime.NumGoroutine()
 		synctest.Test(t, func(t *testing.T) {
 			v := &server{t: t, rand: rand.New(rand.NewPCG(seed, 0)), path: dbtest.NewPath(t), major: 1, removed: map[string]int{}}
 			v.opt = savepoint.Options{
@@ -199,7 +200,7 @@ func TestYear(t *testing.T) {
 			if long.Quick() { // A year of their timers and passes takes more than a minute.
 				v.opt.Journal, v.opt.NoVerify, v.opt.ScrubEvery = -1, true, -1
 			}
-			matches, idle := long.N(t, 1, 20), runtime.NumGoroutine()
+			matches := long.N(t, 1, 20)
 			v.start()
 			stop := sync.OnceFunc(v.stop)
 			defer stop()
@@ -222,8 +223,12 @@ func TestYear(t *testing.T) {
 			assert.LessOrEqual(t, to.goroutines, samples[0].goroutines, "%+v", samples)
 			stop()
 			synctest.Wait()
-			assert.LessOrEqual(t, runtime.NumGoroutine(), idle, "goroutines after Close")
 			assert.Empty(t, v.log.String())
 		})
+		// The count can still include a goroutine that has just ended, or one that runs a cleanup.
+		for end := time.Now().Add(10 * time.Second); runtime.NumGoroutine() > idle && time.Now().Before(end); {
+			time.Sleep(time.Millisecond)
+		}
+		assert.LessOrEqual(t, runtime.NumGoroutine(), idle, "goroutines after Close")
 	}
 }
