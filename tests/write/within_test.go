@@ -368,6 +368,7 @@ func TestWithin_ThePreviousAckReportsEveryFailure(t *testing.T) {
 					return m.Append(oneTick)
 				}, savepoint.Within(100*time.Millisecond))
 				if previous != nil && isDone(previous) && previous.Err() != nil {
+					<-ack.Done() // It may be queued behind the failure, which Close would report.
 					return
 				}
 				require.Equal(t, want, seq, "the match went back unnoticed")
