@@ -42,8 +42,8 @@ func untimedDraft(db *DB, m *Machine, opt *savepoint.WriteOptions) *Draft {
 // recent clock reading. It does not use read if the machine already has a record with a later time,
 // because the machine's timestamps would go backward.
 //
-// If the clock was set back to before the machine's latest transaction, the result is the time of
-// that transaction; see record.TimeBounds.
+// If the clock is slightly behind the machine's latest transaction, the result is the time of that
+// transaction; see record.TimeBounds.
 func (db *DB) timeOfRecords(m *Machine, read time.Time) (int64, error) {
 	if db.Options.WallClock && !read.IsZero() {
 		if now, err := storedNow(read); err == nil && now >= m.Head.Updated {

@@ -6,8 +6,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// A txTime is the one time of all records of a transaction. It is not earlier than any record of the
-// transaction's machines.
+// A txTime is the one time of all records of a transaction. It is not earlier than the latest record
+// of any of its machines, unless that is more than [record.MaxHold] ahead of the clock.
 //
 // Apply sees that time, so it is chosen when the callback first writes. If the callback then locks a
 // machine with a later record, the run is late, and is discarded. It is allowed to finish, so that the
@@ -32,7 +32,7 @@ func (tx *Tx) stamp(d *Draft) {
 		clock, t.err = storedNow(tx.db.Options.Now())
 		t.now = clock
 		for _, m := range tx.locked {
-			t.now = max(t.now, record.NotBefore(clock, tx.db.latestTime(m, clock)))
+			t.now = max(t.now, tx.db.notBefore(m, clock, m.Head.Updated))
 		}
 	}
 	d.Now, d.badNow = t.now, t.err
@@ -41,25 +41,14 @@ func (tx *Tx) stamp(d *Draft) {
 // checkTime checks the chosen time, if there is one, against a machine that tx has just locked.
 func (tx *Tx) checkTime(m *Machine) {
 	t := &tx.time
-	if !t.chosen || t.err != nil || max(m.Head.Updated, m.Head.Bounds.Peak, m.Head.Bounds.Joint) <= t.now {
+	latest := m.Head.Updated
+	if !t.chosen || t.err != nil || latest == 0 || latest <= t.now {
 		return
 	}
-	latest := tx.db.latestTime(m, Micros(tx.db.Options.Now()))
-	if latest != 0 && latest > t.now {
+	if tx.db.notBefore(m, Micros(tx.db.Options.Now()), latest) >= latest {
 		t.late = true
 		t.now = latest // For the rest of this run, Apply must not see the time go back.
 	}
-}
-
-// latestTime returns the latest time of m's records that counts, or 0 if there is none.
-func (db *DB) latestTime(m *Machine, clock int64) (latest int64) {
-	for _, t := range [...]int64{m.Head.Updated, m.Head.Bounds.Peak, m.Head.Bounds.Joint} {
-		counts := t != 0 && db.notBefore(m, clock, t) >= t
-		if counts && (latest == 0 || t > latest) {
-			latest = t
-		}
-	}
-	return latest
 }
 
 // notBefore is [record.NotBefore] for a bound of m. If the bound is too far ahead to count, it logs a
@@ -67,7 +56,7 @@ func (db *DB) latestTime(m *Machine, clock int64) (latest int64) {
 func (db *DB) notBefore(m *Machine, clock, bound int64) int64 {
 	t := record.NotBefore(clock, bound)
 	if bound != 0 && t < bound && db.clockBehind.First(TimeOf(clock).Truncate(time.Hour).String()) {
-		db.Log.Warn("the clock is more than two days behind a machine's records, and new records follow it: AtTime may find only one side of a transaction for a time between the two; check the clock",
+		db.Log.Warn("the clock is more than ten seconds behind a machine's records, and new records follow it: AtTime may find only one side of a transaction for a time between the two; check the clock",
 			"kind", m.Kind.Name, "id", m.ID, "clock", TimeOf(clock), "record", TimeOf(bound))
 	}
 	return t

@@ -23,7 +23,7 @@ func TestDB_Update_NotAheadOfClockAndRecords(t *testing.T) {
 		clock := dbtest.NewClock()
 		s := dbtest.OpenKind(t, savepoint.Memory, ticking(clock), tally.Plain())
 		latest := moved(t, s, "idle")
-		clock.Turn(-20 * time.Hour)
+		clock.Turn(-8 * time.Second)
 		runs := 0
 		require.NoError(t, s.DB().Update(t.Context(), func(tx *savepoint.Tx) error {
 			if err := addIn(s, tx, "a"); err != nil {
@@ -85,7 +85,7 @@ func TestDB_Update_BoundSurvivesImport(t *testing.T) {
 	clock, path, k := dbtest.NewClock(), dbtest.NewPath(t), tally.Plain()
 	var at time.Time
 	dbtest.WithKind(t, path, ticking(clock), k, func(s *tallyStore) { at = trade(t, s, "a", "b") })
-	clock.Turn(-time.Hour)
+	clock.Turn(-5 * time.Second)
 	dbtest.WithKind(t, dbtest.Reimport(t, path, k), ticking(clock), k, func(s *tallyStore) {
 		assert.Equal(t, at, moved(t, s, "a"))
 	})
@@ -99,10 +99,10 @@ func TestDB_Update_FarBehindARecord(t *testing.T) {
 	o := savepoint.Options{Now: clock.Now, Logger: slog.New(slog.NewTextHandler(&log, nil))}
 	dbtest.WithKind(t, savepoint.Memory, o, tally.Plain(), func(s *tallyStore) {
 		moved(t, s, "a")
-		clock.Turn(-72 * time.Hour)
+		clock.Turn(-11 * time.Second)
 		assert.Equal(t, clock.Now(), trade(t, s, "a", "b"))
 	})
-	assert.Contains(t, log.String(), "more than two days behind")
+	assert.Contains(t, log.String(), "more than ten seconds behind")
 }
 
 // TestDB_Update_ImportOfAnEarlierRecord imports a history, as release 0.8.0 could write it, in which
@@ -119,5 +119,5 @@ func TestDB_Update_ImportOfAnEarlierRecord(t *testing.T) {
 	require.Contains(t, lines.String(), "T12:00:01")
 	earlier := strings.NewReader(strings.ReplaceAll(lines.String(), "T12:00:01", "T11:59:59"))
 	require.Zero(t, cli.Run(t.Context(), []string{"import", dbtest.NewPath(t)}, earlier, &out, &out, cli.Kind(k)), "%s", &out)
-	assert.NotContains(t, out.String(), "two days behind")
+	assert.NotContains(t, out.String(), "ten seconds behind")
 }

@@ -136,17 +136,18 @@ func TestDB_Update_ClockSetBack(t *testing.T) {
 				var peak time.Time
 				run(func(s *tallyStore) {
 					peak = moved(t, s, "b")
-					clock.Turn(-time.Hour)
-					assert.Equal(t, clock.Now().Add(time.Microsecond), moved(t, s, "b"), "without a transaction")
+					moved(t, s, "alone")
+					clock.Turn(-3 * time.Second)
+					assert.Equal(t, clock.Now().Add(time.Microsecond), moved(t, s, "alone"), "without a transaction")
 				})
 				run(func(s *tallyStore) {
 					assert.Equal(t, peak, trade(t, s, "a", "b"))
 					assert.Equal(t, peak, moved(t, s, "a"))
-					clock.Turn(2 * time.Hour)
+					clock.Turn(6 * time.Second)
 					assert.True(t, moved(t, s, "a").After(peak), "the clock has caught up")
 					trade(t, s, "a") // It is first encoded with Meta.Joint, like the previous one.
 				})
-				clock.Turn(-3 * time.Hour)
+				clock.Turn(-9 * time.Second)
 				run(func(s *tallyStore) {
 					assert.Equal(t, peak, moved(t, s, "a"))
 					assert.Equal(t, peak, moved(t, s, "b"))
@@ -156,21 +157,41 @@ func TestDB_Update_ClockSetBack(t *testing.T) {
 	}
 }
 
-// TestDB_Update_WrongYear checks that a transaction in the far future does not stop the time of its
-// machines, or of their later partners.
-func TestDB_Update_WrongYear(t *testing.T) {
-	clock := dbtest.NewClock()
-	var log strings.Builder
-	o := savepoint.Options{Now: clock.Now, Logger: slog.New(slog.NewTextHandler(&log, nil))}
-	dbtest.WithKind(t, savepoint.Memory, o, tally.Plain(), func(s *tallyStore) {
-		const year = 365 * 24 * time.Hour
-		clock.Turn(year)
-		trade(t, s, "a", "b")
-		clock.Turn(-year)
-		assert.Equal(t, clock.Now(), moved(t, s, "a"))
-		assert.Equal(t, clock.Now(), trade(t, s, "c", "b"))
-	})
-	assert.Equal(t, 1, strings.Count(log.String(), "AtTime may find only one side of a transaction"), log.String())
+// TestDB_Update_WrongDate writes once with a clock that is ahead. Unless that is by at most ten
+// seconds, the time passes neither to the machine's next record nor to its partners.
+func TestDB_Update_WrongDate(t *testing.T) {
+	const hold = 10 * time.Second
+	for name, write := range map[string]func(*testing.T, *tallyStore){
+		"move":        func(t *testing.T, s *tallyStore) { moved(t, s, "a"); moved(t, s, "b") },
+		"transaction": func(t *testing.T, s *tallyStore) { trade(t, s, "a", "b", "alone") },
+	} {
+		for _, ahead := range []time.Duration{hold, hold + time.Microsecond, 9 * time.Hour, 365 * 24 * time.Hour} {
+			t.Run(fmt.Sprint(name, "/", ahead), func(t *testing.T) {
+				clock := dbtest.NewClock()
+				var log strings.Builder
+				o := savepoint.Options{Now: clock.Now, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+				want, warnings := clock.Now(), 1
+				if ahead <= hold {
+					want, warnings = want.Add(ahead), 0
+				}
+				dbtest.WithKind(t, savepoint.Memory, o, tally.Plain(), func(s *tallyStore) {
+					clock.Turn(ahead)
+					write(t, s)
+					clock.Turn(-ahead)
+					assert.Equal(t, want, trade(t, s, "a", "c"), "acquired before the first write")
+					assert.Equal(t, want, trade(t, s, "d", "b"), "acquired after the first write")
+					assert.Equal(t, want, trade(t, s, "c", "e"), "the partner of a partner")
+					assert.Equal(t, want, moved(t, s, "e"))
+					if name == "transaction" {
+						assert.Equal(t, want, moved(t, s, "alone"))
+					}
+					clock.Turn(hold + time.Microsecond)
+					assert.Equal(t, clock.Now(), trade(t, s, "a", "b", "e"))
+				})
+				assert.Equal(t, warnings, strings.Count(log.String(), "AtTime may find only one side of a transaction"), log.String())
+			})
+		}
+	}
 }
 
 // BenchmarkDB_Update_Large reports the time for each machine of one transaction.

@@ -7,29 +7,32 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/wire"
 )
 
-// TimeBounds is the part of a head that keeps a transaction at one point of all its machines'
-// histories, even if the clock is set back. The times are in microseconds since 1970, and 0 means
-// none.
+// TimeBounds holds the times of a machine's earlier records that matter if the clock is set back.
+// They are in microseconds since 1970, and 0 means none.
 type TimeBounds struct {
-	// Joint is the time of the machine's latest transaction with another machine. No later record is
-	// earlier, because a read of the time between them would find only one side of the transaction.
+	// Joint is the time of the machine's latest transaction with another machine. Later records wait
+	// for it up to [MaxHold], because a read of the time between them would find only one side.
 	Joint int64
-	// Peak is the latest time of any record, if that is later than Head.Updated. No transaction is
-	// earlier.
+	// Peak is the latest time of any record, if that is later than Head.Updated by at most maxPeak.
+	// A rollback declares the records up to it. It has no effect on the time of a record.
 	Peak int64
 }
 
-// MaxHold is how far a bound may be ahead of the clock. A machine's time stands still until the clock
-// reaches its bound, and each transaction passes the bound on. Without this limit, one start with the
-// wrong year would stop the timers of all machines that trade. It covers any wrong time zone.
-const MaxHold = 48 * time.Hour
+// MaxHold is the longest time for which a machine's time stands still until the clock reaches a
+// bound. It is short because each transaction passes its time on to other machines.
+const MaxHold = 10 * time.Second
+
+// maxPeak covers any wrong time zone. After a wrong year, a rollback must not declare a year of moves.
+const maxPeak = 48 * time.Hour
 
 // MaxSkew is how many microseconds the sides of a transaction of 0.8.0 or earlier may be apart.
 const MaxSkew = int64(time.Second / time.Microsecond)
 
 // NotBefore returns bound if that is later than now, by at most [MaxHold]. Otherwise it returns now.
-func NotBefore(now, bound int64) int64 {
-	if bound != 0 && bound > now && uint64(bound-now) <= uint64(MaxHold/time.Microsecond) {
+func NotBefore(now, bound int64) int64 { return laterWithin(MaxHold, now, bound) }
+
+func laterWithin(limit time.Duration, now, bound int64) int64 {
+	if bound != 0 && bound > now && uint64(bound-now) <= uint64(limit/time.Microsecond) {
 		return bound
 	}
 	return now
@@ -37,7 +40,7 @@ func NotBefore(now, bound int64) int64 {
 
 // follow updates b to account for e, the record after one with the time previous.
 func (b *TimeBounds) follow(previous int64, e *Envelope) {
-	b.Peak = max(NotBefore(e.Time, b.Peak), NotBefore(e.Time, previous))
+	b.Peak = max(laterWithin(maxPeak, e.Time, b.Peak), laterWithin(maxPeak, e.Time, previous))
 	if b.Peak == e.Time {
 		b.Peak = 0
 	}

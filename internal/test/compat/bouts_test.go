@@ -53,20 +53,32 @@ func openAt(t *testing.T, dir string, now time.Time) *compat.Games {
 	return g
 }
 
-// TestReleases_TimeBounds sets the clock back to before the transactions of an earlier release.
+// TestReleases_TimeBounds sets the clock back to before the times that an earlier release has stored
+// in its heads. They hold a game for at most ten seconds.
 func TestReleases_TimeBounds(t *testing.T) {
 	eachBouts(t, func(t *testing.T, dir string) {
-		g := openAt(t, dir, time.Date(2025, 12, 31, 12, 0, 0, 0, time.UTC))
+		g := openAt(t, dir, time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC))
 		times := func(id string) []time.Time {
 			all, err := g.MoveTimes(t.Context(), id)
 			require.NoError(t, err)
 			return all
 		}
-		require.NoError(t, g.Move(t.Context(), compat.MovedOn))
-		assert.Equal(t, times(compat.Traded)[0], times(compat.MovedOn)[2], "no move is earlier than the transaction")
+		reopenAt := func(now time.Time) {
+			require.NoError(t, g.DB.Close())
+			g = openAt(t, dir, now)
+		}
+		traded := times(compat.Traded)[0]
 
-		require.NoError(t, g.MoveTogether(t.Context(), compat.SetBack, "new"))
-		assert.Equal(t, times(compat.SetBack)[0], times("new")[0], "no transaction is earlier than the latest move")
+		reopenAt(traded.Add(-10 * time.Second))
+		require.NoError(t, g.Move(t.Context(), compat.MovedOn))
+		assert.Equal(t, traded, times(compat.MovedOn)[2], "a move waits for the transaction")
+
+		now := traded.Add(-30 * time.Minute) // between the two moves of SetBack
+		reopenAt(now)
+		require.NoError(t, g.Move(t.Context(), compat.Traded))
+		assert.Equal(t, now, times(compat.Traded)[1], "a move after a transaction")
+		require.NoError(t, g.MoveTogether(t.Context(), compat.SetBack, compat.MovedOn, "new"))
+		assert.Equal(t, now, times("new")[0], "a transaction after later records")
 	})
 }
 

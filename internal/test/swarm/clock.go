@@ -30,37 +30,49 @@ func (w *world) nextStep() {
 // timerSpan is a time in microseconds after which every timer has run out.
 const timerSpan = 3000
 
-// opWait moves the clock beyond all timers, or to the last microseconds of a game's timer.
+// opWait moves the clock beyond all timers, or to the last microseconds of a game's timer. It does
+// not return to a wrong date.
 func (w *world) opWait(n name) {
 	delta, early := int64(timerSpan), w.rng.Int64N(4)
-	if m := w.Model[n]; w.chance(2) && m != nil && m.last().due()-early > w.Clock {
-		delta = m.last().due() - early - w.Clock
+	if m := w.Model[n]; w.chance(2) && m != nil {
+		if left := m.last().due() - early - w.Clock; 0 < left && left < maxHold {
+			delta = left
+		}
 	}
 	w.log("the clock jumps ahead by %d", delta)
 	w.moveClock(delta)
 }
 
+// maxHold is for how many microseconds a transaction may hold the time of a game.
+const maxHold = 10_000_000
+
 // opClockBack sets the clock back, either into the last few operations or beyond all timers. It
-// stops at the latest transaction; see acrossBehind for a clock that is behind one.
+// stops at the latest transaction; see acrossBehind for a clock that is slightly behind one.
+// Sometimes it corrects a wrong date instead, and then no earlier time may hold a game.
 func (w *world) opClockBack(name) {
 	delta := 2 + w.rng.Int64N(pick(w.rng, []int64{30, 2 * timerSpan}))
 	for _, m := range w.Model {
 		for i := range m.Records {
-			if r := &m.Records[i]; r.Joint {
+			if r := &m.Records[i]; r.Joint && r.Time <= w.Clock {
 				delta = min(delta, w.Clock-r.Time)
 			}
 		}
+	}
+	if w.sometimes("across", 4) {
+		delta = 6 * maxHold // The clock of a run advances by far less.
 	}
 	w.log("the clock goes back by %d", delta)
 	w.moveClock(-delta)
 }
 
-// catchUp moves a clock that was set back beyond all of its earlier times, so that a transaction
-// gets the time of the clock.
+// catchUp moves a clock that was set back beyond all of its earlier times that could hold a game,
+// so that a transaction gets the time of the clock.
 func (w *world) catchUp() {
 	latest := w.Clock
 	for t := range w.Times {
-		latest = max(latest, t)
+		if t <= w.Clock+maxHold {
+			latest = max(latest, t)
+		}
 	}
 	if latest > w.Clock {
 		w.log("the clock catches up by %d", latest-w.Clock)

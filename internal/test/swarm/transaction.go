@@ -103,12 +103,12 @@ func (w *world) acrossBehind(games []name) {
 }
 
 // checkWhole checks that AtTime finds a game's side of a transaction exactly from the transaction's
-// time on. The model has the same time for all sides.
+// time on, unless a wrong date was corrected after it. The model has the same time for all sides.
 func (w *world) checkWhole(n name) {
 	m := w.Model[n]
 	var joint []uint64
 	for seq := m.First + 1; seq <= m.seq(); seq++ {
-		if m.record(seq).Joint {
+		if r := m.record(seq); r.Joint && r.Time <= m.last().Time+maxHold {
 			joint = append(joint, seq)
 		}
 	}
