@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -27,6 +28,16 @@ func (toastedLouder) Apply(g *dice, _ savepoint.Meta) error { g.Banner += "Y"; r
 
 func withToast(r *release)       { r.kind.Events["toasted"] = toasted{} }
 func withLouderToast(r *release) { r.kind.Events["toasted"] = toastedLouder{} }
+
+func endsWithToast(r *release) {
+	r.kind.Final = []string{"over"}
+	r.kind.Phase = func(g *dice) string {
+		if strings.HasSuffix(strings.ToLower(g.Banner), "y") {
+			return "over"
+		}
+		return "playing"
+	}
+}
 
 // gambled is nondeterministic. A second run shows that only while luckDrifts is set.
 type gambled struct{}
@@ -63,6 +74,28 @@ func (s *studio) repeat(id string, n int, e savepoint.Event[dice]) *studio {
 	return s
 }
 
+// playAtOnce appends the events and then n rolls to a game, in writes of 100 moves.
+func (s *studio) playAtOnce(id string, n int, events ...savepoint.Event[dice]) *studio {
+	s.t.Helper()
+	events = append(events, slices.Repeat([]savepoint.Event[dice]{rolled{}}, n)...)
+	for batch := range slices.Chunk(events, 100) {
+		ack := s.GoUpdate(s.t.Context(), id, func(m *savepoint.Machine[dice]) error { return m.Append(batch...) })
+		require.NoError(s.t, ack.Err())
+	}
+	require.NoError(s.t, s.DB().Flush(s.t.Context()))
+	return s
+}
+
+// crowded adds games that use up a rehearsal's budget. If that makes 50 games, each of the later
+// ones gets its latest 100 moves.
+func (s *studio) crowded(games int) *studio {
+	s.t.Helper()
+	for _, id := range rehearseIDs(games) {
+		s.playAtOnce(id, 100, joined{guest})
+	}
+	return s
+}
+
 // sources stops the studio, and returns the paths of its extract and its file.
 func (s *studio) sources() map[string]string {
 	s.t.Helper()
@@ -90,7 +123,7 @@ func sampleRehearse(t *testing.T, path string, r *release) (rep findings.Report,
 func TestSample_KnownNondeterministicEvent(t *testing.T) {
 	for name, mode := range sampleModes {
 		t.Run(name, func(t *testing.T) {
-			s := newStudio(t).deploy(0, mode, withGamble)
+			s := newStudio(t).deploy(0, mode, withGamble).crowded(49)
 			luckDrifts.Store(false)
 			s.repeat("unnoticed", 1, joined{host}).repeat("unnoticed", 12, gambled{})
 			s.deploy(0, mode, withGamble)
@@ -114,7 +147,7 @@ func TestSample_RareEventBesideARebuiltGame(t *testing.T) {
 	for name, mode := range sampleModes {
 		for _, later := range []int{5, 300} {
 			t.Run(fmt.Sprint(name, "/", later), func(t *testing.T) {
-				s := newStudio(t).deploy(0, mode, withToast)
+				s := newStudio(t).deploy(0, mode, withToast).crowded(49)
 				s.repeat("g", 1, joined{host}).repeat("g", 250, rolled{}).repeat("g", 1, toasted{}).repeat("g", 400, rolled{})
 				s.repeat("rebuilt", 1, joined{host}).repeat("rebuilt", 10, toasted{}).repeat("rebuilt", 1, rolled{})
 				s.deploy(0, mode, withToast)
@@ -135,7 +168,7 @@ func TestSample_RareEventBesideARebuiltGame(t *testing.T) {
 
 // Version 1.1.0 was withdrawn. Its moves are excused, so they cannot stand for their event type.
 func TestSample_RareEventAfterAWithdrawnRelease(t *testing.T) {
-	s := newStudio(t).deploy(0, withToast)
+	s := newStudio(t).deploy(0, withToast).crowded(49)
 	s.repeat("g", 1, joined{host}).repeat("g", 1, toasted{}).repeat("g", 300, rolled{})
 	s.deploy(1, withToast).repeat("other", 1, joined{host}).repeat("other", 10, toasted{})
 	t.Setenv("SAVEPOINT_ACCEPT_LOSS_OF", "dice:")
@@ -152,7 +185,7 @@ func TestSample_CostWithPrunedSnapshots(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cost := func(rolls int) (size, calls int64) {
 				s := newStudio(t).deploy(0, mode, pruned, smallState)
-				s.repeat("g", 1, joined{host}).repeat("g", rolls, rolled{}).repeat("crowd", 10, joined{host})
+				s.playAtOnce("g", rolls, joined{host}).repeat("crowd", 10, joined{host})
 				extract := s.sources()["extract"]
 				_, err := sampleRehearse(t, extract, newRelease(0, mode, pruned, smallState))
 				require.NoError(t, err)
@@ -160,26 +193,17 @@ func TestSample_CostWithPrunedSnapshots(t *testing.T) {
 				require.NoError(t, err)
 				return info.Size(), applied.Load()
 			}
-			youngSize, youngCalls := cost(1250)
-			oldSize, oldCalls := cost(5050)
+			youngSize, youngCalls := cost(6250)
+			oldSize, oldCalls := cost(15050)
 			assert.LessOrEqual(t, oldSize, 2*youngSize, "bytes in the extract")
 			assert.LessOrEqual(t, oldCalls, 2*youngCalls, "calls of Apply")
 		})
 	}
 }
 
-// Only the last moves of a finished game are replayed, so its length should not matter.
+// Only some moves of a finished game are replayed, so its length should not matter.
 func TestSample_LongFinishedGames(t *testing.T) {
-	ends := func(r *release) {
-		r.kind.Final = []string{"over"}
-		r.kind.Phase = func(g *dice) string {
-			if g.Banner != "" {
-				return "over"
-			}
-			return "playing"
-		}
-	}
-	s := newStudio(t).deploy(0, smallState, withToast, ends)
+	s := newStudio(t).deploy(0, smallState, withToast, endsWithToast)
 	s.repeat("g", 1, joined{host})
 	rolls := slices.Repeat([]savepoint.Event[dice]{rolled{}}, 1000)
 	for range 100 {
@@ -188,7 +212,7 @@ func TestSample_LongFinishedGames(t *testing.T) {
 	}
 	s.repeat("g", 1, toasted{})
 	for source, path := range s.sources() {
-		rep, err := sampleRehearse(t, path, newRelease(0, smallState, withLouderToast, ends))
+		rep, err := sampleRehearse(t, path, newRelease(0, smallState, withLouderToast, endsWithToast))
 		require.NoError(t, err)
 		assert.Len(t, rep.Warnings, 1, source)
 	}
@@ -199,7 +223,7 @@ func TestSample_Edges(t *testing.T) {
 	compressed := func(r *release) { r.options.NoCompression = false }
 	for name, mode := range sampleModes {
 		t.Run(name, func(t *testing.T) {
-			s := newStudio(t).deploy(0, mode, withToast, compressed, smallState)
+			s := newStudio(t).deploy(0, mode, withToast, compressed, smallState).crowded(14)
 			ctx := t.Context()
 			must := func(_ any, err error) { t.Helper(); require.NoError(t, err) }
 			undo := func(id string, seq uint64) {
@@ -246,7 +270,7 @@ func TestSample_Edges(t *testing.T) {
 func TestSample_CostOfAnOldUnrecordedMove(t *testing.T) {
 	pruned := func(r *release) { r.kind.Snapshot.Keep = 1 }
 	s := newStudio(t).deploy(0, unrecorded, pruned, smallState, withToast)
-	s.repeat("g", 1, joined{host}).repeat("g", 1, toasted{}).repeat("g", 1250, rolled{})
+	s.repeat("g", 1, joined{host}).repeat("g", 1, toasted{}).repeat("g", 6250, rolled{})
 	for source, path := range s.sources() {
 		_, err := sampleRehearse(t, path, newRelease(0, unrecorded, pruned, smallState, withLouderToast))
 		assert.ErrorContains(t, err, "toasted", source)

@@ -94,19 +94,19 @@ func rehearseForgetful(g *dice, player string, die int) error {
 func TestRehearse_CostIsIndependentOfAge(t *testing.T) {
 	extractSize := func(rolls int) int64 {
 		s := newStudio(t).deploy(0, withRule(rehearseForgetful))
-		rehearseFill(s, []string{"g"}, rolls, joined{host})
+		s.playAtOnce("g", rolls, joined{host})
 		extract, file := rehearseSources(s)
 		for _, path := range []string{extract, file} {
 			rep, err := rehearseOn(t, path, newRelease(0, withRule(rehearseForgetful)))
 			require.NoError(t, err)
-			require.Equal(t, 101, rep.Moves, "the latest rolls, and the only other event")
+			require.InDelta(t, 5000, rep.Moves, 100)
 			require.EqualValues(t, rep.Moves, applied.Load())
 		}
 		info, err := os.Stat(extract)
 		require.NoError(t, err)
 		return info.Size()
 	}
-	require.Equal(t, extractSize(550), extractSize(5550))
+	require.LessOrEqual(t, extractSize(15_550), extractSize(5550))
 }
 
 func TestRehearse_OnlyTheRunningMinorVersion(t *testing.T) {
@@ -139,7 +139,7 @@ func TestRehearse_RareEventInACrowd(t *testing.T) {
 	}{
 		{name: "more games than moves", kind: func(*release) {}, crowd: 5200, rolls: 1, mostMoves: 5001},
 		{name: "unrecorded", kind: unrecorded, crowd: 60, rolls: 199, mostMoves: 6100},
-		{name: "erasable", kind: erasable, crowd: 3, rolls: 150, mostMoves: 405},
+		{name: "erasable", kind: erasable, crowd: 49, rolls: 101, mostMoves: 5011},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newStudio(t).deploy(0, c.kind, withBoast)
@@ -194,7 +194,7 @@ func TestRehearse_EveryUnrecordedTail(t *testing.T) {
 }
 
 func TestRehearse_VerifyStaysComplete(t *testing.T) {
-	s := newStudio(t).deploy(0)
+	s := newStudio(t).deploy(0).crowded(49)
 	rehearseFill(s, []string{"g"}, 300, joined{host})
 	s.deploy(0, rehearseAgainst(host, 50))
 	require.NoError(t, s.DB().Rehearse(t.Context()))
@@ -205,7 +205,7 @@ func TestRehearse_VerifyStaysComplete(t *testing.T) {
 
 // The Rebuild lies between the boast and the latest moves, where the rehearsal replays nothing.
 func TestRehearse_RareEventBeforeARebuild(t *testing.T) {
-	s := newStudio(t).deploy(0, withBoast)
+	s := newStudio(t).deploy(0, withBoast).crowded(49)
 	rehearseFill(s, []string{"g"}, 150, joined{host}, boasted{})
 	_, err := s.deploy(0, withLouder).Rebuild(t.Context(), "g", savepoint.RebuildOptions{})
 	require.NoError(t, err)

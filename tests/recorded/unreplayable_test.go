@@ -99,5 +99,5 @@ func TestUnreplayable_SampleInTheExtract(t *testing.T) {
 	var rep findings.Report
 	require.NoError(t, bridge.Of(s.DB()).Rehearse(t.Context(), &rep))
 	require.Len(t, rep.Warnings, 1)
-	require.ErrorContains(t, rep.Warnings[0].Err, `20 of 20 recently finished machines differently, such as "g21"`)
+	require.ErrorContains(t, rep.Warnings[0].Err, `22 of 22 recently finished machines differently, such as "g21"`)
 }

@@ -190,17 +190,20 @@ func (x *extractor) machine(ctx context.Context, k *core.Kind, id string, spans 
 // sample copies the recently finished machines of one kind that the running release can load.
 func (x *extractor) sample(ctx context.Context, k *core.Kind, p *plan) error {
 	return eachSampled(ctx, p, recentlyFinished, func(m *sampled) error {
-		latest, err := latestSnapshot(ctx, x.db, k, m.id, m.stored.Seq, &m.head)
+		latest, err := latestSnapshot(ctx, x.db, k, m.log.ID, m.seq, &m.head)
 		if err != nil {
 			return err
 		}
-		return x.out.Sample(ctx, &extract.Machine{
-			Key:     k.KeyOf(m.id),
-			Kind:    k.Number,
-			Excerpt: excerptOf(ctx, x.db, x.db.LogOf(k, m.id), m.stored, m.head, m.spans),
-			Latest:  latest,
-			Token:   m.stored.Token,
-		})
+		add := func(spans []verification.Span, budget extract.Budget) (bool, error) {
+			excerpt := excerptOf(ctx, x.db, m.log, m.stored, m.head, spans)
+			machine := extract.Machine{Key: m.log.Key, Kind: k.Number, Excerpt: excerpt, Latest: latest, Token: m.stored.Token}
+			return x.out.Sample(ctx, &machine, budget)
+		}
+		added, err := add(m.spans(), extract.AllMoves)
+		if !added && m.last != nil {
+			_, err = add(m.last, extract.LastMoves)
+		}
+		return err
 	})
 }
 

@@ -11,28 +11,28 @@ import (
 )
 
 // replayFinished replays a sample of a kind's finished machines, because no machine in play has
-// reached the final scoring. What it finds is only a warning. inPlay holds the versions of the
-// machines that were rehearsed already, by ID.
+// reached the final scoring, and there may be none in play. What it finds is only a warning. inPlay
+// holds the versions of the machines that were rehearsed already, by ID.
 func (r *rehearser) replayFinished(ctx context.Context, p *plan, inPlay map[string]uint64) error {
 	k := p.kind
 	var ids []string
 	var trials []trial
 	err := eachSampled(ctx, p, r.sample, func(m *sampled) error {
-		if _, ok := inPlay[m.id]; ok {
+		if _, ok := inPlay[m.log.ID]; ok {
 			return nil
 		}
 		var t trial
-		spans := m.spans
+		spans := m.spans()
 		if tails.Has(&m.head, m.stored.Seq) {
 			spans = withLatest(spans, m.head.Snapshot)
 		}
-		err := r.db.Callbacks.Run(func() error { return t.verify(ctx, r, k, m.id, &m.head, spans, nil) })
+		err := r.db.Callbacks.Run(func() error { return t.verify(ctx, r, k, m.log.ID, &m.head, spans, nil) })
 		if err != nil && !core.IsProgramError(err) {
 			return err
 		}
 		t.err = err
 		p.addUnsteady(t.Outcomes)
-		ids = append(ids, m.id)
+		ids = append(ids, m.log.ID)
 		trials = append(trials, t)
 		return nil
 	})

@@ -17,7 +17,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
-// The bounds of the latest moves that a rehearsal replays.
+// A rehearsal replays movesPerKind of the latest moves. A machine gets more than movesPerMachine only
+// after all others have had their turn.
 var (
 	movesPerKind    = threshold.New("rehearsal.movesPerKind", 5000, 1)
 	movesPerMachine = threshold.New("rehearsal.movesPerMachine", 100, 1)
@@ -34,16 +35,20 @@ const fewestMoves = 10
 //
 //  1. The machines that were played last share movesPerKind, and each gets its latest moves.
 //  2. An event type that is rare among those gets earlier moves; see addEventTypes.
+//  3. The machines that have finished last get what is left of both; see addFinished.
 //
 // The unrecorded moves that a load replays are not part of the plan, because they are always
 // checked. A plan depends on the logs, so an extract's plan selects what was copied for it.
 type plan struct {
 	db       *core.DB
 	kind     *core.Kind
+	extract  bool   // db is an extract
 	running  uint64 // the latest version that has played a machine
 	ownRules bool   // a version with the rules of this release has played a machine
 	machines map[string]*planned
 	met      map[string]int  // the selected moves that stand for their event type, by its name
+	played   int             // how many machines in play have the running version
+	left     int             // what is left of movesPerKind
 	room     int             // what is left of searchedRecords for reaching earlier moves
 	unsteady map[string]bool // the events that are known to be nondeterministic
 }
@@ -58,6 +63,7 @@ type planned struct {
 	inPlay  bool
 
 	after    uint64              // the records after this one are its latest moves
+	cost     int                 // what those have taken of movesPerKind
 	hasMore  bool                // the running version may have played earlier moves too
 	earlier  []verification.Span // around the moves of rare event types
 	unsteady []string            // see storedUnsteady
@@ -71,7 +77,7 @@ func workers() int { return max(1, runtime.GOMAXPROCS(0)/2) }
 
 // newPlan selects moves of the machines with the given IDs. isExtract says whether db is an extract.
 func newPlan(ctx context.Context, db *core.DB, k *core.Kind, ids []string, isExtract bool) (*plan, error) {
-	p := &plan{db: db, kind: k, machines: map[string]*planned{}, met: map[string]int{}, unsteady: map[string]bool{}}
+	p := &plan{db: db, kind: k, extract: isExtract, machines: map[string]*planned{}, met: map[string]int{}, unsteady: map[string]bool{}}
 	p.addUnsteady(k.NondeterministicEvents())
 	if err := p.readHeads(ctx, ids); err != nil {
 		return nil, err
@@ -87,20 +93,48 @@ func newPlan(ctx context.Context, db *core.DB, k *core.Kind, ids []string, isExt
 		}
 	}
 	slices.SortStableFunc(played, func(a, b *planned) int { return cmp.Compare(b.updated, a.updated) })
-	room := movesPerKind
-	for _, m := range played {
-		if room <= 0 {
+	p.left = movesPerKind
+	p.played = len(played)
+	if _, err := p.shareOnce(ctx, played, movesPerMachine); err != nil {
+		return nil, err
+	}
+	if err := p.shareRest(ctx, played); err != nil {
+		return nil, err
+	}
+	return p, p.addEventTypes(ctx, played)
+}
+
+// shareOnce gives each machine an equal share of what is left of movesPerKind, up to limit, for as
+// long as that lasts. It returns the machines that have gained moves.
+func (p *plan) shareOnce(ctx context.Context, machines []*planned, limit int) (gained []*planned, _ error) {
+	machines = withMore(machines)
+	share := max(p.left/max(len(machines), 1), fewestMoves)
+	for _, m := range machines {
+		if p.left <= 0 {
 			break
 		}
-		share := max(movesPerKind/len(played), fewestMoves)
-		cost, err := p.addLatest(ctx, m, min(share, movesPerMachine, room))
-		if stopsPlan(err) {
+		before := m.after
+		if err := p.addLatest(ctx, m, min(share, limit, p.left)); stopsPlan(err) {
 			return nil, err
 		}
-		room -= cost
+		if m.after < before {
+			gained = append(gained, m)
+		}
 	}
-	played = slices.DeleteFunc(played, func(m *planned) bool { return !m.hasMore })
-	return p, p.addEventTypes(ctx, played, isExtract)
+	return gained, nil
+}
+
+// shareRest shares movesPerKind among the machines until it is used up, or they have no more moves.
+func (p *plan) shareRest(ctx context.Context, machines []*planned) (err error) {
+	for len(machines) > 0 && err == nil {
+		machines, err = p.shareOnce(ctx, machines, movesPerKind)
+	}
+	return err
+}
+
+// withMore returns those of the machines that may have moves before the selected ones.
+func withMore(machines []*planned) []*planned {
+	return slices.DeleteFunc(slices.Clone(machines), func(m *planned) bool { return !m.hasMore })
 }
 
 // stopsPlan reports whether err concerns more than one machine. The other errors show again when
@@ -175,20 +209,21 @@ func (p *plan) standsForType(m *planned, seq uint64, e *record.Envelope) bool {
 	return p.isRunning(e.Version) && !excused && !withdrawn
 }
 
-// addLatest selects up to n of the latest moves of m, or only those after a snapshot if the one
-// before it is far away. It returns how many records that takes, including those on the way from a
-// snapshot, unless they are recorded and a load reads them anyway.
-func (p *plan) addLatest(ctx context.Context, m *planned, n int) (cost int, err error) {
+// addLatest selects up to n more of the latest moves of m, or only those after a snapshot if the one
+// before it is far away. Their cost is the number of records that a replay reads, including those on
+// the way from a snapshot, unless they are recorded and a load reads them anyway.
+func (p *plan) addLatest(ctx context.Context, m *planned, n int) error {
 	names := map[uint64]string{} // of the moves that stand for their type, by seq
+	before := m.after
 	startIsRecorded := false
 	m.hasMore = false
-	_, err = m.log.Walk(ctx, machinelog.Records(m.base, m.seq).Backward(true), func(e *machinelog.Entry) error {
+	_, err := m.log.Walk(ctx, machinelog.Records(m.base, before).Backward(true), func(e *machinelog.Entry) error {
 		if e.Record == nil || e.Seq != m.after {
 			m.hasMore = true // In an extract, the moves of rare events lie before a gap.
 			return engine.Stop
 		}
 		m.hasMore = p.isRunning(e.Record.Version)
-		if !m.hasMore || cost == n {
+		if !m.hasMore || before-m.after == uint64(n) {
 			startIsRecorded = e.Record.Recorded()
 			return engine.Stop
 		}
@@ -200,21 +235,24 @@ func (p *plan) addLatest(ctx context.Context, m *planned, n int) (cost int, err 
 		}
 		m.after--
 		m.hasMore = m.after > m.base
-		cost++
 		return nil
 	})
-	m.searched = m.after
-	if err != nil || cost == 0 {
-		return cost, err
+	m.searched = min(m.searched, m.after)
+	if m.after == before {
+		return err
+	}
+	p.setCost(m, m.seq-m.after)
+	if err != nil {
+		return err
 	}
 	start, next, err := m.snapshotsAround(ctx, m.after)
 	if err != nil {
-		return cost, err
+		return err
 	}
 	mayCut := next < m.seq || (next == m.seq && m.inPlay) // Nothing else stands in for a final scoring.
 	if m.after-start > farRecords && mayCut {
 		start = next
-		m.after = next
+		m.after = min(next, before)
 		m.hasMore = true
 	}
 	for seq, name := range names {
@@ -223,9 +261,16 @@ func (p *plan) addLatest(ctx context.Context, m *planned, n int) (cost int, err 
 		}
 	}
 	if startIsRecorded && next == engine.All {
-		return cost, nil
+		start = m.after
 	}
-	return int(m.seq - start), nil
+	p.setCost(m, m.seq-start)
+	return nil
+}
+
+// setCost charges movesPerKind with the records that the latest moves of m now take.
+func (p *plan) setCost(m *planned, records uint64) {
+	p.left += m.cost - int(records)
+	m.cost = int(records)
 }
 
 // snapshotsAround returns the seq of the snapshot from which the state after record seq is
@@ -250,16 +295,6 @@ func (p *plan) spansOf(id string) []verification.Span {
 		return []verification.Span{{To: engine.All}}
 	}
 	return withLatest(m.earlier, m.after)
-}
-
-// addFinished sets the spans of a machine of the sample, which is outside movesPerKind. It returns
-// how many records are read to load and replay the machine.
-func (p *plan) addFinished(ctx context.Context, s *sampled) (cost int, err error) {
-	m := newPlanned(p.db.LogOf(p.kind, s.id), s.stored.Seq, &s.head)
-	p.addUnsteady(storedUnsteady(ctx, m.log))
-	cost, err = p.addLatest(ctx, m, movesPerMachine)
-	s.spans = withLatest(nil, m.after)
-	return max(cost, int(m.seq-max(s.head.Snapshot, m.base))), err
 }
 
 // withLatest returns spans together with the records after a seq, in order and without overlaps.

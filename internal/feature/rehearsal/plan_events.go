@@ -35,7 +35,8 @@ type move struct {
 
 // addEventTypes selects earlier moves of the given machines for each event type that has fewer than
 // movesPerEvent. The first move of a type is selected whatever it costs.
-func (p *plan) addEventTypes(ctx context.Context, machines []*planned, isExtract bool) (err error) {
+func (p *plan) addEventTypes(ctx context.Context, machines []*planned) (err error) {
+	machines = withMore(machines)
 	p.room = searchedRecords
 	names := p.wanted()
 	if len(machines) == 0 || len(names) == 0 {
@@ -43,8 +44,9 @@ func (p *plan) addEventTypes(ctx context.Context, machines []*planned, isExtract
 	}
 	// Other engines may scan for each name, and the records of an erasable kind do not show theirs.
 	querier, ok := contract.As[engine.Querier](p.db.SealedEngine())
-	if ok && p.db.FileEngine() != nil && !p.kind.Erasable {
-		err = p.searchIndex(ctx, querier, names, isExtract)
+	indexed := machines[0].inPlay || !p.extract // An extract keeps its finished machines apart.
+	if ok && indexed && p.db.FileEngine() != nil && !p.kind.Erasable {
+		err = p.searchIndex(ctx, querier, names)
 	} else {
 		err = p.searchLogs(ctx, machines, names)
 	}
@@ -80,14 +82,14 @@ func (p *plan) mayAdd(m *planned, seq uint64, e *record.Envelope) bool {
 }
 
 // searchIndex selects the latest moves of the named event types with the index of the file.
-func (p *plan) searchIndex(ctx context.Context, querier engine.Querier, names []string, isExtract bool) error {
+func (p *plan) searchIndex(ctx context.Context, querier engine.Querier, names []string) error {
 	last, err := p.db.Catalog.LastPosition(ctx)
 	if err != nil {
 		return err
 	}
 	q := engine.Query{Newest: true, Kind: p.kind.Number}
 	share := math.MaxInt // An extract is ordered by machine, so the latest moves may be anywhere.
-	if !isExtract {
+	if !p.extract {
 		q.After = last - min(last, indexWindow)
 		share = searchedRecords / len(names)
 	}
@@ -135,6 +137,9 @@ func (p *plan) searchName(ctx context.Context, querier engine.Querier, q engine.
 func (p *plan) searchLogs(ctx context.Context, machines []*planned, names []string) error {
 	found := map[string][]move{}
 	share := max(searchedRecords/len(machines), movesPerMachine)
+	if !machines[0].inPlay { // They all end alike, so it is better to read some of them to the start.
+		share = max(share, searchedRecords/samplePerPhase)
+	}
 	room := searchedRecords
 	for _, m := range machines {
 		if room <= 0 {

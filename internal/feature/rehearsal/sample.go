@@ -20,13 +20,14 @@ import (
 // The bounds of the sample of a kind's finished machines.
 const (
 	sampleWindow   = 100_000 // the latest records of the database, among which the machines have finished
-	samplePerPhase = 20      // machines in each final phase
+	samplePerPhase = 20      // machines in each final phase, apart from extraFinished
 	sampleRecords  = 100_000 // that are read from the logs of all those machines
 	sampleHeads    = 10_000  // that finishedByHead reads
 )
 
 // recentlyFinished returns the IDs of the machines that have last entered each final phase.
-func recentlyFinished(ctx context.Context, db *core.DB, k *core.Kind) (ids []string, err error) {
+// The phases share extra machines in addition to samplePerPhase.
+func recentlyFinished(ctx context.Context, db *core.DB, k *core.Kind, extra int) (ids []string, err error) {
 	querier, ok := contract.As[engine.Querier](db.SealedEngine())
 	if !ok || k.Patched != nil || len(k.Final) == 0 {
 		return nil, nil
@@ -36,12 +37,13 @@ func recentlyFinished(ctx context.Context, db *core.DB, k *core.Kind) (ids []str
 		return nil, err
 	}
 	q := engine.Query{After: last - min(last, sampleWindow), Newest: true, Kind: k.Number}
+	perPhase := samplePerPhase + extra/len(k.Final)
 	if k.Erasable {
-		return finishedByHead(ctx, db, k, querier, q)
+		return finishedByHead(ctx, db, k, querier, q, perPhase)
 	}
 	prefix := k.KeyOf("")
 	for _, phase := range slices.Sorted(maps.Keys(k.Final)) {
-		full := len(ids) + samplePerPhase
+		full := len(ids) + perPhase
 		q.To = phase
 		err := querier.Query(ctx, q, func(r engine.Record) error {
 			id, ofKind := strings.CutPrefix(r.Machine, prefix)
@@ -61,7 +63,7 @@ func recentlyFinished(ctx context.Context, db *core.DB, k *core.Kind) (ids []str
 
 // finishedByHead is recentlyFinished for machines with their own keys, whose records do not show
 // their phases. It looks at the heads of the machines whose records q selects.
-func finishedByHead(ctx context.Context, db *core.DB, k *core.Kind, querier engine.Querier, q engine.Query) (ids []string, err error) {
+func finishedByHead(ctx context.Context, db *core.DB, k *core.Kind, querier engine.Querier, q engine.Query, perPhase int) (ids []string, err error) {
 	var written []string
 	seen := map[string]bool{}
 	prefix := k.KeyOf("")
@@ -84,11 +86,11 @@ func finishedByHead(ctx context.Context, db *core.DB, k *core.Kind, querier engi
 		}
 		phase, deleted, ok := record.PeekPhase(stored.Bytes)
 		finished := ok && !deleted && k.Final[string(phase)]
-		if finished && taken[string(phase)] < samplePerPhase {
+		if finished && taken[string(phase)] < perPhase {
 			taken[string(phase)]++
 			ids = append(ids, id)
 		}
-		if len(ids) == samplePerPhase*len(k.Final) {
+		if len(ids) == perPhase*len(k.Final) {
 			break
 		}
 	}
@@ -96,7 +98,7 @@ func finishedByHead(ctx context.Context, db *core.DB, k *core.Kind, querier engi
 }
 
 // sampledIn returns the IDs of the machines of a kind in the sample of an extract.
-func sampledIn(ctx context.Context, db *core.DB, k *core.Kind) (ids []string, err error) {
+func sampledIn(ctx context.Context, db *core.DB, k *core.Kind, _ int) (ids []string, err error) {
 	sample, err := extract.ReadSample(ctx, db.Engine)
 	for i := range sample {
 		if id, ok := strings.CutPrefix(sample[i].Key, k.KeyOf("")); ok {
@@ -106,40 +108,54 @@ func sampledIn(ctx context.Context, db *core.DB, k *core.Kind) (ids []string, er
 	return ids, err
 }
 
-// A sampled is a finished machine with its head and its last moves.
+// A sampled is a finished machine with its head.
 type sampled struct {
-	id     string
+	*planned
 	stored engine.Head
 	head   record.Head
-	spans  []verification.Span // to replay
+	last   []verification.Span // its last moves, if it is among the first samplePerPhase
 }
 
-// A sampler is recentlyFinished or sampledIn.
-type sampler func(context.Context, *core.DB, *core.Kind) ([]string, error)
+// spans returns the parts of the log to replay.
+func (s *sampled) spans() []verification.Span { return withLatest(s.earlier, s.after) }
 
-// eachSampled calls fn for the machines that find returns, if they are still finished and have
-// moves to replay. The sample must never stop a deploy, so it skips a machine for which fn fails,
-// and returns an error only if ctx is done.
+// A sampler is recentlyFinished or sampledIn.
+type sampler func(context.Context, *core.DB, *core.Kind, int) ([]string, error)
+
+// eachSampled calls fn for the machines that find returns, if they are still finished and p
+// selects moves of them. The sample must never stop a deploy, so it skips a machine for which fn
+// fails, and returns an error only if ctx is done.
 func eachSampled(ctx context.Context, p *plan, find sampler, fn func(*sampled) error) error {
 	db, k := p.db, p.kind
-	ids, err := find(ctx, db, k)
+	ids, err := find(ctx, db, k, p.extraFinished())
 	if err != nil && ctx.Err() == nil {
 		db.Log.Warn("the rehearsal cannot find the recently finished machines, so it may miss changed final scoring",
 			"kind", k.Name, "error", err)
 	}
-	room := sampleRecords
+	stops := func(err error) bool { // After a failure of the key store, each machine might wait for a timeout.
+		return ctx.Err() != nil || core.IsKeyStoreFailure(err)
+	}
+	var all []*sampled
 	for _, id := range ids {
-		stored, h, err := db.LogOf(k, id).ReadHead(ctx)
+		log := db.LogOf(k, id)
+		stored, h, err := log.ReadHead(ctx)
+		if stops(err) {
+			break
+		}
 		finished := err == nil && !h.Deleted && k.Final[h.Phase]
 		if finished && p.isRunning(h.Version) && stored.Seq > h.Base && hasMoves(k, &h, stored.Seq) {
-			m := &sampled{id: id, stored: stored, head: h}
-			var cost int
-			if cost, err = p.addFinished(ctx, m); err == nil && cost <= room {
-				room -= cost
-				err = parallel.Contain(func() error { return fn(m) })
-			}
+			all = append(all, &sampled{planned: newPlanned(log, stored.Seq, &h), stored: stored, head: h})
 		}
-		if ctx.Err() != nil || core.IsKeyStoreFailure(err) { // Each further machine might wait for a timeout.
+	}
+	room := sampleRecords
+	for _, m := range p.addFinished(ctx, all) {
+		cost := max(m.cost, int(m.seq-max(m.head.Snapshot, m.base))) // to replay it, or to load it
+		if cost > room {
+			continue
+		}
+		room -= cost
+		p.addUnsteady(storedUnsteady(ctx, m.log))
+		if stops(parallel.Contain(func() error { return fn(m) })) {
 			break
 		}
 	}

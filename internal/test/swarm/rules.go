@@ -209,17 +209,18 @@ func (w *world) showsChange(n name) bool {
 	// If it replays only a sample, that has some move of the changed event, so each must tell.
 	sampled := isLowered("rehearsal.movesPerKind") || isLowered("rehearsal.movesPerMachine")
 	allTell := true
+	records := 0
 	for other, m := range w.Model {
 		if other.Kind == n.Kind && m != nil {
-			sampled = sampled || len(m.Records) > rehearsedMoves
+			records += len(m.Records)
 			allTell = allTell && w.telltaleMoves(other) == m.countMoveEvents()
 		}
 	}
-	return allTell || !sampled
+	return allTell || (!sampled && records <= rehearsedMoves)
 }
 
-// rehearsedMoves is how many of a game's latest moves a rehearsal replays if there are few games.
-const rehearsedMoves = 100
+// rehearsedMoves is up to how many moves of a kind a rehearsal replays them all.
+const rehearsedMoves = 5000
 
 // countMoveEvents returns how many records of a game in play have the event type "move", which
 // "double" shares with most other moves.

@@ -16,8 +16,20 @@ import (
 // Register or the rehearsal of an earlier release reject a deploy, and a warm start might load them.
 var sampleNote = notes.Declare[[]Finished](notes.Spec{Name: record.NoteSample, What: "the sample of finished machines", IfCorrupt: notes.Ignore})
 
-// maxSampleBytes limits the records and snapshots in sampleNote.
+// maxSampleBytes limits the records and snapshots in sampleNote, for each Budget.
 const maxSampleBytes = 16 << 20
+
+// A Budget is a part of the sample's size. There are two, so that the early moves of some machines
+// cannot displace the final scoring of others.
+type Budget int
+
+const (
+	AllMoves  Budget = iota // for machines with all of their selected moves
+	LastMoves               // for the last moves of machines that do not fit into AllMoves
+)
+
+// omittedBytes is the memory that a record in a gap takes in Finished.Records.
+const omittedBytes = 24
 
 // Finished is a machine of the sample, with the bytes that its source has stored. As in a
 // [Manifest], the fields must not change.
@@ -26,33 +38,37 @@ type Finished struct {
 	Kind      uint32
 	Seq       uint64
 	Head      []byte
-	Records   [][]byte // consecutive, up to Seq
+	Records   [][]byte // consecutive, up to Seq; those in a gap are empty
 	Snapshots map[uint64][]byte
 }
 
-// Sample adds a finished machine to the sample, unless its log has a gap or does not fit.
-func (w *Writer) Sample(ctx context.Context, m *Machine) error {
+// Sample adds a finished machine to the sample, unless it is corrupt or does not fit into the budget.
+func (w *Writer) Sample(ctx context.Context, m *Machine, budget Budget) (added bool, _ error) {
 	f := Finished{Key: m.Key, Kind: m.Kind, Snapshots: map[uint64][]byte{}}
-	size := w.sampleBytes
+	size := w.sampleBytes[budget]
 	usable := true
 	all := machinelog.Snapshots(engine.All).AndRecords(engine.All).Raw()
 	head, err := w.logOf(m).Walk(ctx, all, func(it *machinelog.Entry) error {
-		size += len(it.Bytes)
-		followsGap := !it.IsSnapshot && f.Seq > 0 && it.Seq != f.Seq+1
+		omitted := 0
+		if !it.IsSnapshot && f.Seq > 0 {
+			omitted = int(min(it.Seq-f.Seq-1, maxSampleBytes))
+		}
+		size += len(it.Bytes) + omitted*omittedBytes
 		switch {
-		case it.Err != nil || followsGap || size > maxSampleBytes:
+		case it.Err != nil || size > maxSampleBytes:
 			usable = false
 			return engine.Stop
 		case it.IsSnapshot:
 			f.Snapshots[it.Seq] = bytes.Clone(it.Bytes)
 		default:
 			f.Seq = it.Seq
+			f.Records = append(f.Records, make([][]byte, omitted)...)
 			f.Records = append(f.Records, bytes.Clone(it.Bytes))
 		}
 		return nil
 	})
 	if err != nil || !usable || head.Number == 0 || head.Seq != f.Seq {
-		return err
+		return false, err
 	}
 	if m.takesLatest(&head) {
 		f.Snapshots[m.Latest.Seq] = m.Latest.Bytes
@@ -60,8 +76,8 @@ func (w *Writer) Sample(ctx context.Context, m *Machine) error {
 	}
 	f.Head = head.Bytes
 	w.sample = append(w.sample, f)
-	w.sampleBytes = size
-	return nil
+	w.sampleBytes[budget] = size
+	return true, nil
 }
 
 // ReadSample returns the finished machines of an extract. There are none in an ordinary database,
@@ -77,24 +93,33 @@ func WithSample(ctx context.Context, e, scratch engine.Engine) engine.Engine {
 	if err != nil || len(sample) == 0 {
 		return e
 	}
-	steps := make([]engine.Step, len(sample))
+	var steps []engine.Step
 	for i := range sample {
-		steps[i].Writes = []engine.Write{sample[i].write()}
+		steps = sample[i].appendSteps(steps)
 	}
 	// A machine that cannot be stored is not found, and so not counted as rehearsed.
 	_ = scratch.Commit(ctx, steps, make([]engine.Result, len(steps)))
 	return &sampleLayer{Engine: e, sample: scratch}
 }
 
-func (f *Finished) write() engine.Write {
-	w := engine.Write{Machine: f.Key, Kind: f.Kind, Seq: f.Seq, Head: f.Head}
-	for _, b := range f.Records {
-		w.Events = append(w.Events, engine.Event{Bytes: b})
+// appendSteps appends a step for each run of records.
+func (f *Finished) appendSteps(steps []engine.Step) []engine.Step {
+	w := engine.Write{Machine: f.Key, Kind: f.Kind, Head: f.Head}
+	for i, b := range f.Records {
+		switch {
+		case len(b) > 0:
+			w.Seq = f.Seq - uint64(len(f.Records)-1-i)
+			w.Events = append(w.Events, engine.Event{Bytes: b})
+		case len(w.Events) > 0:
+			steps = append(steps, engine.Step{Writes: []engine.Write{w}})
+			w.Expect = w.Seq
+			w.Events = nil
+		}
 	}
 	for _, seq := range slices.Sorted(maps.Keys(f.Snapshots)) {
 		w.Snapshots = append(w.Snapshots, engine.Snapshot{Seq: seq, Bytes: f.Snapshots[seq]})
 	}
-	return w
+	return append(steps, engine.Step{Writes: []engine.Write{w}})
 }
 
 // sampleLayer implements contract.Layer.

@@ -24,7 +24,7 @@ type Writer struct {
 	bytes    int
 
 	sample      []Finished
-	sampleBytes int
+	sampleBytes [2]int // by Budget
 }
 
 // NewWriter returns a Writer that copies into an empty engine.
