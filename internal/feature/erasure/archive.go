@@ -238,12 +238,13 @@ func digestAt(ctx context.Context, u *archiving.Unarchiver, base *record.Snapsho
 		if err != nil {
 			return "", err
 		}
+		end := base.Seq
 		if err := base.Parse(s.Base, log.Key); err != nil {
 			return "", err
 		}
-		if base.Seq >= s.To {
+		if base.Seq >= end {
 			return "", fmt.Errorf("%w: the archive segment that ends at record %d starts at %d, which is not before its end",
-				savepoint.ErrCorrupt, s.To, base.Seq)
+				savepoint.ErrCorrupt, end, base.Seq)
 		}
 		log = log.In(&machinelog.Copy{Records: s.Records})
 	}

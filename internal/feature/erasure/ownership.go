@@ -76,11 +76,12 @@ func OwnershipProofOf(ctx context.Context, db *core.DB, k *core.Kind, id string)
 	})
 	for base != nil && base.Seq > 0 && db.Options.Archive != nil {
 		s, err := u.Get(ctx, base)
+		end := base.Seq
 		base = new(record.Snapshot)
 		if err == nil {
 			err = base.Parse(s.Base, k.KeyOf(id))
 		}
-		if err != nil {
+		if err != nil || base.Seq >= end {
 			break
 		}
 		note(base.Seq, base.Digest)
