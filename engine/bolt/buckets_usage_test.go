@@ -2,6 +2,7 @@ package bolt
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -269,35 +270,47 @@ func TestBuckets_Ends(t *testing.T) {
 
 // Corruption causes an error, never a panic or an endless loop.
 func TestBuckets_Damage(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "test.db")
-	e, err := openWith(path, config{noCompression: true})
-	require.NoError(t, err)
-	for some := range slices.Chunk(usageWrites(4, 1500), 100) {
-		commitBolt(t, e, some...)
-	}
-	var root uint64
-	require.NoError(t, e.view(func(tx *txn) error { t := tx.tree("events"); root = t.root(); return nil }))
+	path := fixedFile(t, usageWrites(4, 1500))
+	e := openAt(t, path, config{readOnly: true})
+	var root, list uint64
+	require.NoError(t, e.view(func(tx *txn) error {
+		root = tx.events.root()
+		list = tx.listRoot()
+		return nil
+	}))
 	good := make([]byte, e.handle.pageSize())
-	_, err = e.file.ReadAt(good, int64(root)*int64(len(good)))
+	at := int64(root) * int64(len(good))
+	_, err := e.file.ReadAt(good, at)
 	require.NoError(t, err)
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	require.NoError(t, err)
 	defer f.Close()
+	measure := func(change func(page []byte)) error {
+		page := slices.Clone(good)
+		change(page)
+		_, err := f.WriteAt(page, at)
+		require.NoError(t, err)
+		_, err = e.Buckets(t.Context())
+		return err
+	}
+
 	found := 0
 	for i := range 200 {
-		bad := append([]byte(nil), good...)
-		bad[i] ^= 1 << (i % 8)
-		_, err = f.WriteAt(bad, int64(root)*int64(len(good)))
-		require.NoError(t, err)
-		if _, err := e.Buckets(t.Context()); err != nil {
+		if err := measure(func(page []byte) { page[i] ^= 1 << (i % 8) }); err != nil {
 			require.ErrorIs(t, err, engine.ErrCorrupt, "byte %d", i)
 			found++
 		}
 	}
 	assert.Greater(t, found, 100)
-	_, err = f.WriteAt(good, int64(root)*int64(len(good)))
-	require.NoError(t, err)
-	_, err = e.Buckets(t.Context())
-	require.NoError(t, err)
-	require.NoError(t, e.Close())
+
+	const firstChild, secondChild = 24, 40
+	for name, to := range map[string]uint64{
+		"the list of buckets": list,
+		"its own parent":      root,
+		"its sibling":         binary.NativeEndian.Uint64(good[secondChild:]),
+	} {
+		err := measure(func(page []byte) { binary.NativeEndian.PutUint64(page[firstChild:], to) })
+		require.ErrorIs(t, err, engine.ErrCorrupt, "the first child is %s", name)
+	}
+	require.NoError(t, measure(func([]byte) {}))
 }

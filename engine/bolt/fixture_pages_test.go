@@ -2,12 +2,16 @@ package bolt
 
 import (
 	"bytes"
+	"encoding/binary"
 	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 )
 
@@ -30,4 +34,60 @@ func pageSizeAt(t testing.TB, path string) int64 {
 func openRaw(path string, o bbolt.Options) (*bbolt.DB, error) {
 	o.OpenFile = os.OpenFile
 	return openBbolt(path, 0o600, &o)
+}
+
+// fixedFile returns the path of a closed file without a journal that holds the writes. Its pages are
+// in the same places in every run, as long as it is only opened for reading.
+func fixedFile(t testing.TB, writes []engine.Write) string {
+	t.Helper()
+	e, err := openWith(filepath.Join(t.TempDir(), "test.db"), config{noCompression: true})
+	require.NoError(t, err)
+	for some := range slices.Chunk(writes, 100) {
+		commitBolt(t, e, some...)
+	}
+	require.NoError(t, e.Close())
+	fixLayout(t, e.path)
+	return e.path
+}
+
+// fixLayout rewrites a closed file without nested buckets, so that the places of its pages depend
+// only on its keys and on the lengths of its values. bbolt writes the buckets of a transaction in
+// random order, so each bucket gets its own transaction.
+func fixLayout(t testing.TB, path string) {
+	t.Helper()
+	from, err := openRaw(path, bbolt.Options{ReadOnly: true})
+	require.NoError(t, err)
+	to, err := openRaw(path+".fixed", bbolt.Options{PageSize: 4096, FreelistType: bbolt.FreelistArrayType})
+	require.NoError(t, err)
+	require.NoError(t, from.View(func(tx *bbolt.Tx) error {
+		return tx.ForEach(func(name []byte, old *bbolt.Bucket) error {
+			return to.Update(func(tx *bbolt.Tx) error {
+				b, err := tx.CreateBucket(name)
+				if err != nil {
+					return err
+				}
+				return old.ForEach(b.Put)
+			})
+		})
+	}))
+	require.NoError(t, to.Update(func(*bbolt.Tx) error { return nil })) // both meta pages get all buckets
+	require.NoError(t, from.Close())
+	require.NoError(t, to.Close())
+	require.NoError(t, os.Rename(path+".fixed", path))
+}
+
+func TestFixedFile_SameLayout(t *testing.T) {
+	headers := func() (all []string) {
+		file, err := os.ReadFile(fixedFile(t, usageWrites(4, 500)))
+		require.NoError(t, err)
+		for page := range slices.Chunk(file, 4096) {
+			if binary.NativeEndian.Uint64(page) == uint64(len(all)) {
+				all = append(all, string(page[:32])) // with the first element
+			} else {
+				all = append(all, "")
+			}
+		}
+		return all
+	}
+	require.Equal(t, headers(), headers())
 }
