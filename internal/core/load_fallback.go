@@ -118,7 +118,8 @@ func (a *attempt) skipUnreadable(ctx context.Context, snapTo uint64, err error) 
 	s := &a.snap
 	atLatestRecord := s.Seq > 0 && s.Seq == a.stored.Seq
 	newerThanHead := s.Version > a.out.Latest.Version
-	if atLatestRecord && newerThanHead && errors.Is(err, savepoint.ErrNewer) {
+	mayHaveOlder := s.Seq > a.out.Latest.Base
+	if atLatestRecord && newerThanHead && mayHaveOlder && errors.Is(err, savepoint.ErrNewer) {
 		// Up to 0.2.0, a Rebuild by a newer version left such a snapshot.
 		return a.fromReadable(ctx, s.Seq-1)
 	}

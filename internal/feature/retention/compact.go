@@ -114,7 +114,7 @@ type compaction struct {
 	base     record.Snapshot // the snapshot at to
 	bytes    uint64          // size of the records in (from, to]
 
-	stripped []byte // if not nil, replaces the state of base unless a record follows it; see strip
+	stripped *record.Snapshot // if not nil, replaces the state of base unless a record follows it; see strip
 
 	obstacle     string // why the base cannot be where it was wanted, if so
 	contradicted bool   // the replay to the wanted base failed or is not what was played, which may be a fault
@@ -322,7 +322,7 @@ func (c *compaction) engineWrite(ctx context.Context) (w engine.Write, _ *record
 	c.snapshots = drop
 	base := c.base
 	if c.stripped != nil && head.Seq == c.to {
-		base.Version, base.Shape, base.State = c.kind.PackedVersion, c.kind.Shape, c.stripped
+		base.Version, base.Shape, base.State = c.stripped.Version, c.stripped.Shape, c.stripped.State
 		base.SetRecorded(nil)
 		h.Recorded, h.RecordedShape = false, 0
 	}

@@ -10,10 +10,12 @@ import (
 
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/feature/archiving"
 	"github.com/liap-tui/savepoint/internal/feature/history"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -180,12 +182,12 @@ func (c *compaction) nameOwnPhase() {
 	}
 }
 
-// strip returns the state of the new base without the fields of Kind.Without, or nil if the base is
-// to stay as it is stored. h is the machine's head.
+// strip returns the new base without the fields of Kind.Without, or nil if the base is to stay as it
+// is stored. h is the machine's head.
 //
 // Such a base ends the chain of recorded states, so no record may follow it yet. The next delta is
 // then standalone, and also fits the old bytes in an archive, a mirror or a follower.
-func (c *compaction) strip(h *record.Head) []byte {
+func (c *compaction) strip(h *record.Head) *record.Snapshot {
 	k := c.kind
 	otherVersion := func(v uint64) bool { return v > k.PackedVersion || k.Upcasts(v) }
 	declaresLoss := len(k.Fields.Without) > 0 && !k.LacksFields() && !k.Untyped()
@@ -200,10 +202,35 @@ func (c *compaction) strip(h *record.Head) []byte {
 		return nil
 	}
 	enc := k.EncodeOrNil(r.State)
-	if bytes.Equal(enc, r.Recorded()) {
+	if enc == nil || bytes.Equal(enc, r.Recorded()) {
 		return nil
 	}
-	return enc
+	s := &record.Snapshot{Version: k.PackedVersion, Shape: k.Shape, State: enc}
+	c.backdate(s, c.base.Version)
+	return s
+}
+
+// backdate converts s, if this release has encoded it, to the form of an earlier minor version. It
+// leaves s unchanged if that form cannot hold the state, as when Apply has filled in an added field.
+func (c *compaction) backdate(s *record.Snapshot, version uint64) {
+	k := c.kind
+	if s.Version != k.PackedVersion || version >= s.Version || k.Upcasts(version) || s.Newer != nil {
+		return
+	}
+	if k.Patched != nil && !slices.Contains(k.Fields.Shapes(record.GraphShape, version), k.Patched.Shape) {
+		return
+	}
+	shape := k.Fields.LastState(version)
+	if other := k.Fields.OtherState(shape, s.Shape); other != nil {
+		enc, _ := codec.NarrowTypes(s.State, kindnote.ShapeOf(k.StateType), other.Text) // If it fails, Decode fails too.
+		if st, err := k.Decode(enc); err != nil || !bytes.Equal(k.EncodeOrNil(st), s.State) {
+			return
+		}
+		s.State = enc
+	}
+	if shape != 0 {
+		s.Version, s.Shape = version, shape
+	}
 }
 
 // useState makes s, the state after record c.to, the new base.
@@ -242,12 +269,24 @@ func (c *compaction) shortenTo(seq uint64) {
 	})
 }
 
-// noteRevision sets c.base.Saved if record c.to saved a revision. The base has to keep that fact,
-// because the record itself is about to be removed.
-func (c *compaction) noteRevision(ctx context.Context) error {
+// inherit gives the new base what it has to keep of record c.to, which is about to be removed:
+// whether that saved a revision, and its version. No load can start before the base, so a newer
+// version would lock out the release that has played the game.
+func (c *compaction) inherit(ctx context.Context) error {
 	env, pos, err := c.db.LogOf(c.kind, c.id).In(&machinelog.Copy{Records: c.records}).Record(ctx, c.to)
-	if pos > 0 {
-		c.base.Saved = env.Revision != 0
+	if pos == 0 || err != nil {
+		return err
 	}
-	return err
+	s := &c.base
+	s.Saved = env.Revision != 0
+	recorded, err := s.RecordedState()
+	if err != nil {
+		return core.Corrupt(c.kind, c.id, "snapshot", c.to, err)
+	}
+	if env.Recorded() && recorded != nil && s.Version > env.Version {
+		s.Version, s.Shape, s.State = env.Version, env.RecordedShape, recorded
+	}
+	c.backdate(s, env.Version)
+	s.SetRecorded(recorded)
+	return nil
 }

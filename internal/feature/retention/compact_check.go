@@ -30,6 +30,9 @@ func (c *compaction) planStored(ctx context.Context, h *record.Head, latest uint
 		c.to = wanted
 		return false, err
 	}
+	if err := c.inherit(ctx); err != nil {
+		return false, err
+	}
 	if err = c.checkDigests(ctx); err == nil {
 		err = c.checkNextDelta(ctx)
 	}
@@ -39,12 +42,12 @@ func (c *compaction) planStored(ctx context.Context, h *record.Head, latest uint
 	if c.to == latest {
 		c.stripped = c.strip(h)
 	}
-	return true, c.noteRevision(ctx)
+	return true, nil
 }
 
 // loadsFromBase reports whether later states stay readable if they start from the new base. A read
-// decodes the snapshot at which it starts, although it decodes none of the recorded states that it
-// passes. The states of an unknown version end at a full state, to which a read skips.
+// may decode the snapshot at which it starts, although it decodes none of the recorded states that
+// it passes. The states of an unknown version end at a full state, to which a read skips.
 func (c *compaction) loadsFromBase() bool {
 	r := c.kind.NewReplay(c.id)
 	err := r.Start(&c.base)
@@ -166,7 +169,7 @@ func (c *compaction) planReplayed(ctx context.Context) error {
 	if err := checkAgreement(v.Report, "a replay of the log"); err != nil || c.to <= c.from {
 		return err
 	}
-	if err := c.noteRevision(ctx); err != nil {
+	if err := c.inherit(ctx); err != nil {
 		return err
 	}
 	return c.proveBase(ctx, snaps, &proof)

@@ -182,6 +182,16 @@ func (f *Fields) Shapes(event string, version uint64) (texts []string) {
 	return texts
 }
 
+// LastState returns the number of the latest shape in which a version has stored the state, or 0.
+func (f *Fields) LastState(version uint64) uint32 {
+	for i, s := range slices.Backward(f.Stored) {
+		if s.Event == "" && slices.Contains(s.Versions, version) {
+			return uint32(i + 1)
+		}
+	}
+	return 0
+}
+
 // OtherState returns the shape of the state that has the given number, unless that is the number
 // own or unknown.
 func (f *Fields) OtherState(number, own uint32) *Shape {
