@@ -51,6 +51,9 @@ type attemptOptions struct {
 	// fullSeq is the seq of the record with that state. Earlier records are checked but not
 	// applied. If it is 0, every record is applied.
 	fullSeq uint64
+	// recordedSeq is the seq of a recorded event that the attempt will reach, or 0. The states before
+	// it are not decoded.
+	recordedSeq uint64
 	// compare makes the replay check the phases and the state digest in each record; see
 	// compareRecord.
 	compare bool
@@ -275,6 +278,8 @@ func (a *attempt) takeRecord(e *machinelog.Entry, fullSeq uint64) (err error) {
 		err = a.replay.Pass(e)
 	case env.Recorded():
 		err = a.takeRecorded(e)
+	case env.KeepsState() && e.Seq < a.reading.recordedSeq:
+		err = a.replay.Pass(e)
 	default:
 		if err := a.decodePending(); err != nil {
 			return err
@@ -550,20 +555,28 @@ func (a *attempt) absentState() (*LoadedState, error) {
 
 // fromOlder continues an attempt whose snapshot was written by an older version. If a record
 // between the snapshot and the target holds a full state, the replay starts at the latest such
-// record, and the records before it are only checked. Otherwise the snapshot's state is upcast, and
-// the replay starts there.
+// record, and the records before it are only checked. Otherwise it starts at the snapshot. No state
+// that a recorded one replaces is upcast, because a migration may reject states that are past.
 func (a *attempt) fromOlder(ctx context.Context) error {
 	want := machinelog.Records(a.snap.Seq, a.lastSeq()).DespiteHead()
-	fullSeq, err := a.log.Last(ctx, want, (*machinelog.Entry).Standalone)
+	var recordedSeq uint64
+	fullSeq, err := a.log.Last(ctx, want, func(e *machinelog.Entry) bool {
+		if e.Record.Recorded() && a.prefix == nil { // The search for a valid prefix needs every state.
+			recordedSeq = max(recordedSeq, e.Seq)
+		}
+		return e.Standalone()
+	})
+	switch {
+	case err != nil || fullSeq > 0:
+	case recordedSeq > 0:
+		a.replay.recorded = a.out.recorded
+	default:
+		err = a.startAtSnapshot()
+	}
 	if err != nil {
 		return err
 	}
-	if fullSeq == 0 {
-		if err := a.startAtSnapshot(); err != nil {
-			return err
-		}
-	}
-	return a.replayRest(ctx, a.log, attemptOptions{fullSeq: fullSeq})
+	return a.replayRest(ctx, a.log, attemptOptions{fullSeq: fullSeq, recordedSeq: recordedSeq})
 }
 
 // replayRest continues the replay with the records after a.out.Seq, up to the attempt's target.

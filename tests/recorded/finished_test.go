@@ -2,7 +2,9 @@ package recorded_test
 
 import (
 	"bytes"
+	"errors"
 	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -98,6 +100,45 @@ func TestFinished_Archived(t *testing.T) {
 	require.Equal(t, s.seen[6], dbtest.Load(t, s.Store, "g").Value)
 	dbtest.Must(t)(s.Unarchive(t.Context(), "g"))
 	s.requireReplay(1)
+}
+
+// The migration accepts only results, and the latest snapshot is from the middle of the game.
+func TestFinished_MigrationSeesNoPastState(t *testing.T) {
+	// A long banner keeps the later deltas from being standalone.
+	banner := func(r *release) {
+		r.kind.New = func() dice { return dice{Scores: map[string]int{}, Banner: strings.Repeat("welcome ", 20)} }
+	}
+	onlyResults := func(r *release) {
+		verifyMajor(r)
+		r.kind.Migrations[0].Up = func(d savepoint.Doc) (savepoint.Doc, error) {
+			if rolls, _ := d["Rolls"].([]any); len(rolls) < 4 {
+				return nil, errors.New("the game is not over")
+			}
+			return d, nil
+		}
+	}
+	for _, script := range []string{"rrsrr", "rrsmrr", "rsrmrr", "rrmrr", "rrsrrm"} { // roll, snapshot, mark
+		t.Run(script, func(t *testing.T) {
+			ctx, must := t.Context(), dbtest.Must(t)
+			s := newStudio(t).deploy(0, finishing, banner).join()
+			for _, step := range script {
+				switch step {
+				case 'r':
+					s.roll(1)
+				case 's':
+					must(s.Snapshot(ctx, "g"))
+				case 'm':
+					must(s.Mark(ctx, "g", 1, errors.New("disputed")))
+				}
+			}
+			want := dbtest.Load(t, s.Store, "g").Value
+			s.crash().deploy(0, finishing, banner, onlyResults)
+			require.Equal(t, want, dbtest.Load(t, s.Store, "g").Value)
+			must(s.Migrate(ctx, savepoint.MigrateOptions{}))
+			s.deploy(0, finishing, banner, onlyResults)
+			require.Equal(t, want, dbtest.Load(t, s.Store, "g").Value)
+		})
+	}
 }
 
 func TestFinished_CorruptDelta(t *testing.T) {
