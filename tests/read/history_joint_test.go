@@ -312,6 +312,27 @@ func TestRecover_ReadsTheLogOfAPartnerOnce(t *testing.T) {
 	assert.Less(t, read.Load(), int64(3000))
 }
 
+func TestRecover_SearchesAsLittleForwardAsBack(t *testing.T) {
+	var feeds atomic.Int64
+	counted := faulty.Fault{Feed: func(c faulty.Feed) (uint64, error) {
+		feeds.Add(1)
+		return c.Run()
+	}}
+	m := openMarket(t, dbtest.OnEngine(faulty.NewMemory(counted)), 1)
+	m.play("a" + strings.Repeat(" + ab", 1200))
+	assert.Equal(t, "1200 b", m.recover("a", 1))
+	back := feeds.Swap(0)
+	assert.Equal(t, "200", m.recover("a", 1201), "the trades that were not searched")
+	assert.LessOrEqual(t, feeds.Load(), back+2)
+}
+
+func TestRevertTo_ManyTradesOfBothSidesDoNotWarn(t *testing.T) {
+	m := openMarket(t, inMemory(), 1)
+	m.play("a b" + strings.Repeat(" + ab", 1010))
+	require.NoError(t, m.each("ab", func(g *savepoint.Machine[trail]) error { return g.RevertTo(savepoint.AtSeq(1)) }))
+	assert.Empty(t, m.warnings())
+}
+
 func TestRevertTo_SearchesOnceForAllMachines(t *testing.T) {
 	var feeds atomic.Int64
 	counted := faulty.Fault{Feed: func(c faulty.Feed) (uint64, error) {

@@ -18,6 +18,7 @@ type Split struct {
 
 	keys       []string // their keys, in any order
 	incomplete bool     // there may be more of them
+	searched   int      // transactions; see maxSearched
 }
 
 // SplitBy returns the transactions that a machine splits if it goes from its state after record now
@@ -54,7 +55,9 @@ func changesOf(ctx context.Context, db *core.DB, k *core.Kind, id string, now, t
 	return changed, nil
 }
 
-// maxSearched is the number of a Split's records after which further ones are only counted.
+// maxSearched is the number of a machine's transactions whose other sides are looked for, because
+// the caller may hold its lock. Further ones count as split. Those that the same Update settles are
+// exempt, so that taking all sides back together never warns.
 const maxSearched = 1000
 
 // A splitter adds changes to Splits. It reads least if they come in the order of their positions.
@@ -76,12 +79,15 @@ func newSplitter(ctx context.Context, db *core.DB) *splitter {
 func (s *splitter) add(ctx context.Context, split *Split, c jointChange) {
 	switch {
 	case s.tx.own.has(c.pos) && s.tx.own.joint:
-	case c.undone && split.Records >= maxSearched:
+	case split.searched >= maxSearched:
 		s.tx, s.whole = transaction{}, false
 	default:
 		s.tx = s.search.transactionAt(ctx, c.pos)
-		s.whole = (s.settled != nil && s.settled(s.tx)) ||
-			(!c.undone && s.tx.complete && s.others.allInEffect(ctx, s.db, s.tx.others))
+		s.whole = s.settled != nil && s.settled(s.tx)
+		if !s.whole {
+			split.searched++
+			s.whole = !c.undone && s.tx.complete && s.others.allInEffect(ctx, s.db, s.tx.others)
+		}
 	}
 	if s.whole {
 		return
