@@ -86,11 +86,19 @@ func (r *run) await(ctx context.Context, kind string, ready func(waited time.Dur
 	return false, nil
 }
 
+// leaderboardPackage declares the states of a leaderboard's kinds, whatever their names are. It
+// imports this package.
+const leaderboardPackage = "github.com/liap-tui/savepoint/project/leaderboard"
+
 // reportEventless reports the kinds whose writes the projection cannot see because they store no
-// events. It reports each such kind once per Run.
+// events. It reports each such kind once per Run. A leaderboard's kinds only hold results of other
+// records, so they are reported only if Options.Kinds lists them.
 func (r *run) reportEventless(ctx context.Context) error {
-	for kind, keepsEvents := range r.source.Kinds() {
-		if keepsEvents || r.eventless[kind] || !r.reads(kind) {
+	for kind, k := range r.source.Kinds() {
+		if k.KeepsEvents || r.eventless[kind] || !r.reads(kind) {
+			continue
+		}
+		if len(r.Kinds) == 0 && k.State.PkgPath() == leaderboardPackage {
 			continue
 		}
 		why := fmt.Errorf("%w: kind %q keeps no events because its strategy is SnapshotOnly, so a projection cannot see its writes: use another strategy, or omit the kind from Options.Kinds", savepoint.ErrUnsupported, kind)

@@ -21,6 +21,7 @@ import (
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/project"
+	"github.com/liap-tui/savepoint/project/leaderboard"
 )
 
 // seeded returns a store with the scores 1, 2 and 3, and no database open on it.
@@ -281,6 +282,45 @@ func TestRun_SnapshotOnly(t *testing.T) {
 		db, p := setup(t, project.Options{Kinds: []string{"score"}})
 		assert.Equal(t, upTo(3), p.points())
 		assert.Empty(t, reasons(db))
+	})
+}
+
+// The application cannot change the strategy of a leaderboard's kinds, and misses nothing in them.
+func TestRun_BesideLeaderboard(t *testing.T) {
+	setup := func(t *testing.T, o project.Options) (*savepoint.DB, *probe) {
+		db := openWith(t, savepoint.Memory, savepoint.Options{})
+		k := gameKind
+		k.Phase = func(g *Game) string {
+			if g.Winner == "" {
+				return "playing"
+			}
+			return "over"
+		}
+		k.Final = []string{"over"}
+		games := must(savepoint.Register(db, k))
+		winner := func(g *Game) leaderboard.Player { return leaderboard.Player{ID: g.Winner} }
+		board := must(leaderboard.New(games, winner, &leaderboard.Names{Scores: "wins"}))
+		p := launch(t, db, o, nil)
+		must(games.Append(t.Context(), "g", Won{"ann"}))
+		require.NoError(t, board.Count(t.Context(), "g"))
+		pass(time.Second)
+		return db, p
+	}
+	for name, o := range map[string]project.Options{"default": {}, "Aside": accepting} {
+		bubble(t, name, func(t *testing.T) {
+			var log bytes.Buffer
+			o.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+			db, p := setup(t, o)
+			assert.Len(t, p.received(), 1)
+			assert.Empty(t, p.setAside())
+			assert.Empty(t, reasons(db))
+			p.stop()
+			assert.Empty(t, log.String())
+		})
+	}
+	bubble(t, "listed", func(t *testing.T) {
+		_, p := setup(t, project.Options{Kinds: []string{"wins"}})
+		assert.ErrorIs(t, p.ended(), savepoint.ErrUnsupported)
 	})
 }
 

@@ -115,7 +115,8 @@ type Options struct {
 	//   - A machine with unread records was purged. Aside receives its last record, with only Kind,
 	//     Seq and Pos set, and an error that matches both ErrCompacted and [savepoint.ErrNotFound].
 	//   - A kind stores no events ([savepoint.SnapshotOnly]). Once per Run, Aside receives a record
-	//     with only Kind set, and an error that matches [savepoint.ErrUnsupported].
+	//     with only Kind set, and an error that matches [savepoint.ErrUnsupported]. The kinds of a
+	//     leaderboard count only if Kinds lists them.
 	//   - The file was restored from a backup, or records were imported into it, and Resume is not
 	//     set. Aside receives an empty record and a [*savepoint.HistoryError], whose Common field
 	//     is the position after which Run continues.

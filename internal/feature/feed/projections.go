@@ -161,13 +161,13 @@ func (s *projectionSource) newerRecord(ctx context.Context, m *savepoint.Meta, w
 		savepoint.ErrNewer, m.Version)
 }
 
-func (s *projectionSource) Kinds() map[string]bool {
+func (s *projectionSource) Kinds() map[string]projection.Kind {
 	kinds := s.db.Kinds.All()
-	keepsEvents := make(map[string]bool, len(kinds))
+	byName := make(map[string]projection.Kind, len(kinds))
 	for _, k := range kinds {
-		keepsEvents[k.Name] = savepoint.KeepsEvents(k.Strategy)
+		byName[k.Name] = projection.Kind{KeepsEvents: savepoint.KeepsEvents(k.Strategy), State: k.StateType}
 	}
-	return keepsEvents
+	return byName
 }
 
 func (s *projectionSource) Registered(kind string) bool {

@@ -6,7 +6,10 @@
 // [Source], which package feed builds from a Registry and its feed.
 package projection
 
-import "context"
+import (
+	"context"
+	"reflect"
+)
 
 // A Source is the database as one projection sees it. R is savepoint.AnyRecord. Its methods are
 // called from one goroutine.
@@ -43,14 +46,20 @@ type Source[R any] interface {
 	// Next reads and decodes about limit records after a position, and calls fn with them. If there
 	// are none, it calls fn with an empty page and then waits for a write.
 	Next(ctx context.Context, after uint64, limit int, fn func(Page[R]) error) error
-	// Kinds returns the names of the registered kinds, each with whether it keeps events.
-	Kinds() map[string]bool
+	// Kinds returns the registered kinds by name.
+	Kinds() map[string]Kind
 	// Registered reports whether a kind is registered under a current or former name.
 	Registered(kind string) bool
 	// Closed reports whether Close has been called on the database.
 	Closed() bool
 	// Report calls update to modify the projection's Status, which DB.Stats shows.
 	Report(update func(*Status))
+}
+
+// A Kind is what a projection knows about a registered kind.
+type Kind struct {
+	KeepsEvents bool
+	State       reflect.Type
 }
 
 // A Page is a contiguous part of the feed.
