@@ -90,8 +90,9 @@
 //
 // Open waits for a shard's owner on the pool, and ends the connection of an owner that hangs before
 // it opens its own. For that, both must use the same role, or the new owner's must be a member of
-// pg_signal_backend. Otherwise allow two connections for each shard. A process that hangs keeps its
-// connections for reads.
+// pg_signal_backend, and also of pg_read_all_stats in case the owner hangs within a transaction.
+// Otherwise allow two connections for each shard. A process that hangs keeps its connections for
+// reads.
 //
 // When reads have to wait, a process opens more connections for them: by default up to 4 for each
 // shard, and up to 16 in total. If the latency to the database is high, raise the limit for each

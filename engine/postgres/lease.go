@@ -188,14 +188,18 @@ func (w *writer) lookFromPool(ctx context.Context) (h holding, gone bool, err er
 // owner that is presumed dead, because one that hangs would keep its connection forever. That only
 // makes room, and may fail for lack of a privilege: takeFrom is what stops the owner's writes. A
 // session that waits for the server or its standby is spared, because its process may be well.
+//
+// The column state cannot tell them apart: it is NULL for another role's session without
+// pg_read_all_stats, and "disabled" without track_activities. Any role can read pg_locks, in which
+// a session has a virtualxid for as long as it runs a statement or a transaction.
 func (w *writer) look(ctx context.Context, c *pgx.Conn) (h holding, gone bool, err error) {
 	if h, err = w.shard.holding(ctx, c); err != nil || !w.rival.gone(h) {
 		return h, false, err
 	}
 	if h.owner != nil { // The counters are compared again, in case this process was the one that paused.
-		_, _ = c.Exec(ctx, w.shard.sql(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+		_, _ = c.Exec(ctx, w.shard.sql(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity a
 			WHERE application_name = $1 AND datname = current_database() AND (SELECT writes = $2 AND renewals = $3 FROM @.state)
-			AND (state IS DISTINCT FROM 'active' OR wait_event_type = 'Client')`),
+			AND (wait_event_type = 'Client' OR NOT EXISTS (SELECT 1 FROM pg_locks l WHERE l.pid = a.pid AND locktype = 'virtualxid'))`),
 			application(*h.owner), h.writes, h.renewals)
 	}
 	return h, true, nil

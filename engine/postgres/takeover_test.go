@@ -143,3 +143,59 @@ func TestTakeover_OwnerAwaitsStandby(t *testing.T) {
 	})
 	require.Contains(t, waiting(2), session)
 }
+
+// PostgreSQL shows less of a session to other roles, and without track_activities.
+func TestTakeover_EndsOnlyIdleSessions(t *testing.T) {
+	t.Parallel()
+	server(t) // or skip
+	c, err := newCluster(inMemory())
+	require.NoError(t, err)
+	t.Cleanup(c.remove)
+	connect := func(t *testing.T, role string) *pgx.Conn {
+		conn, err := pgx.Connect(t.Context(), c.urlAs(role, "postgres", ""))
+		require.NoError(t, err)
+		t.Cleanup(func() { conn.Close(context.Background()) })
+		return conn
+	}
+	admin := connect(t, "savepoint")
+	run := func(t *testing.T, conn *pgx.Conn, sql string) {
+		_, err := conn.Exec(t.Context(), sql)
+		require.NoError(t, err)
+	}
+	run(t, admin, `CREATE ROLE game LOGIN; CREATE ROLE untracked LOGIN; ALTER ROLE untracked SET track_activities = off;
+		CREATE ROLE signals LOGIN IN ROLE pg_signal_backend; CREATE ROLE sees LOGIN IN ROLE pg_signal_backend, pg_read_all_stats;
+		GRANT CREATE ON DATABASE postgres TO PUBLIC`)
+	for spare, role := range map[string]string{"game": "game", "untracked": "untracked", "signals": "game", "sees": "game"} {
+		t.Run(spare, func(t *testing.T) {
+			ctx, o := t.Context(), postgres.Options{Shard: spare, Lease: time.Hour, Wait: time.Minute}
+			owner, err := postgres.Open(ctx, c.urlAs(role, "postgres", ""), o)
+			require.NoError(t, err)
+			defer owner.Close()
+			run(t, admin, fmt.Sprintf(`GRANT ALL ON SCHEMA %[1]s TO %[1]s; GRANT ALL ON ALL TABLES IN SCHEMA %[1]s TO %[1]s;
+				UPDATE %[1]s.state SET lease = 200000`, spare))
+
+			// Each of these sessions passes for the owner's. The one that waits holds no lock of the shard.
+			var name string
+			require.NoError(t, admin.QueryRow(ctx, "SELECT 'savepoint ' || replace(owner::text, '-', '') FROM "+spare+".state").Scan(&name))
+			idle, waiting := connect(t, role), connect(t, role)
+			for _, conn := range []*pgx.Conn{idle, waiting} {
+				run(t, conn, "SET application_name = '"+name+"'")
+			}
+			await := func(sql string, conn *pgx.Conn) {
+				require.Eventually(t, func() (is bool) {
+					return admin.QueryRow(ctx, sql, conn.PgConn().PID()).Scan(&is) == nil && is
+				}, time.Minute, 5*time.Millisecond, sql)
+			}
+			run(t, admin, "SELECT pg_advisory_lock(1)")
+			result := waiting.PgConn().Exec(ctx, "SELECT pg_advisory_xact_lock(1)")
+			await("SELECT count(*) > 0 FROM pg_locks WHERE pid = $1 AND NOT granted", waiting)
+
+			successor, err := postgres.Open(ctx, c.urlAs(spare, "postgres", ""), o)
+			require.NoError(t, err)
+			defer successor.Close()
+			await("SELECT count(*) = 0 FROM pg_stat_activity WHERE pid = $1", idle)
+			run(t, admin, "SELECT pg_advisory_unlock(1)")
+			require.NoError(t, result.Close(), "the session that waited")
+		})
+	}
+}
