@@ -108,8 +108,9 @@ func (w *world) sameLedger(n name, field ledgerField, match func(*record) bool, 
 	}
 	valueAt := func(seq uint64) string {
 		r := m.record(seq)
-		unborn := seq == 0 && (w.keeps(n) || m.record(1).Name == "_replaced")
-		if r.Deleted || unborn {
+		unborn := seq == 0 && m.record(1).Name == "_replaced"
+		blank := w.keeps(n) && (seq == 0 || r.State.blank())
+		if r.Deleted || unborn || blank {
 			return ""
 		}
 		return strconv.FormatInt(field.value(r.State), 10)

@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"encoding/json"
 	"slices"
 	"testing"
 	"time"
@@ -166,4 +167,26 @@ func TestLinearize(t *testing.T) {
 			assert.Equal(t, test.want, ok)
 		})
 	}
+}
+
+// TestLedger_BlankGame deletes a game of keep, and then converts it with a version that cannot read
+// it. The blank state that this stores has no fields, so its records change no value.
+func TestLedger_BlankGame(t *testing.T) {
+	w := newWorld(environment{}, newHandover(newSetup(1, featureSet{"keep": true, "hybrid": true}, "")))
+	n := name{w.KeepKind, "a"}
+	w.Version = 3
+	d := w.draft(n)
+	require.NoError(t, d.keep(newGame()))
+	require.True(t, d.takeBack(2))
+	w.Version = 2
+	d.migrateDown(1)
+	w.Model[n] = d.finish("")
+	require.True(t, w.Model[n].record(3).State.blank())
+
+	var lines []ledgerLine
+	require.NoError(t, json.Unmarshal([]byte(`[
+		{"id": "a", "seq": 1, "changes": [{"path": "trail", "new": 0}]},
+		{"id": "a", "seq": 2, "changes": [{"path": "trail", "old": 0}]}
+	]`), &lines))
+	assert.NotPanics(t, func() { w.sameLedger(n, w.ledgerFields(n.Kind)[0], everything, lines) })
 }
