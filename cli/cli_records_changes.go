@@ -8,11 +8,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/storage/record"
-	"github.com/liap-tui/savepoint/internal/threshold"
 )
-
-// firstBatch is the number of records that log -newest and -field read before they print any.
-var firstBatch = threshold.New("cli.firstBatch", 1024, 2)
 
 // A historyPrinter prints the records of one machine, and each save as the changes that it made.
 type historyPrinter struct {
@@ -20,38 +16,31 @@ type historyPrinter struct {
 	d       *database
 	history *display.History
 
-	// A replay only runs forward, so records that come latest first are held in batches. Each is
-	// larger than all earlier ones together, which keeps the number of replays small.
+	// A replay only runs forward, so records that come latest first are held in batches.
 	newest  bool
-	held    []logRow
+	held    batch
 	printed int
 }
 
-type logRow struct {
-	savepoint.AnyRecord
-	err     error
-	changes []display.Change
-
-	compared bool // see fieldPrinter.compare
-}
-
 func (p *historyPrinter) add(ctx context.Context, r *savepoint.AnyRecord, err error) {
-	p.held = append(p.held, logRow{AnyRecord: *r, err: err})
-	if !p.newest || p.c.json || len(p.held) >= p.printed+firstBatch || (len(p.held) == 1 && !p.history.IsSave(&r.Meta)) {
+	p.held.add(r, err)
+	if !p.newest || p.c.json || p.held.isFull(firstBatch) || (len(p.held.rows) == 1 && !p.history.IsSave(&r.Meta)) {
 		p.flush(ctx)
 	}
 }
 
 func (p *historyPrinter) flush(ctx context.Context) {
-	for i, r := range slices.Backward(p.held) {
+	rows := p.held.take()
+	for i, r := range slices.Backward(rows) {
 		if r.err == nil && !p.c.json && p.history.IsSave(&r.Meta) {
-			p.held[i].changes = p.changes(ctx, p.d, p.history, &r.AnyRecord)
+			rows[i].changes = p.changes(ctx, p.d, p.history, &r.AnyRecord)
 		}
 	}
-	for _, r := range p.held {
+	for _, r := range rows {
 		p.print(&r.AnyRecord, r.err, r.changes...)
 	}
-	p.printed, p.held = p.printed+len(p.held), p.held[:0]
+	p.printed += len(rows)
+	clear(rows)
 }
 
 // changes returns what a save changed, or nil if that is unknown.

@@ -14,7 +14,6 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/text/fieldpath"
-	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // A pathFlag is a flag whose value is a path in a state.
@@ -34,14 +33,10 @@ func (f *pathFlag) Set(text string) (err error) {
 	return err
 }
 
-// largestBatch is the most records that -field holds in memory.
-var largestBatch = threshold.New("cli.largestBatch", 1<<17, 2)
-
 // A fieldPrinter prints the records that changed a field, for log and query.
 //
 // States can only be followed forward, and for one machine at a time. So it holds the records in
-// batches, and compares those of each machine together. Each batch is larger than all earlier ones
-// together, up to largestBatch, which keeps the number of replays small.
+// batches, and compares those of each machine together.
 type fieldPrinter struct {
 	*recordPrinter
 	d    *database // provides the states
@@ -91,24 +86,44 @@ func (p *fieldPrinter) printField(ctx context.Context, records iter.Seq2[savepoi
 
 func (p *fieldPrinter) printMatches(ctx context.Context, records iter.Seq2[savepoint.AnyRecord, error]) error {
 	for rows := range p.batches(records) {
-		failed := p.compareAll(ctx, rows)
+		if err := p.printBatch(ctx, rows); err != nil || p.isFull() {
+			return err
+		}
+	}
+	return nil
+}
+
+// printBatch compares and prints rows, and clears them. Small events can change large values, so
+// it takes one half at a time if their changes exceed largestBatch.
+func (p *fieldPrinter) printBatch(ctx context.Context, rows []logRow) error {
+	defer clear(rows)
+	failed := p.compareAll(ctx, rows)
+	if errors.Is(failed, errLargeChanges) {
 		for i := range rows {
-			switch r := &rows[i]; {
-			case r.err != nil && r.Seq == 0:
-				return r.err
-			case r.err == nil && !r.compared:
-				return failed
-			case errors.Is(r.err, savepoint.ErrNoPoint) && !p.c.json:
-				p.printUncompared(&r.AnyRecord, r.err)
-			case r.err != nil:
-				p.problem(&r.AnyRecord, r.err)
-			case len(r.changes) > 0:
-				p.print(&r.AnyRecord, nil, r.changes...)
-				p.printed++
-			}
-			if p.isFull() {
-				return nil
-			}
+			rows[i].changes, rows[i].compared = nil, false
+		}
+		half := len(rows) / 2
+		if err := p.printBatch(ctx, rows[:half]); err != nil || p.isFull() {
+			return err
+		}
+		return p.printBatch(ctx, rows[half:])
+	}
+	for i := range rows {
+		switch r := &rows[i]; {
+		case r.err != nil && r.Seq == 0:
+			return r.err
+		case r.err == nil && !r.compared:
+			return failed
+		case errors.Is(r.err, savepoint.ErrNoPoint) && !p.c.json:
+			p.printUncompared(&r.AnyRecord, r.err)
+		case r.err != nil:
+			p.problem(&r.AnyRecord, r.err)
+		case len(r.changes) > 0:
+			p.print(&r.AnyRecord, nil, r.changes...)
+			p.printed++
+		}
+		if p.isFull() {
+			break
 		}
 	}
 	return nil
@@ -136,25 +151,21 @@ func (p *fieldPrinter) printUncompared(r *savepoint.AnyRecord, err error) {
 func (p *fieldPrinter) batches(records iter.Seq2[savepoint.AnyRecord, error]) iter.Seq[[]logRow] {
 	first := min(cmp.Or(p.most, firstBatch), firstBatch)
 	return func(yield func([]logRow) bool) {
-		rows := make([]logRow, 0, min(first, largestBatch))
-		size, done := cap(rows), 0
+		var b batch
 		for r, err := range records {
-			rows = append(rows, logRow{AnyRecord: r, err: err})
-			if len(rows) < size {
-				continue
-			}
-			if !yield(rows) {
+			b.add(&r, err)
+			if b.isFull(first) && !yield(b.take()) {
 				return
 			}
-			done += size
-			size = min(done+first, largestBatch)
-			rows = slices.Grow(rows[:0], size)
 		}
-		yield(rows)
+		yield(b.take())
 	}
 }
 
-// compareAll compares the readable rows, machine by machine. It stops at an error of compare.
+var errLargeChanges = errors.New("the changes of a batch are too large to hold")
+
+// compareAll compares the readable rows, machine by machine. It stops at an error of compare, or
+// with errLargeChanges.
 func (p *fieldPrinter) compareAll(ctx context.Context, rows []logRow) error {
 	var machines [][]*logRow
 	indexes := map[[2]string]int{}
@@ -172,12 +183,17 @@ func (p *fieldPrinter) compareAll(ctx context.Context, rows []logRow) error {
 		machines[at] = append(machines[at], r)
 	}
 	slices.SortStableFunc(machines, func(a, b []*logRow) int { return cmp.Compare(a[0].Kind, b[0].Kind) })
-	for _, rows := range machines {
-		slices.SortFunc(rows, func(a, b *logRow) int { return cmp.Compare(a.Seq, b.Seq) })
-		for _, r := range rows {
+	size := 0
+	for _, machine := range machines {
+		slices.SortFunc(machine, func(a, b *logRow) int { return cmp.Compare(a.Seq, b.Seq) })
+		for _, r := range machine {
+			if size > largestBatch { // A single row is always compared.
+				return errLargeChanges
+			}
 			if err := p.compare(ctx, r); err != nil {
 				return err
 			}
+			size += display.ChangesSize(r.changes)
 		}
 	}
 	return nil
