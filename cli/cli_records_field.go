@@ -60,6 +60,7 @@ func newFieldPrinter(p *recordPrinter, d *database, path *pathFlag, most int) *f
 func (p *fieldPrinter) printField(ctx context.Context, records iter.Seq2[savepoint.AnyRecord, error]) error {
 	err := p.printMatches(ctx, records)
 	var missing, inner string
+	var unconverted []string
 	found := false
 	for _, kind := range slices.Sorted(maps.Keys(p.fields)) {
 		field := p.fields[kind]
@@ -67,6 +68,9 @@ func (p *fieldPrinter) printField(ctx context.Context, records iter.Seq2[savepoi
 		found = found || field.Found()
 		missing = cmp.Or(missing, field.Missing())
 		inner = cmp.Or(inner, field.Unfollowed())
+		if why := field.Unconverted(); why != "" {
+			unconverted = append(unconverted, fmt.Sprintf("in kind %q, %s", kind, why))
+		}
 	}
 	if err == nil && !found && missing != "" && p.lost == 0 {
 		err = fmt.Errorf("no state in the selected records has the field %s: %s", p.path, missing)
@@ -77,6 +81,9 @@ func (p *fieldPrinter) printField(ctx context.Context, records iter.Seq2[savepoi
 	err = errors.Join(err, p.end())
 	if p.noState != nil {
 		p.c.note("%s", term.Printable(p.noState.Error()))
+	}
+	for _, why := range unconverted {
+		p.c.note("%s, so the changes may be wrong or incomplete: old states are converted only by a running server or by a binary with your kind's Go types", why)
 	}
 	if inner != "" {
 		p.c.note("changes behind %s are not shown, because it is a pointer or a shared map whose content is stored outside %s: to see them, pass that path to -field, and do the same for any other such pointer", inner, p.path)

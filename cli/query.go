@@ -30,10 +30,13 @@ with the old and new values, as "log -field" does for one machine. -json adds
 which omit a value that is absent. A record that cannot be compared is printed
 as a problem, and the command fails. -n counts both. For events that were stored
 without Kind.Recorded, -field is slower, and needs a running server or your
-kind's Go types. With either, old states are migrated before they are compared.
-Such events are replayed, so after a changed rule they can show other values
-than the players saw. Only records are listed: not the value that a machine has
-from Kind.New or a fork, nor what compaction or a purge has removed.
+kind's Go types. Such events are replayed, so after a changed rule they can show
+other values than the players saw. Only records are listed: not the value that a
+machine has from Kind.New or a fork, nor what compaction or a purge has removed.
+
+With a server or the types, old states are migrated and their fields renamed
+before they are compared. Otherwise they are compared as stored, and a warning
+tells you if a renamed field or a major version may have affected the result.
 
 -archived also searches the archive, and prints one machine after another. It
 reads every machine and every archived record, so it can take long; -kind limits

@@ -30,17 +30,23 @@ type Field struct {
 	nearest any   // the value there
 
 	unfollowed string // see Unfollowed
+
+	versions map[uint16]savepoint.Version // of the states that were not migrated, by major version
+	renames  renames
 }
 
 // Field returns the Field for a path in the states of a kind. The caller must call Release.
 func (r *Reader) Field(ctx context.Context, kind string, p fieldpath.Path) *Field {
 	note, _, _ := kindnote.Read(ctx, r.eng, kind) // Without it, the replay reports what is wrong.
+	history := r.History(ctx, kind, "")
 	return &Field{
-		history:  r.History(ctx, kind, ""),
+		history:  history,
 		path:     p,
 		storedAs: cmp.Or(note.StoredAs, kind),
 		readings: map[form]*reading{},
 		nearest:  absent{},
+		versions: map[uint16]savepoint.Version{},
+		renames:  renamesOf(r.note(ctx, kind), history.comparer.schema),
 	}
 }
 
@@ -84,12 +90,12 @@ var errReplaced = errors.New("the machine was purged and created again after the
 func (f *Field) replayedChanges(ctx context.Context, r *savepoint.AnyRecord) (_ []Change, err error) {
 	h, before := f.history, noState
 	if r.Seq > 1 || (!h.comparer.kept && r.Name != record.Replaced) { // A first event changes the initial state.
-		if before, err = h.stateAfter(ctx, r.Seq-1); err != nil {
+		if before, err = f.stateAfter(ctx, r.Seq-1); err != nil {
 			return nil, err
 		}
 	}
 	h.applyPatch(r) // If that works, stateAfter has nothing to rebuild.
-	after, err := h.stateAfter(ctx, r.Seq)
+	after, err := f.stateAfter(ctx, r.Seq)
 	if err != nil {
 		return nil, err
 	}
@@ -99,12 +105,21 @@ func (f *Field) replayedChanges(ctx context.Context, r *savepoint.AnyRecord) (_ 
 // noState stands for the state of a machine that does not exist.
 var noState = Document{absent{}, absent{}}
 
-func (h *History) stateAfter(ctx context.Context, seq uint64) (Document, error) {
-	err := h.seek(ctx, seq)
+func (f *Field) stateAfter(ctx context.Context, seq uint64) (Document, error) {
+	err := f.seek(ctx, seq)
 	if errors.Is(err, savepoint.ErrDeleted) {
 		return noState, nil
 	}
-	return h.state, err
+	return f.history.state, err
+}
+
+// seek is like History.seek, but also notes the state's version.
+func (f *Field) seek(ctx context.Context, seq uint64) error {
+	err := f.history.seek(ctx, seq)
+	if err == nil {
+		f.noteVersion()
+	}
+	return err
 }
 
 func (f *Field) compare(before, after Document) []Change {
@@ -182,6 +197,7 @@ func (s *side) partTarget(v any, pointers bool) any {
 
 func (f *Field) valueIn(s *side) (place, []any) {
 	at, keys, ok := s.lookup(f.path, false)
+	f.noteNames(keys, at.v, ok)
 	if ok {
 		f.found = true
 		return at, keys

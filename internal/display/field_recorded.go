@@ -66,7 +66,7 @@ func (f *Field) readsAsStored(ctx context.Context, s *encodedState, seq uint64) 
 		return true
 	}
 	h := f.history
-	if h.seek(ctx, seq) != nil || h.migrated || h.head.Version != savepoint.V(record.SplitVersion(s.form.version)) {
+	if f.seek(ctx, seq) != nil || h.migrated || h.head.Version != savepoint.V(record.SplitVersion(s.form.version)) {
 		return false
 	}
 	p := f.partOf(s)
