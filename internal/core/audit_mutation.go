@@ -29,8 +29,8 @@ import (
 //     before it is stored.
 //   - The state before and after each function, in the first writes of each event type, the first
 //     Updates and Views, and a sample of later ones. These are the loans below.
-//   - With Kind.Recorded, the live state against the recorded one, before the first move after the
-//     callback of a View or an Update has seen it. That move would store a mutation for good.
+//   - With Kind.Recorded, the live state against the recorded one, between the Check and the Apply of
+//     a move, which would store a mutation for good. See Draft.comparesBeforeApply.
 //   - The state about to be stored against a replay of the records, in a sample.
 //   - A loaded state before and after Validate, always, and before and after Phase, in a sample.
 //
@@ -310,7 +310,10 @@ func (db *DB) lendToView(m *Machine, timed bool) *loan {
 }
 
 // expose notes that a callback sees the live state, and that no loan compares it.
-func (m *Machine) expose() { m.exposed = m.Kind.Recorded && m.Kind.Patched == nil }
+func (m *Machine) expose() { m.exposed = m.Kind.recordsLiveStates() }
+
+// recordsLiveStates reports whether each move stores the live state, and with it any mutation.
+func (k *Kind) recordsLiveStates() bool { return k.Recorded && k.Patched == nil }
 
 // derivedCalls counts the calls of Timer, Labels or Phase for sampling.Derived. They may get a
 // state whose size is unknown until it is encoded.

@@ -44,15 +44,12 @@ func (d *Draft) check(mv *move) (err error) {
 	}
 	t := mv.typ
 	d.reclaimFromCallback()
-	if m.exposed {
-		d.checkExposed()
-	}
 	if err := d.prepareForEvent(); err != nil {
 		return err
 	}
 	mv.env = d.Envelope(t.Name)
 	d.setMeta(&mv.env)
-	if err := d.callCheck(t, mv.event); err != nil {
+	if err := d.runCheck(t, mv.event); err != nil {
 		return err
 	}
 	if mv.env.Payload, err = d.EncodeEvent(t, mv.event); err != nil {
@@ -66,6 +63,17 @@ func (d *Draft) check(mv *move) (err error) {
 	}
 	mv.env.Unwalked = d.skipsWalk()
 	return nil
+}
+
+// runCheck calls the event's Check, and makes sure that neither Check nor an earlier function has
+// left a mutation that the move would record.
+func (d *Draft) runCheck(t *EventType, ev any) error {
+	err := d.callCheck(t, ev)
+	if d.comparesBeforeApply() && d.undoMutation() {
+		err = d.callCheck(t, ev) // It may have judged the mutated state.
+	}
+	d.Machine.exposed = false
+	return err
 }
 
 // callCheck calls the event's Check, if it has one.
@@ -263,7 +271,7 @@ func (d *Draft) skipsWalk() bool {
 	if !n.trusted() || n.testing.Load() || d.Machine.Kind.Recorded {
 		return false
 	}
-	// The first event after a load is always walked; see rule 3 above.
+	// The first event after a load is always walked; see rule 3 in state_normalize.go.
 	return d.Machine.walked && !d.state.compared && d.stateSize() > sampling.SmallState
 }
 

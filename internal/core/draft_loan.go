@@ -74,51 +74,48 @@ func (d *Draft) reclaimFromCallback() {
 	}
 }
 
-// checkExposed undoes any change that a callback has made to the live state since it was recorded.
-// Large states are compared only as often as the kind's budget for encoding allows.
-func (d *Draft) checkExposed() {
+// comparesBeforeApply reports whether the live state is compared with the recorded one before the
+// draft's next event is applied. That is always so for a small state that a callback has seen. For
+// other small states, and for large ones that a callback has seen, the kind's budget decides.
+func (d *Draft) comparesBeforeApply() bool {
 	m := d.Machine
 	k := m.Kind
-	if size := d.stateSize(); size > sampling.SmallState {
-		now := m.slot.used.Load()
-		if m.exposed = k.digests.Allows(now); !m.exposed {
-			return
-		}
+	size := d.stateSize()
+	small := size <= sampling.SmallState
+	switch {
+	case !k.recordsLiveStates(), !small && !m.exposed:
+		return false
+	case small && m.exposed:
+		return true
+	}
+	now := m.slot.used.Load()
+	allowed := k.digests.Allows(now)
+	if allowed {
 		k.digests.Spend(now, int64(size))
 	}
-	if d.Head.Deleted { // The move starts from New.
-		m.exposed = false
-		return
-	}
+	return allowed
+}
+
+// undoMutation undoes any change that was made to the live state since it was recorded, and reports
+// whether there was one. It usually needs no replay, which a nondeterministic Apply would make
+// worthless.
+func (d *Draft) undoMutation() (undone bool) {
+	m := d.Machine
+	k := m.Kind
 	live, err := appendState(d.made.payload[:0], d.Value())
 	if err == nil {
 		d.made.payload = live
 	}
 	stored := d.encodedAtHand()
-	switch {
-	case err != nil: // The move reports that.
-	case bytes.Equal(live, d.recorded) || bytes.Equal(live, stored):
-		m.exposed = false
-	case stored != nil:
-		m.exposed = false
-		d.undoMutation(stored, live)
-	default:
-		_, _ = EncodeProven(d.DB, m, d, nil)
+	if err == nil && (bytes.Equal(live, d.recorded) || bytes.Equal(live, stored)) {
+		return false
 	}
-}
-
-// undoMutation replaces the live state, whose encoding is live, with the one in stored if their
-// values differ. It needs no replay, which a nondeterministic Apply would make worthless.
-func (d *Draft) undoMutation(stored, live []byte) {
-	m := d.Machine
-	k := m.Kind
-	st, err := k.Decode(stored)
-	if err != nil {
-		return
+	compared := m.Live
+	if stored == nil {
+		m.exposed = true
+		_, _ = EncodeProven(d.DB, m, d, nil) // The move reports an error.
+	} else if before, err := k.Reencode(stored); err == nil { // Other Go types may have stored it.
+		(&loan{d.DB, k.At(m.ID), &m.Live, before}).reclaim(earlierCall)
 	}
-	want := k.EncodeOrNil(st) // The stored bytes may come from other Go types.
-	if want != nil && changed(k, want, live) {
-		m.Live = st
-		d.DB.reportMutation(k, m.ID, earlierCall, changedField(k, want, live))
-	}
+	return m.Live != compared
 }

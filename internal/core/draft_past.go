@@ -125,7 +125,7 @@ func (d *Draft) NarrowGaps(from, to uint64) { d.Head.Gaps = d.Head.Gaps.Narrow(f
 func (d *Draft) AppendPast(t *EventType, ev any, env *record.Envelope, accepted bool) error {
 	d.setMeta(env)
 	if !accepted {
-		if err := d.callCheck(t, ev); err != nil {
+		if err := d.runCheck(t, ev); err != nil {
 			return err
 		}
 	}

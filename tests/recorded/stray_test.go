@@ -1,14 +1,21 @@
 package recorded_test
 
 import (
+	"context"
+	"errors"
 	"slices"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
 // TestStrayChange_IsNotRecorded changes the state in a callback, after the calls that are always
@@ -123,4 +130,123 @@ func TestStrayChange_CheckIsLinear(t *testing.T) {
 	allocations(1, 20) // The first Updates are checked in another way.
 	assert.Less(t, allocations(200, 4)/200, 300.0, "for each pair")
 	assert.Zero(t, s.DB().Stats().Mutations.Count)
+}
+
+// strayCheck is what the Check of peeked does.
+var strayCheck func(*dice) error
+
+// peeked is a roll that has a Check.
+type peeked struct{}
+
+func (peeked) Check(g *dice, _ savepoint.Meta) error { return strayCheck(g) }
+func (peeked) Apply(g *dice, m savepoint.Meta) error { return rolled{}.Apply(g, m) }
+
+// withStray returns a change that adds the event peeked, and makes the named function call stray.
+// Check refuses a state with a banner, unless it has set that banner itself.
+func withStray(function string, stray func(*dice)) change {
+	in := func(name string, g *dice) {
+		if name == function {
+			stray(g)
+		}
+	}
+	return func(r *release) {
+		strayCheck = func(g *dice) error {
+			if g.Banner != "" {
+				return errors.New("the state has a banner")
+			}
+			in("Check", g)
+			return nil
+		}
+		r.kind.Events["peeked"] = peeked{}
+		r.kind.Phase = func(g *dice) string { in("Phase", g); return "playing" }
+		r.kind.Validate = func(g *dice) error { in("Validate", g); return nil }
+		r.kind.Labels = func(g *dice) []string { in("Labels", g); return nil }
+		r.kind.Timer = func(g *savepoint.State[dice]) (time.Time, savepoint.Event[dice]) {
+			in("Timer", &g.Value)
+			return time.Time{}, nil
+		}
+	}
+}
+
+// TestStrayChange_InAFunctionOfTheKind lets a function change the state in a single move, after the
+// calls that are always checked.
+func TestStrayChange_InAFunctionOfTheKind(t *testing.T) {
+	moves := map[string]func(*studio){
+		"Append": func(s *studio) {
+			for range 60 {
+				_, err := s.Append(s.t.Context(), "g", peeked{})
+				require.NoError(s.t, err)
+			}
+		},
+		"one Update": func(s *studio) {
+			s.update(func(m *savepoint.Machine[dice]) error {
+				return m.Append(slices.Repeat([]savepoint.Event[dice]{peeked{}}, 50)...)
+			})
+			s.update(func(m *savepoint.Machine[dice]) error { return m.Append(peeked{}) })
+		},
+	}
+	for _, function := range []string{"Check", "Phase", "Validate", "Labels", "Timer"} {
+		for name, play := range moves {
+			t.Run(function+"/"+name, func(t *testing.T) {
+				dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+					var strays atomic.Int64
+					s := newStudio(t).deploy(0, withStray(function, func(g *dice) {
+						if len(g.Rolls) == 49 || len(g.Rolls) == 50 {
+							strays.Add(1)
+							g.Banner = "stray"
+						}
+					})).join()
+					go s.RunTimers(ctx)
+					synctest.Wait()
+					play(s)
+					require.NotZero(t, strays.Load())
+					assert.NotZero(t, s.DB().Stats().Mutations.Count)
+					for seq := range uint64(53) {
+						st, err := s.At(ctx, "g", savepoint.AtSeq(seq+1))
+						require.NoError(t, err)
+						require.Empty(t, st.Value.Banner, "at %d", st.Seq)
+					}
+				})
+			})
+		}
+	}
+}
+
+// TestStrayChange_ABusyKindReliesOnSamples shows that a kind over its budget does not pay for a
+// comparison with each move. A sample finds about one in 16 changes.
+func TestStrayChange_ABusyKindReliesOnSamples(t *testing.T) {
+	for range 10 {
+		s := newStudio(t).deploy(0, withStray("Check", func(g *dice) {
+			if len(g.Rolls) == 20 {
+				g.Banner = "stray"
+			}
+		})).join()
+		dbtest.OverBudget(s.DB(), "dice")
+		for range 21 {
+			s.play(peeked{})
+		}
+		if s.DB().Stats().Mutations.Count == 0 {
+			return
+		}
+	}
+	t.Error("every change was found")
+}
+
+// TestStrayChange_BeforeAMigration lets Phase change a state that the next move stores in full.
+func TestStrayChange_BeforeAMigration(t *testing.T) {
+	s := newStudio(t).deploy(0).join().roll(3)
+	legal := func(r *release) { r.kind.Legal = map[string][]string{"playing": {"playing"}} }
+	s.deploy(0, copyNextMajor, legal, withStray("Phase", func(g *dice) {
+		if len(g.Rolls) == 3 {
+			g.Last = "stray"
+		}
+	}))
+	for i := range 20 { // These use up the calls that are always checked.
+		_, err := s.Append(t.Context(), strconv.Itoa(i), joined{host})
+		require.NoError(t, err)
+	}
+	s.play(joined{"Odile"})
+	st, err := s.deploy(0, copyNextMajor).Load(t.Context(), "g")
+	require.NoError(t, err)
+	assert.Equal(t, host, st.Value.Last)
 }

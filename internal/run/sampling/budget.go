@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// A kind may encode a megabyte of states a second for the digests of ordinary writes, and may use
-// one second's share at once.
+// A kind may encode a megabyte of states a second for the digests of ordinary writes, or with
+// Kind.Recorded for the comparisons before them. It may use one second's share at once.
 const (
 	digestPerByte = time.Microsecond
 	digestBurst   = time.Second
 )
 
-// A DigestBudget limits the cost of those digests. Its methods take the time in nanoseconds on a
+// A DigestBudget limits the cost of those encodings. Its methods take the time in nanoseconds on a
 // monotonic clock. The zero value is a full budget.
 type DigestBudget struct {
 	spent atomic.Int64 // the time up to which it is used
@@ -21,7 +21,7 @@ type DigestBudget struct {
 // Allows reports whether any of the budget is left.
 func (b *DigestBudget) Allows(now int64) bool { return b.spent.Load() <= now+int64(digestBurst) }
 
-// Spend charges the digest of an encoded state with the given size.
+// Spend charges the encoding of a state with the given size.
 func (b *DigestBudget) Spend(now, bytes int64) {
 	for {
 		if spent := b.spent.Load(); b.spent.CompareAndSwap(spent, max(spent, now)+bytes*int64(digestPerByte)) {
