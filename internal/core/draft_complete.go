@@ -50,7 +50,7 @@ func (d *Draft) complete(ctx context.Context, w *engine.Write) error {
 		}
 	}
 	// Once a migration is queued, the snapshot index cannot be read without waiting for the disk.
-	migratesInTick := d.first != nil && d.isTick()
+	migratesInTick := d.first != nil && d.Options.Within > 0
 	if (d.snaps.current || d.snaps.outgoing || migratesInTick) && k.policy.Prunes() {
 		if err := d.prune(ctx); err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/sampling"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // queue queues the step of a filled draft and returns the write's Ack. It consumes the reserved
@@ -68,7 +69,7 @@ func (d *Draft) queue(ctx context.Context, op Op, start time.Time) (*Ack, error)
 	d.addMigrationTo(s)
 	s.within = op.within(d.Options)
 	if len(s.acks) > 0 { // Those writes have waited already.
-		s.within = min(s.within, time.Nanosecond)
+		s.within = min(s.within, noDelay)
 	}
 	db.push(s, d.made.firstSize+d.made.size)
 	if d.key.earlier != nil { // the step only makes the earlier write durable
@@ -98,12 +99,19 @@ func (d *Draft) mustStoreNow() bool {
 	return hasBecause || migratesOrRollsBack || d.flushDue() || d.DB.Closed.Load()
 }
 
+// maxUnsavedTicks limits the unsaved writes of a machine that is written with Within. While the disk
+// is stalled, only queued writes count against Options.QueueBytes.
+var maxUnsavedTicks = threshold.New[uint64]("savepoint.maxUnsavedTicks", 1024, 4)
+
 // flushDue reports whether a write by Store.Go under SnapshotOnly must store the state now, instead
 // of leaving the change in memory.
 func (d *Draft) flushDue() bool {
 	p := &d.Machine.Kind.policy
 	unsavedRecords := d.Seq - d.Machine.queued
 	if p.Events > 0 && unsavedRecords >= uint64(p.Events) {
+		return true
+	}
+	if d.Options.Within > 0 && unsavedRecords >= maxUnsavedTicks {
 		return true
 	}
 	return d.Machine.queued > 0 && intervalOver(p, d)
@@ -262,7 +270,7 @@ func (db *DB) push(s *step, size int64) {
 		p.machine.pending.Add(1)
 	}
 	ack := s.ack // The committer owns s once it is queued.
-	ack.group = db.queue.PushWithin(s, size+s.overhead(), s.within)
+	ack.group = db.queue.Push(s, size+s.overhead(), s.within)
 }
 
 // pushWrite queues a step that is one write to a locked machine.

@@ -261,7 +261,7 @@ func (db *DB) Writable() error {
 // reserve reserves a queue slot without waiting. It returns ErrBusy if the queue is full. within
 // is how long the write may stay in the queue; see Op.within.
 func (db *DB) reserve(ctx context.Context, within time.Duration) error {
-	err := db.queue.ReserveWithin(ctx, within)
+	err := db.queue.Reserve(ctx, within)
 	if errors.Is(err, queue.ErrFull) {
 		n, bytes := db.queue.Len()
 		return fmt.Errorf("%w: the write queue is full: %s with %d bytes %s queued",
@@ -274,7 +274,7 @@ func (db *DB) reserve(ctx context.Context, within time.Duration) error {
 func (db *DB) awaitSlot(ctx context.Context, within time.Duration) error {
 	start := db.Timeout.Now()
 	err := db.Timeout.limit(ctx, func(ctx context.Context) error {
-		return db.Callbacks.Await(ctx, func(ctx context.Context) error { return db.queue.AwaitWithin(ctx, within) })
+		return db.Callbacks.Await(ctx, func(ctx context.Context) error { return db.queue.Await(ctx, within) })
 	})
 	if err == nil {
 		err = db.Timeout.since(start)

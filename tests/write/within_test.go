@@ -232,12 +232,15 @@ func playsThroughAStall(s tallies, disk *faulty.Engine) bool {
 
 func TestWithin_ASnapshotDoesNotWaitForTheDisk(t *testing.T) {
 	v2 := tally.V2(func(savepoint.Doc) {})
+	recorded := v2
+	recorded.Recorded = true
 	for name, c := range map[string]struct {
 		kind   savepoint.Kind[tally.State]
 		before func(*testing.T, tallies)
 	}{
 		"after a restart":             {tally.Plain(), func(*testing.T, tallies) {}},
 		"after a migration by a tick": {v2, func(*testing.T, tallies) {}},
+		"after a recorded migration":  {recorded, func(*testing.T, tallies) {}},
 		"after a migration by a move": {v2, func(t *testing.T, s tallies) { tally.Add(t, s, "a", 1) }},
 		"after a compaction": {tally.Plain(), func(t *testing.T, s tallies) {
 			tally.Add(t, s, "a", 1)
@@ -279,13 +282,22 @@ func TestWithin_MemoryStaysWithinQueueBytes(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return int64(m.HeapAlloc)
 	}
-	disk := faulty.New()
-	s := openTicks(t, savepoint.Options{Engine: disk, QueueBytes: limit})
-	defer suspendCommits(disk)()
-	before := heap()
-	for !isDone(s.Go(t.Context(), "a", oneTick, savepoint.Within(time.Second), savepoint.NoWait())) {
+	for name, k := range map[string]savepoint.Kind[tally.State]{
+		"events":            tally.Plain(),
+		"snapshots":         tally.Kind("tally", savepoint.SnapshotOnly, savepoint.SnapshotPolicy{}),
+		"snapshots by time": tally.Kind("tally", savepoint.SnapshotOnly, savepoint.SnapshotPolicy{Events: -1, Every: time.Hour}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk := faulty.New()
+			s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{Engine: disk, QueueBytes: limit}, k)
+			defer suspendCommits(disk)()
+			before := heap()
+			for n := 0; !isDone(s.Go(t.Context(), "a", oneTick, savepoint.Within(time.Minute), savepoint.NoWait())); n++ {
+				require.Less(t, n, limit/100, "the ticks are not limited")
+			}
+			assert.InDelta(t, limit, heap()-before, limit/4)
+		})
 	}
-	assert.InDelta(t, limit, heap()-before, limit/4)
 }
 
 func TestWithin_OnlyARealStallIsReported(t *testing.T) {

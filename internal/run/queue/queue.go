@@ -70,11 +70,8 @@ func New[T any](maxItems int, maxBytes int64, claim *budget.Claim, run func(grou
 
 // Reserve reserves a slot without blocking. It returns ErrFull if there is none, ErrClosed after
 // Close, and the cause of ctx if ctx is done. Each reserved slot must be used with Push or returned
-// with Release.
-func (q *Queue[T]) Reserve(ctx context.Context) error { return q.ReserveWithin(ctx, 0) }
-
-// ReserveWithin is like Reserve, for an item that is going to be pushed with the given delay.
-func (q *Queue[T]) ReserveWithin(ctx context.Context, delay time.Duration) error {
+// with Release. The item is going to be pushed with the given delay.
+func (q *Queue[T]) Reserve(ctx context.Context, delay time.Duration) error {
 	if err := ctx.Err(); err != nil {
 		return context.Cause(ctx)
 	}
@@ -102,12 +99,10 @@ func (q *Queue[T]) ReserveExtra() error {
 	return nil
 }
 
-// Await waits until the queue has a free slot, but does not reserve it, so one slot may wake
-// several callers. It returns ErrClosed after Close, and the cause of ctx if ctx is done.
-func (q *Queue[T]) Await(ctx context.Context) error { return q.AwaitWithin(ctx, 0) }
-
-// AwaitWithin is like Await, for an item that is going to be pushed with the given delay.
-func (q *Queue[T]) AwaitWithin(ctx context.Context, delay time.Duration) error {
+// Await waits until the queue has a free slot for an item with the given delay. It does not reserve
+// the slot, so one slot may wake several callers. It returns ErrClosed after Close, and the cause of
+// ctx if ctx is done.
+func (q *Queue[T]) Await(ctx context.Context, delay time.Duration) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	stop := context.AfterFunc(ctx, func() {
@@ -177,12 +172,11 @@ func (q *Queue[T]) free(n int, bytes int64) {
 
 // Push queues an item of the given size in a reserved slot. It never blocks. Items run in the order
 // in which they were pushed. It returns the Round of the item's group.
-func (q *Queue[T]) Push(item T, bytes int64) *Round { return q.PushWithin(item, bytes, 0) }
-
-// PushWithin is like Push, but if delay is positive, the item is patient: its group may wait that
-// long for more items. A group waits only while all its items allow it, no goroutine waits for its
-// Round, and the queue is at most a quarter full.
-func (q *Queue[T]) PushWithin(item T, bytes int64, delay time.Duration) *Round {
+//
+// If delay is positive, the item is patient: its group may wait that long for more items. A group
+// waits only while all its items allow it, no goroutine waits for its Round, and the queue is at
+// most a quarter full.
+func (q *Queue[T]) Push(item T, bytes int64, delay time.Duration) *Round {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.items) == 0 {

@@ -28,8 +28,8 @@ func TestQueue_OrderAndGroups(t *testing.T) {
 		mu.Unlock()
 	})
 	for i := range 100 {
-		require.NoError(t, q.Reserve(t.Context()))
-		q.Push(i, 1)
+		require.NoError(t, q.Reserve(t.Context(), 0))
+		q.Push(i, 1, 0)
 	}
 	close(gate)
 	q.Close()
@@ -38,7 +38,7 @@ func TestQueue_OrderAndGroups(t *testing.T) {
 		require.Equal(t, i, v)
 	}
 	assert.Less(t, groups, 100, "what is queued while a group runs becomes one group")
-	require.ErrorIs(t, q.Reserve(t.Context()), ErrClosed)
+	require.ErrorIs(t, q.Reserve(t.Context(), 0), ErrClosed)
 	q.Close()
 }
 
@@ -48,15 +48,15 @@ func TestQueue_WaitsForPlaces(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // the goroutines take turns
 	var groups [][]int
 	q := New(10, 1<<20, nil, func(g []int, _ func()) { groups = append(groups, slices.Clone(g)) })
-	require.NoError(t, q.Reserve(t.Context()))
-	require.NoError(t, q.Reserve(t.Context()))
+	require.NoError(t, q.Reserve(t.Context(), 0))
+	require.NoError(t, q.Reserve(t.Context(), 0))
 	go func() {
 		for range yields / 4 {
 			runtime.Gosched()
 		}
-		q.Push(2, 1)
+		q.Push(2, 1, 0)
 	}()
-	q.Push(1, 1)
+	q.Push(1, 1, 0)
 	q.Close()
 	require.Equal(t, [][]int{{1, 2}}, groups)
 }
@@ -65,27 +65,27 @@ func TestQueue_Bounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := make(chan struct{})
 		q := New(2, 100, nil, func([]int, func()) { <-gate })
-		require.NoError(t, q.Reserve(t.Context()))
-		require.NoError(t, q.Reserve(t.Context()))
-		require.ErrorIs(t, q.Reserve(t.Context()), ErrFull, "count")
+		require.NoError(t, q.Reserve(t.Context(), 0))
+		require.NoError(t, q.Reserve(t.Context(), 0))
+		require.ErrorIs(t, q.Reserve(t.Context(), 0), ErrFull, "count")
 		q.Release()
-		q.Push(1, 100)
-		require.ErrorIs(t, q.Reserve(t.Context()), ErrFull, "bytes")
+		q.Push(1, 100, 0)
+		require.ErrorIs(t, q.Reserve(t.Context(), 0), ErrFull, "bytes")
 
 		ctx, cancel := context.WithCancelCause(t.Context())
 		why := errors.New("enough")
 		res := make(chan error, 2)
-		go func() { res <- q.Await(ctx) }()
+		go func() { res <- q.Await(ctx, 0) }()
 		synctest.Wait()
 		cancel(why)
 		require.ErrorIs(t, <-res, why)
 
-		go func() { res <- q.Await(t.Context()) }()
+		go func() { res <- q.Await(t.Context(), 0) }()
 		synctest.Wait()
 		require.Empty(t, res, "it waits while the queue is full")
 		close(gate)
 		require.NoError(t, <-res, "a place is free once the group is done")
-		require.NoError(t, q.Reserve(t.Context()), "and Await has not taken it")
+		require.NoError(t, q.Reserve(t.Context(), 0), "and Await has not taken it")
 		q.Release()
 		q.Close()
 		items, bytes := q.Len()
@@ -98,22 +98,22 @@ func TestQueue_Lend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got []int
 		q := New(1, 1<<20, nil, func(g []int, _ func()) { got = append(got, g...) })
-		require.NoError(t, q.Reserve(t.Context()))
-		require.ErrorIs(t, q.Reserve(t.Context()), ErrFull)
+		require.NoError(t, q.Reserve(t.Context(), 0))
+		require.ErrorIs(t, q.Reserve(t.Context(), 0), ErrFull)
 		waited := make(chan error)
-		go func() { waited <- q.Await(t.Context()) }()
+		go func() { waited <- q.Await(t.Context(), 0) }()
 		synctest.Wait()
 		q.Lend()
 		require.NoError(t, <-waited)
-		require.NoError(t, q.Reserve(t.Context()))
-		require.ErrorIs(t, q.Reserve(t.Context()), ErrFull)
-		q.Push(1, 1)
+		require.NoError(t, q.Reserve(t.Context(), 0))
+		require.ErrorIs(t, q.Reserve(t.Context(), 0), ErrFull)
+		q.Push(1, 1, 0)
 		synctest.Wait()
 		assert.Equal(t, []int{1}, got, "the group does not wait for the owner of the place")
 		closed := make(chan struct{})
 		go func() { q.Close(); close(closed) }()
 		synctest.Wait()
-		q.Push(2, 1)
+		q.Push(2, 1, 0)
 		q.Reclaim()
 		<-closed
 		assert.Equal(t, []int{1, 2}, got, "Close waits for the owner of the place")
@@ -123,9 +123,9 @@ func TestQueue_Lend(t *testing.T) {
 func TestQueue_CloseReleasesWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := New(1, 100, nil, func([]int, func()) {})
-		require.NoError(t, q.Reserve(t.Context()))
+		require.NoError(t, q.Reserve(t.Context(), 0))
 		res := make(chan error, 1)
-		go func() { res <- q.Await(t.Context()) }()
+		go func() { res <- q.Await(t.Context(), 0) }()
 		synctest.Wait()
 		closed := make(chan struct{})
 		go func() { q.Close(); close(closed) }()
@@ -136,7 +136,7 @@ func TestQueue_CloseReleasesWaiters(t *testing.T) {
 			t.Fatal("Close returned while a place was held")
 		default:
 		}
-		q.Push(7, 1)
+		q.Push(7, 1, 0)
 		<-closed
 	})
 }
@@ -157,15 +157,15 @@ func TestQueue_Concurrent(t *testing.T) {
 		wg.Go(func() {
 			for range 1000 {
 				for {
-					err := q.Reserve(t.Context())
+					err := q.Reserve(t.Context(), 0)
 					if err == nil {
 						break
 					}
-					if !assert.ErrorIs(t, err, ErrFull) || !assert.NoError(t, q.Await(t.Context())) {
+					if !assert.ErrorIs(t, err, ErrFull) || !assert.NoError(t, q.Await(t.Context(), 0)) {
 						return
 					}
 				}
-				q.Push(1, 100)
+				q.Push(1, 100, 0)
 			}
 		})
 	}
@@ -190,8 +190,8 @@ func TestQueue_PlacesAreFreeBeforeTheResult(t *testing.T) {
 		answers <- g[0]
 	})
 	for i := range 100 {
-		require.NoError(t, q.Reserve(t.Context()))
-		q.Push(i, 1)
+		require.NoError(t, q.Reserve(t.Context(), 0))
+		q.Push(i, 1, 0)
 		require.Equal(t, i, <-answers)
 		items, _ := q.Len()
 		assert.Zero(t, items)
@@ -210,10 +210,10 @@ func TestQueue_Allocs(t *testing.T) {
 			ended <- len(g)
 		})
 		push := func() {
-			if err := q.Reserve(t.Context()); err != nil {
+			if err := q.Reserve(t.Context(), 0); err != nil {
 				t.Fatal(err)
 			}
-			q.Push(7, 1)
+			q.Push(7, 1, 0)
 		}
 		allocs := testing.AllocsPerRun(20, func() {
 			push()
@@ -242,9 +242,9 @@ func TestQueue_AwaitsWokenWriters(t *testing.T) {
 			q := New(10, 1<<20, nil, func(g []int, _ func()) { groups <- slices.Clone(g) })
 			defer q.Close()
 			push := func(item int) *Round {
-				require.NoError(t, q.Reserve(t.Context()))
+				require.NoError(t, q.Reserve(t.Context(), 0))
 				defer synctest.Wait()
-				return q.Push(item, 1)
+				return q.Push(item, 1, 0)
 			}
 			first := push(1)
 			first.sleepers.Add(1) // a writer that is slow to be scheduled
@@ -269,8 +269,8 @@ func TestQueue_LoneWriterNeverWaits(t *testing.T) {
 		defer q.Close()
 		start := time.Now()
 		for i := range 3 * restGroups {
-			require.NoError(t, q.Reserve(t.Context()))
-			q.Push(i, 1).Wait(nil)
+			require.NoError(t, q.Reserve(t.Context(), 0))
+			q.Push(i, 1, 0).Wait(nil)
 		}
 		require.Zero(t, time.Since(start))
 	})
