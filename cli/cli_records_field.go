@@ -36,7 +36,7 @@ func (f *pathFlag) Set(text string) (err error) {
 // A fieldPrinter prints the records that changed a field, for log and query.
 //
 // States can only be followed forward, and for one machine at a time. So it holds the records in
-// batches, and compares those of each machine together.
+// batches, and compares each machine's records together.
 type fieldPrinter struct {
 	*recordPrinter
 	d    *database // provides the states

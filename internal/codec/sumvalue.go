@@ -52,7 +52,7 @@ func (s *ValueSummer) Sum(v any) (sum uint64, size int, ok bool) {
 	return sum, w.size, !w.tooDeep
 }
 
-// A valueWalk is one call of ValueSummer.Sum. Its methods mirror those of writer and summer.
+// A valueWalk is one call of ValueSummer.Sum. It has the same methods as writer and summer.
 type valueWalk struct {
 	size    int
 	tooDeep bool

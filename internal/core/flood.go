@@ -13,7 +13,7 @@ import (
 
 // A record is heavy if its delta meets all of these limits.
 const (
-	heavyDelta    = 1 << 10 // the least size in bytes, which is several times that of a move in a card game
+	heavyDelta    = 1 << 10 // the least size in bytes, which is several times a card game's move
 	heavyPerEvent = 4       // the least multiple of the event, which is stored without Recorded too
 	heavyShare    = 16      // the state is at most this many times as large; a bank changes less of itself
 )

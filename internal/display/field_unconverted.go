@@ -53,7 +53,7 @@ type renames struct {
 	fields        map[string]bool // see schema
 	former, later map[string]bool
 
-	// seen holds those of the names that states had, by the name of the enclosing field.
+	// seen holds the names that have occurred in states, by the name of the enclosing field.
 	seen map[string]map[string]bool
 }
 

@@ -21,7 +21,7 @@ var richOpening = withRule(func(g *dice, player string, die int) error {
 	return rehearseForgetful(g, player, die)
 })
 
-// All moves fit into the budget, but those of "g" are far more than an equal share. The release
+// All moves fit into the budget, but "g" has far more than an equal share. The release
 // changes only its first ones.
 func TestBudget_AllMovesThatFit(t *testing.T) {
 	for name, mode := range sampleModes {

@@ -18,7 +18,7 @@ import (
 )
 
 // tangledArchive answers the request for the segment that ends at from with the one that ends at to.
-// Its segments have no owner, like those of the first release.
+// Its segments have no owner, as in the first release.
 type tangledArchive struct {
 	archive.Archive
 	archive.Lister

@@ -21,7 +21,7 @@ func (d *differ) replaces(edits, value []byte) bool {
 		return false
 	}
 	// Edits of an array can be shorter and still take more space, because their indexes do not
-	// compress. Those of a map have the same keys as the map.
+	// compress. Edits of a map have the same keys as the map.
 	worthWeighing := size + len(opSet) + 2
 	if codec.ClassOf(value[0]) == codec.Array {
 		worthWeighing = size - size/4

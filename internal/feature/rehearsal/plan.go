@@ -132,7 +132,7 @@ func (p *plan) shareRest(ctx context.Context, machines []*planned) (err error) {
 	return err
 }
 
-// withMore returns those of the machines that may have moves before the selected ones.
+// withMore returns the machines that may have moves before the selected ones.
 func withMore(machines []*planned) []*planned {
 	return slices.DeleteFunc(slices.Clone(machines), func(m *planned) bool { return !m.hasMore })
 }

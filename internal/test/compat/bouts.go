@@ -48,7 +48,7 @@ const (
 	Traded  = "traded"   // its latest record belongs to a transaction
 	MovedOn = "moved on" // it has a move after the same transaction
 	SetBack = "set back" // the clock was set back between its two moves
-	trimmed = "trimmed"  // its first moves are compacted; they directly follow those of SetBack
+	trimmed = "trimmed"  // its first moves are compacted; they directly follow the moves of SetBack
 )
 
 // PurgedMoves is the number of records of a purged bout. It is enough to start a round of the
