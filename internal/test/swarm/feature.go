@@ -171,6 +171,7 @@ var features = []feature{
 	// Kind.Recorded.
 	{"recorded", 45, nil, anywhere},
 	{"switched", 60, []string{"recorded"}, anywhere},
+	{"stray", 50, []string{"recorded"}, anywhere},
 	{"hotfix", 100, []string{"recorded", "kill", "command"}, replacing}, // the update starts after a kill
 	{"corrected", 100, []string{"recorded", "newrule"}, replacing},
 }

@@ -52,7 +52,7 @@ func newGame() game { return game{Gold: 1} }
 
 // A move is an event of any version.
 type move struct {
-	Name string // join, deal, stage, roll, arm, sit, timeout, pad, stamp, fail, spoil, add, idle, double; see newMoves
+	Name string // join, deal, stage, roll, arm, sit, timeout, pad, stamp, fail, spoil, add, idle, double, peek; see newMoves
 	N    int64
 	Who  string
 }

@@ -58,6 +58,11 @@ func zonedOf(state any) *zoned {
 	return &reflect.ValueOf(state).Elem().FieldByName("Index").Addr().Interface().(*index).Zoned
 }
 
+// coreOf returns the core in a pointer to the state of any version.
+func coreOf(state any) *core {
+	return reflect.ValueOf(state).Elem().FieldByName("Core").Addr().Interface().(*core)
+}
+
 // stamped reports whether the log contains the move "stamp".
 func (m *machine) stamped() bool {
 	for seq := m.Base + 1; seq <= m.seq(); seq++ {

@@ -39,6 +39,7 @@ func init() {
 		{"loadorcreate", "owners", 3, true, (*world).opLoadOrCreate},
 		{"copy", "copies", 8, true, (*world).opCopy},
 		{"spoil", "undecodable", 5, true, (*world).opSpoil},
+		{"stray", "stray", 5, true, (*world).opStray},
 		{"streak", "streak", 3, true, (*world).opStreak},
 		{"undo", "undo", 9, true, (*world).opUndo},
 		{"redo", "undo", 4, true, (*world).opRedo},

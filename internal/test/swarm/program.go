@@ -57,9 +57,9 @@ func (g *game3[X]) parts() (*core, *index, *X) { return &g.Core, &g.Index, &g.Ex
 // anyGame is a pointer to the state of any version.
 type anyGame[X any] interface{ parts() (*core, *index, *X) }
 
-func (e move1[X]) Check(g *game1[X], _ sp.Meta) error  { return e.Move.check(&g.Core) }
-func (e *move2[X]) Check(g *game2[X], _ sp.Meta) error { return e.Move.check(&g.Core) }
-func (e move3[X]) Check(g *game3[X], _ sp.Meta) error  { return e.Move.check(&g.Core) }
+func (e move1[X]) Check(g *game1[X], _ sp.Meta) error  { return e.Move.checkOrStray(&g.Core) }
+func (e *move2[X]) Check(g *game2[X], _ sp.Meta) error { return e.Move.checkOrStray(&g.Core) }
+func (e move3[X]) Check(g *game3[X], _ sp.Meta) error  { return e.Move.checkOrStray(&g.Core) }
 
 // Label is what Query.Action finds.
 func (e move1[X]) Label() string  { return e.Move.Name }
@@ -95,7 +95,7 @@ type (
 
 func (e revised[S, X]) Check(g *S, _ sp.Meta) error {
 	c, _, _ := any(g).(anyGame[X]).parts()
-	return e.Move.check(c)
+	return e.Move.checkOrStray(c)
 }
 
 func (e revised[S, X]) Label() string { return e.Move.Name }
