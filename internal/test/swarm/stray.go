@@ -36,6 +36,12 @@ func (w *world) opStray(n name) {
 	if w.predict(wr).err != nil {
 		return
 	}
+	for range 20 { // The library checks a kind's first calls in another way.
+		_, err := w.stores[n.Kind].view(n.ID)
+		w.must("View", err)
+		_, err = w.stores[n.Kind].update(n.ID, &callback{steps: []step{{what: "refuse"}}})
+		w.expect("Update", errRule, err)
+	}
 	found := w.db.Stats().Mutations.Count
 	switch where := w.rng.IntN(3); {
 	case where == 0 && w.withinBudget():
