@@ -387,7 +387,11 @@ func (c *Cache) evict(m *Machine) bool {
 
 // evictLocked is like evict, for a caller that holds the machine's lock.
 func (c *Cache) evictLocked(m *Machine) bool {
-	if !m.idle() || m.doubt.Load() { // A failed machine can be evicted: it must be reloaded anyway.
+	if !m.idle() || m.doubt.Load() {
+		return false
+	}
+	// A failed machine can be evicted once its writer can learn of the failure; see forgetFailed.
+	if latest := m.latest.Load(); m.failed.Load() && latest != nil && !latest.Resolved() {
 		return false
 	}
 	m.gone = true

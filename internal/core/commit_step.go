@@ -63,10 +63,10 @@ var (
 const doneBytes = 128
 
 // overhead estimates the memory that a queued step takes in addition to its records and snapshots.
-// Options.Queue limits the number of ordinary steps, so a small allowance is enough for them.
+// Options.Queue limits the number of ordinary steps, so a small allowance is enough for one.
 func (s *step) overhead() int64 {
 	if s.within == 0 {
-		return 256
+		return 256 + int64(len(s.acks))*(ackBytes+doneBytes)
 	}
 	buffers := int64(cap(s.bytes)) + int64(cap(s.events))*eventBytes
 	for i := range s.events {

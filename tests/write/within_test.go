@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/report"
@@ -409,4 +410,44 @@ func TestWithin_SpacesOnlyDefaultSnapshots(t *testing.T) {
 	assert.ElementsMatch(t, []uint64{0, 256, 512}, snapshots(savepoint.SnapshotPolicy{}, later))
 	assert.ElementsMatch(t, []uint64{0, 200, 400}, snapshots(savepoint.SnapshotPolicy{Events: 200}, later))
 	assert.ElementsMatch(t, []uint64{0, 100, 200, 300, 400, 500}, snapshots(savepoint.SnapshotPolicy{}))
+}
+
+// slowError holds up the goroutine that examines it, as a busy host can at any point.
+type slowError struct{ error }
+
+func (e slowError) Unwrap() error {
+	time.Sleep(time.Second)
+	return e.error
+}
+
+func TestWithin_AnEvictionHidesNoFailure(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		disk := faulty.New()
+		s := openTicks(t, savepoint.Options{Engine: disk, Cache: savepoint.CacheOptions{TTL: 10 * time.Millisecond}})
+		tally.Add(t, s, "a", 1)
+		defer disk.Inject(faulty.Fault{Commit: func(faulty.Commit) error { return slowError{engine.ErrNothingStored} }})()
+		tick := s.Go(ctx, "a", oneTick, savepoint.Within(time.Second))
+		for !isDone(tick) {
+			s.GoUpdate(ctx, "a", func(m *savepoint.Machine[tally.State]) error {
+				assert.True(t, m.Head().Seq == 2 || isDone(tick), "the match went back unnoticed")
+				return nil
+			})
+			time.Sleep(300 * time.Millisecond)
+		}
+		assert.Error(t, tick.Err())
+	})
+}
+
+// Under SnapshotOnly, a timer queues the ticks once their delay is over.
+func TestWithin_MemoryOfTicksThatATimerQueues(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		const limit = 1 << 20
+		disk := faulty.New()
+		s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{Engine: disk, QueueBytes: limit}, tally.SnapshotOnly(time.Hour))
+		defer suspendCommits(disk)()
+		for n := 0; !isDone(s.Go(ctx, "a", oneTick, savepoint.Within(time.Second), savepoint.NoWait())); n++ {
+			require.Less(t, n, limit/200, "a tick takes more than 200 bytes")
+			time.Sleep(time.Second / 20)
+		}
+	})
 }
