@@ -381,7 +381,7 @@ func TestWithin_ThePreviousAckReportsEveryFailure(t *testing.T) {
 					return m.Append(oneTick)
 				}, savepoint.Within(100*time.Millisecond))
 				if previous != nil && isDone(previous) && previous.Err() != nil {
-					<-ack.Done() // It may be queued behind the failure, which Close would report.
+					_ = ack.Err() // It may have failed too, which Close would report unless it has been read.
 					return
 				}
 				require.Equal(t, want, seq, "the match went back unnoticed")
