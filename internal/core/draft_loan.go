@@ -102,9 +102,9 @@ func (d *Draft) comparesBeforeApply() bool {
 func (d *Draft) undoMutation() (undone bool) {
 	m := d.Machine
 	k := m.Kind
-	live, err := appendState(d.made.payload[:0], d.Value())
+	live, err := appendState(d.made.delta[:0], d.Value()) // made.payload may hold the move's event.
 	if err == nil {
-		d.made.payload = live
+		d.made.delta = live
 	}
 	stored := d.encodedAtHand()
 	if err == nil && (bytes.Equal(live, d.recorded) || bytes.Equal(live, stored)) {

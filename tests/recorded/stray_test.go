@@ -250,3 +250,16 @@ func TestStrayChange_BeforeAMigration(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, host, st.Value.Last)
 }
+
+// TestStrayChange_ComparisonLeavesAnImportedEvent imports events without states, as from another
+// application. Each is encoded before the state is compared.
+func TestStrayChange_ComparisonLeavesAnImportedEvent(t *testing.T) {
+	s := newStudio(t)
+	lines := strings.Repeat(`{"kind":"dice","id":"g","event":"joined","data":{"Name":"Odile"}}`+"\n", 40)
+	s.exportTool(0, newRelease(0), lines, "import", s.path)
+	records := dbtest.Records(t, s.deploy(0).Store, "g")
+	require.Len(t, records, 40)
+	for _, r := range records {
+		require.Equal(t, joined{"Odile"}, r.Event, "record %d", r.Seq)
+	}
+}
