@@ -405,3 +405,22 @@ func TestRules_AnEngineWithoutAFeed(t *testing.T) {
 		assert.Equal(t, 3, dbtest.Load(t, s, "g").Value.Leg, "Close has stored a state that nobody played")
 	})
 }
+
+// TestRules_ACrashOnAnEngineWithoutAFeed stops a run without the snapshot of its last moves. The
+// next run has to store it, although it does not touch the game.
+func TestRules_ACrashOnAnEngineWithoutAFeed(t *testing.T) {
+	type store = *savepoint.Store[darts]
+	disk := faulty.New(faulty.KeepOpen())
+	o := savepoint.Options{Engine: disk, Logger: slog.New(slog.DiscardHandler), NoVerify: true}
+	db := dbtest.Succeeds[*savepoint.DB](t)(savepoint.Open(savepoint.Memory, &o))
+	s := dbtest.Succeeds[store](t)(savepoint.Register(db, countedDarts(0, countedThrow{})))
+	dbtest.AppendAll(t, s, "g", countedThrow{Who: "Bert"}, countedThrow{}, countedThrow{})
+	heal := disk.Inject(faulty.Fault{Commit: func(faulty.Commit) error { return engine.ErrNothingStored }})
+	_ = db.Close() // It stores nothing, like a crash.
+	heal()
+
+	dbtest.UseWith(t, dbtest.OnEngine(disk), o, countedDarts(0, countedThrow{}), func(store) {})
+	dbtest.UseWith(t, dbtest.OnEngine(disk), o, countedDarts(1, longLegThrow{}), func(s store) {
+		assert.Equal(t, 3, dbtest.Load(t, s, "g").Value.Leg)
+	})
+}

@@ -41,7 +41,7 @@ func (m Machines) mayStore(stored *engine.Head, h *record.Head) bool {
 	if !m.lacksSnapshot(h, stored.Seq) || !k.CanSnapshot(h) || k.DropsFieldsOf(h) {
 		return false
 	}
-	confirmable := h.Recorded || h.StateSeq == stored.Seq || m.ownMove(stored)
+	confirmable := h.Recorded || h.StateSeq == stored.Seq || m.OwnMove(stored.Pos)
 	return confirmable || !k.Ended(h)
 }
 
@@ -54,8 +54,7 @@ func (m Machines) lacksSnapshot(h *record.Head, seq uint64) bool {
 	return tails.Has(h, seq)
 }
 
-// ownMove reports whether this process has played or imported a machine's latest record.
-func (m Machines) ownMove(stored *engine.Head) bool { return m.DB.WrittenSinceOpen(stored.Pos) }
+func (m Machines) OwnMove(pos uint64) bool { return m.DB.WrittenSinceOpen(pos) }
 
 func (m Machines) OtherRules(version uint64) bool { return !m.Kind.SameRules(version) }
 
@@ -75,7 +74,7 @@ func (m Machines) judgeTail(ctx context.Context, id string) (v tails.Verdict, er
 	stored, h, err := m.DB.LogOf(m.Kind, id).ReadHead(ctx)
 	switch {
 	case err != nil, !m.mayStore(&stored, &h):
-	case m.ownMove(&stored):
+	case m.OwnMove(stored.Pos):
 		v = tails.Confirmed
 	default:
 		err = parallel.Contain(func() error {
@@ -167,7 +166,7 @@ func (m Machines) endTail(ctx context.Context, d *core.Draft) error {
 // makes sure of that. stored and h are the machine's head.
 func (m Machines) EnsureNoTailAtClose(ctx context.Context, id string, stored *engine.Head, h *record.Head) (bool, error) {
 	switch {
-	case !tails.Has(h, stored.Seq), m.ownMove(stored) && m.mayStore(stored, h):
+	case !tails.Has(h, stored.Seq), m.OwnMove(stored.Pos) && m.mayStore(stored, h):
 		return true, nil
 	case !m.Writes():
 		return false, nil

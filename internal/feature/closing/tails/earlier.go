@@ -103,7 +103,7 @@ func (k *Keeper) survey(ctx context.Context, rest restFunc) error {
 
 // ofEarlierRuns restricts selects to the machines that this run has not written to.
 func (k *Keeper) ofEarlierRuns(selects func(*heads.Stored) bool) func(*heads.Stored) bool {
-	return func(h *heads.Stored) bool { return h.Raw.Pos <= k.env.OpenedAt && selects(h) }
+	return func(h *heads.Stored) bool { return !k.env.Machines.OwnMove(h.Raw.Pos) && selects(h) }
 }
 
 // earlier makes p visit the machines that earlier runs may have left with a tail. It reads all heads

@@ -62,6 +62,8 @@ type Machines interface {
 	Writes() bool
 	// MayStore reports whether a head, which may be unreadable, can have a tail that is not exempt.
 	MayStore(h *heads.Stored) bool
+	// OwnMove reports whether this run has written the record at a position.
+	OwnMove(pos uint64) bool
 	// OtherRules reports whether a version declares other rules than this release has.
 	OtherRules(version uint64) bool
 	// Judge returns a verdict for each machine. It continues after an error, and returns the first.

@@ -101,7 +101,9 @@ func (f *fake) left(d time.Duration) int {
 	return len(f.tails)
 }
 
-func (f *fake) Writes() bool                                       { return true }
+func (f *fake) Writes() bool            { return true }
+func (f *fake) OwnMove(pos uint64) bool { return pos > f.env.OpenedAt }
+
 func (f *fake) OtherRules(uint64) bool                             { return false }
 func (f *fake) Judge(context.Context, []string) ([]Verdict, error) { return nil, errors.ErrUnsupported }
 
