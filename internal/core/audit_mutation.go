@@ -120,7 +120,9 @@ func EncodeProven(db *DB, m *Machine, d *Draft, next *record.Envelope) ([]byte, 
 	if err != nil || k.Patched != nil {
 		return enc, err
 	}
-	suspect := !normalized || m.unproven || m.exposed
+	// A move has been compared before its Apply, and later moves trust what anything else stores.
+	isMove := next != nil && !next.KeepsState()
+	suspect := !normalized || m.unproven || (k.recordsLiveStates() && !isMove)
 	if !suspect {
 		sampled := k.mutations.due(rate, &k.mutations.states)
 		if !sampled {

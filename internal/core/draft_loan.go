@@ -112,7 +112,6 @@ func (d *Draft) undoMutation() (undone bool) {
 	}
 	compared := m.Live
 	if stored == nil {
-		m.exposed = true
 		_, _ = EncodeProven(d.DB, m, d, nil) // The move reports an error.
 	} else if before, err := k.Reencode(stored); err == nil { // Other Go types may have stored it.
 		(&loan{d.DB, k.At(m.ID), &m.Live, before}).reclaim(earlierCall)

@@ -56,7 +56,6 @@ func (d *Draft) MigrateHere(opts ...savepoint.WriteOption) error {
 	if d.back == nil || d.Head.Version < d.back.Target() {
 		d.KeepOlder()
 	}
-	d.Machine.expose() // Phase, Labels and Timer have seen the state since it was loaded.
 	enc, err := EncodeProven(d.DB, d.Machine, d, nil)
 	if err != nil {
 		return err

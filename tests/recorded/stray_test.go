@@ -263,3 +263,29 @@ func TestStrayChange_ComparisonLeavesAnImportedEvent(t *testing.T) {
 		require.Equal(t, joined{"Odile"}, r.Event, "record %d", r.Seq)
 	}
 }
+
+// TestStrayChange_BeforeARecordWithoutAState lets Labels change a state whose snapshot or digest is
+// stored next.
+func TestStrayChange_BeforeARecordWithoutAState(t *testing.T) {
+	for name, write := range map[string]func(*studio){
+		"a mark and a snapshot": func(s *studio) {
+			dbtest.Must(s.t)(s.Mark(s.t.Context(), "g", 3, errors.New("a wrong roll")))
+			dbtest.Must(s.t)(s.Snapshot(s.t.Context(), "g"))
+		},
+		"a deletion": func(s *studio) { dbtest.Must(s.t)(s.Delete(s.t.Context(), "g")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStudio(t).deploy(0, withStray("Labels", func(g *dice) {
+				if len(g.Rolls) == 49 {
+					g.Banner = "stray"
+				}
+			})).join()
+			for i := range 20 { // These use up the calls that are always checked.
+				dbtest.AppendAll(t, s.Store, strconv.Itoa(i), joined{host})
+				dbtest.Must(t)(s.Delete(t.Context(), strconv.Itoa(i)))
+			}
+			write(s.roll(49))
+			assert.Empty(t, s.requireVerified().update(func(m *savepoint.Machine[dice]) error { return m.Append(joined{host}) }).Banner)
+		})
+	}
+}
