@@ -115,3 +115,17 @@ func TestBudget_LargeFinishedGameKeepsItsScoring(t *testing.T) {
 	assert.Len(t, rep.Warnings, 1)
 	assert.Less(t, rep.Moves, 250)
 }
+
+// Many games are in play, but they are all waiting for a second player.
+func TestBudget_WaitingGamesLeaveItToFinishedOnes(t *testing.T) {
+	s := newStudio(t).deploy(0, smallState, withToast, endsWithToast)
+	for _, id := range rehearseIDs(30) {
+		s.playAtOnce(id, 0, joined{host})
+		s.playAtOnce("over-"+id, 10, joined{host}).playAtOnce("over-"+id, 0, toasted{})
+	}
+	for source, path := range s.sources() {
+		rep, err := sampleRehearse(t, path, newRelease(0, smallState, withToast, endsWithToast))
+		require.NoError(t, err, source)
+		assert.Equal(t, 30+30*12, rep.Moves, source)
+	}
+}

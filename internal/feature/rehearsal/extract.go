@@ -194,14 +194,15 @@ func (x *extractor) sample(ctx context.Context, k *core.Kind, p *plan) error {
 		if err != nil {
 			return err
 		}
-		add := func(spans []verification.Span, budget extract.Budget) (bool, error) {
+		add := func(spans []verification.Span, limit int) (bool, error) {
 			excerpt := excerptOf(ctx, x.db, m.log, m.stored, m.head, spans)
 			machine := extract.Machine{Key: m.log.Key, Kind: k.Number, Excerpt: excerpt, Latest: latest, Token: m.stored.Token}
-			return x.out.Sample(ctx, &machine, budget)
+			return x.out.Sample(ctx, &machine, limit)
 		}
-		added, err := add(m.spans(), extract.AllMoves)
+		// The early moves of some machines must not displace the final scoring of others.
+		added, err := add(m.spans(), extract.MaxSampleBytes/2)
 		if !added && m.last != nil {
-			_, err = add(m.last, extract.LastMoves)
+			_, err = add(m.last, extract.MaxSampleBytes)
 		}
 		return err
 	})

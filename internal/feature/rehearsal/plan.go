@@ -47,7 +47,6 @@ type plan struct {
 	ownRules bool   // a version with the rules of this release has played a machine
 	machines map[string]*planned
 	met      map[string]int  // the selected moves that stand for their event type, by its name
-	played   int             // how many machines in play have the running version
 	left     int             // what is left of movesPerKind
 	room     int             // what is left of searchedRecords for reaching earlier moves
 	unsteady map[string]bool // the events that are known to be nondeterministic
@@ -94,7 +93,6 @@ func newPlan(ctx context.Context, db *core.DB, k *core.Kind, ids []string, isExt
 	}
 	slices.SortStableFunc(played, func(a, b *planned) int { return cmp.Compare(b.updated, a.updated) })
 	p.left = movesPerKind
-	p.played = len(played)
 	if _, err := p.shareOnce(ctx, played, movesPerMachine); err != nil {
 		return nil, err
 	}

@@ -8,17 +8,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 )
 
-// fewInPlay is the number of machines in play below which more finished ones have to stand in.
-const fewInPlay = 20
-
-// extraFinished returns how many finished machines p can use in addition to samplePerPhase.
-func (p *plan) extraFinished() int {
-	if p.played >= fewInPlay {
-		return 0
-	}
-	return max(p.left, 0) / fewestMoves
-}
-
 // addFinished selects moves of the given finished machines, which replace the machines in play in p.
 // Within each phase, they must be in the order in which they have finished, the last one first. It
 // returns those that have moves to replay:

@@ -20,7 +20,7 @@ import (
 // The bounds of the sample of a kind's finished machines.
 const (
 	sampleWindow   = 100_000 // the latest records of the database, among which the machines have finished
-	samplePerPhase = 20      // machines in each final phase, apart from extraFinished
+	samplePerPhase = 20      // machines in each final phase, even if movesPerKind is used up
 	sampleRecords  = 100_000 // that are read from the logs of all those machines
 	sampleHeads    = 10_000  // that finishedByHead reads
 )
@@ -127,7 +127,7 @@ type sampler func(context.Context, *core.DB, *core.Kind, int) ([]string, error)
 // fails, and returns an error only if ctx is done.
 func eachSampled(ctx context.Context, p *plan, find sampler, fn func(*sampled) error) error {
 	db, k := p.db, p.kind
-	ids, err := find(ctx, db, k, p.extraFinished())
+	ids, err := find(ctx, db, k, max(p.left, 0)/fewestMoves)
 	if err != nil && ctx.Err() == nil {
 		db.Log.Warn("the rehearsal cannot find the recently finished machines, so it may miss changed final scoring",
 			"kind", k.Name, "error", err)

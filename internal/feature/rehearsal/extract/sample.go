@@ -16,17 +16,8 @@ import (
 // Register or the rehearsal of an earlier release reject a deploy, and a warm start might load them.
 var sampleNote = notes.Declare[[]Finished](notes.Spec{Name: record.NoteSample, What: "the sample of finished machines", IfCorrupt: notes.Ignore})
 
-// maxSampleBytes limits the records and snapshots in sampleNote, for each Budget.
-const maxSampleBytes = 16 << 20
-
-// A Budget is a part of the sample's size. There are two, so that the early moves of some machines
-// cannot displace the final scoring of others.
-type Budget int
-
-const (
-	AllMoves  Budget = iota // for machines with all of their selected moves
-	LastMoves               // for the last moves of machines that do not fit into AllMoves
-)
+// MaxSampleBytes limits the records and snapshots in sampleNote.
+const MaxSampleBytes = 32 << 20
 
 // omittedBytes is the memory that a record in a gap takes in Finished.Records.
 const omittedBytes = 24
@@ -42,20 +33,21 @@ type Finished struct {
 	Snapshots map[uint64][]byte
 }
 
-// Sample adds a finished machine to the sample, unless it is corrupt or does not fit into the budget.
-func (w *Writer) Sample(ctx context.Context, m *Machine, budget Budget) (added bool, _ error) {
+// Sample adds a finished machine to the sample, unless it is corrupt or the sample would exceed
+// limit bytes.
+func (w *Writer) Sample(ctx context.Context, m *Machine, limit int) (added bool, _ error) {
 	f := Finished{Key: m.Key, Kind: m.Kind, Snapshots: map[uint64][]byte{}}
-	size := w.sampleBytes[budget]
+	size := w.sampleBytes
 	usable := true
 	all := machinelog.Snapshots(engine.All).AndRecords(engine.All).Raw()
 	head, err := w.logOf(m).Walk(ctx, all, func(it *machinelog.Entry) error {
 		omitted := 0
 		if !it.IsSnapshot && f.Seq > 0 {
-			omitted = int(min(it.Seq-f.Seq-1, maxSampleBytes))
+			omitted = int(min(it.Seq-f.Seq-1, MaxSampleBytes))
 		}
 		size += len(it.Bytes) + omitted*omittedBytes
 		switch {
-		case it.Err != nil || size > maxSampleBytes:
+		case it.Err != nil || size > limit:
 			usable = false
 			return engine.Stop
 		case it.IsSnapshot:
@@ -76,7 +68,7 @@ func (w *Writer) Sample(ctx context.Context, m *Machine, budget Budget) (added b
 	}
 	f.Head = head.Bytes
 	w.sample = append(w.sample, f)
-	w.sampleBytes[budget] = size
+	w.sampleBytes = size
 	return true, nil
 }
 

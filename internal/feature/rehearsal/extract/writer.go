@@ -24,7 +24,7 @@ type Writer struct {
 	bytes    int
 
 	sample      []Finished
-	sampleBytes [2]int // by Budget
+	sampleBytes int
 }
 
 // NewWriter returns a Writer that copies into an empty engine.
