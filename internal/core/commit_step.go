@@ -62,17 +62,24 @@ var (
 // doneBytes is the size of the channel that Ack.Done creates, with the pointers to it and its Ack.
 const doneBytes = 128
 
+// hookArgsBytes is about the size of Ack.hookArgs for a write of one event.
+const hookArgsBytes = 256
+
 // overhead estimates the memory that a queued step takes in addition to its records and snapshots.
 // Options.Queue limits the number of ordinary steps, so a small allowance is enough for one.
 func (s *step) overhead() int64 {
+	perAck := ackBytes + doneBytes
+	if s.ack.hookArgs != nil {
+		perAck += hookArgsBytes
+	}
 	if s.within == 0 {
-		return 256 + int64(len(s.acks))*(ackBytes+doneBytes)
+		return 256 + int64(len(s.acks))*perAck
 	}
 	buffers := int64(cap(s.bytes)) + int64(cap(s.events))*eventBytes
 	for i := range s.events {
 		buffers -= int64(len(s.events[i].Bytes))
 	}
-	return stepBytes + int64(1+len(s.acks))*(ackBytes+doneBytes) + buffers
+	return stepBytes + int64(1+len(s.acks))*perAck + buffers
 }
 
 // free returns s to the pool. There must be no remaining references to its memory.

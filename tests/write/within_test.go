@@ -285,12 +285,17 @@ func TestWithin_MemoryStaysWithinQueueBytes(t *testing.T) {
 	}
 	for name, k := range map[string]savepoint.Kind[tally.State]{
 		"events":            tally.Plain(),
+		"hooks":             tally.Kind("tally", savepoint.SnapshotOnly, savepoint.SnapshotPolicy{}),
 		"snapshots":         tally.Kind("tally", savepoint.SnapshotOnly, savepoint.SnapshotPolicy{}),
 		"snapshots by time": tally.Kind("tally", savepoint.SnapshotOnly, savepoint.SnapshotPolicy{Events: -1, Every: time.Hour}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := faulty.New()
-			s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{Engine: disk, QueueBytes: limit}, k)
+			o := savepoint.Options{Engine: disk, QueueBytes: limit}
+			if name == "hooks" {
+				o.Hooks = []savepoint.Hooks{{Committed: func(report.Write) {}}}
+			}
+			s := dbtest.OpenKind(t, savepoint.Memory, o, k)
 			defer suspendCommits(disk)()
 			before := heap()
 			for n := 0; !isDone(s.Go(t.Context(), "a", oneTick, savepoint.Within(time.Minute), savepoint.NoWait())); n++ {
