@@ -31,7 +31,8 @@ import (
 //     Updates and Views, and a sample of later ones. These are the loans below.
 //   - With Kind.Recorded, the live state against the recorded one, between the Check and the Apply of
 //     a move, which would store a mutation for good. See Draft.comparesBeforeApply.
-//   - The state about to be stored against a replay of the records, in a sample.
+//   - The state about to be stored against a replay of the records, in a sample. With Kind.Recorded,
+//     always, unless a move stores it.
 //   - A loaded state before and after Validate, always, and before and after Phase, in a sample.
 //
 // Package sampling has the rates, which are lower for larger states. Once a kind has had a

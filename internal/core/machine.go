@@ -58,7 +58,7 @@ type Machine struct {
 	foundEnded bool        // the holder of the lock has loaded a finished or deleted machine
 	unindexed  bool        // a queued write may store or remove snapshots that snaps does not know about
 	exclusive  bool        // nothing outside the machine refers to the memory of recorded; see machine_reuse.go
-	exposed    bool        // like unproven, for the callback of a View or an Update if the kind records its states
+	exposed    bool        // the callback of a View or an Update has seen the state; see Draft.comparesBeforeApply
 	Origin     uint32      // identifies the load from which the state in memory descends
 	reported   machineSize // the size that was last reported to the cache
 	damaged    []uint64    // the seqs of corrupt snapshots, which the next write repairs
