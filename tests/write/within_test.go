@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/report"
@@ -284,12 +285,17 @@ func TestWithin_MemoryStaysWithinQueueBytes(t *testing.T) {
 	}
 	for name, k := range map[string]savepoint.Kind[tally.State]{
 		"events":            tally.Plain(),
+		"hooks":             tally.Kind("tally", savepoint.SnapshotOnly, savepoint.SnapshotPolicy{}),
 		"snapshots":         tally.Kind("tally", savepoint.SnapshotOnly, savepoint.SnapshotPolicy{}),
 		"snapshots by time": tally.Kind("tally", savepoint.SnapshotOnly, savepoint.SnapshotPolicy{Events: -1, Every: time.Hour}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := faulty.New()
-			s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{Engine: disk, QueueBytes: limit}, k)
+			o := savepoint.Options{Engine: disk, QueueBytes: limit}
+			if name == "hooks" {
+				o.Hooks = []savepoint.Hooks{{Committed: func(report.Write) {}}}
+			}
+			s := dbtest.OpenKind(t, savepoint.Memory, o, k)
 			defer suspendCommits(disk)()
 			before := heap()
 			for n := 0; !isDone(s.Go(t.Context(), "a", oneTick, savepoint.Within(time.Minute), savepoint.NoWait())); n++ {
@@ -380,7 +386,7 @@ func TestWithin_ThePreviousAckReportsEveryFailure(t *testing.T) {
 					return m.Append(oneTick)
 				}, savepoint.Within(100*time.Millisecond))
 				if previous != nil && isDone(previous) && previous.Err() != nil {
-					<-ack.Done() // It may be queued behind the failure, which Close would report.
+					_ = ack.Err() // It may have failed too, which Close would report unless it has been read.
 					return
 				}
 				require.Equal(t, want, seq, "the match went back unnoticed")
@@ -409,4 +415,44 @@ func TestWithin_SpacesOnlyDefaultSnapshots(t *testing.T) {
 	assert.ElementsMatch(t, []uint64{0, 256, 512}, snapshots(savepoint.SnapshotPolicy{}, later))
 	assert.ElementsMatch(t, []uint64{0, 200, 400}, snapshots(savepoint.SnapshotPolicy{Events: 200}, later))
 	assert.ElementsMatch(t, []uint64{0, 100, 200, 300, 400, 500}, snapshots(savepoint.SnapshotPolicy{}))
+}
+
+// slowError holds up the goroutine that examines it, as a busy host can at any point.
+type slowError struct{ error }
+
+func (e slowError) Unwrap() error {
+	time.Sleep(time.Second)
+	return e.error
+}
+
+func TestWithin_AnEvictionHidesNoFailure(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		disk := faulty.New()
+		s := openTicks(t, savepoint.Options{Engine: disk, Cache: savepoint.CacheOptions{TTL: 10 * time.Millisecond}})
+		tally.Add(t, s, "a", 1)
+		defer disk.Inject(faulty.Fault{Commit: func(faulty.Commit) error { return slowError{engine.ErrNothingStored} }})()
+		tick := s.Go(ctx, "a", oneTick, savepoint.Within(time.Second))
+		for !isDone(tick) {
+			s.GoUpdate(ctx, "a", func(m *savepoint.Machine[tally.State]) error {
+				assert.True(t, m.Head().Seq == 2 || isDone(tick), "the match went back unnoticed")
+				return nil
+			})
+			time.Sleep(300 * time.Millisecond)
+		}
+		assert.Error(t, tick.Err())
+	})
+}
+
+// Under SnapshotOnly, a timer queues the ticks once their delay is over.
+func TestWithin_MemoryOfTicksThatATimerQueues(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		const limit = 1 << 20
+		disk := faulty.New()
+		s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{Engine: disk, QueueBytes: limit}, tally.SnapshotOnly(time.Hour))
+		defer suspendCommits(disk)()
+		for n := 0; !isDone(s.Go(ctx, "a", oneTick, savepoint.Within(time.Second), savepoint.NoWait())); n++ {
+			require.Less(t, n, limit/200, "a tick takes more than 200 bytes")
+			time.Sleep(time.Second / 20)
+		}
+	})
 }
