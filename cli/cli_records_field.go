@@ -83,7 +83,7 @@ func (p *fieldPrinter) printField(ctx context.Context, records iter.Seq2[savepoi
 		p.c.note("%s", term.Printable(p.noState.Error()))
 	}
 	for _, why := range unconverted {
-		p.c.note("%s, so the changes may be wrong or incomplete: old states are converted only by a running server or by a binary with your kind's Go types", why)
+		p.c.note("%s, so the changes may be wrong or incomplete: old states are converted only by a running server or by a binary with your kind's Go types", term.Printable(why))
 	}
 	if inner != "" {
 		p.c.note("changes behind %s are not shown, because it is a pointer or a shared map whose content is stored outside %s: to see them, pass that path to -field, and do the same for any other such pointer", inner, p.path)

@@ -36,7 +36,7 @@ machine has from Kind.New or a fork, nor what compaction or a purge has removed.
 
 With a server or the types, old states are migrated and their fields renamed
 before they are compared. Otherwise they are compared as stored, and a warning
-tells you if a renamed field or a major version may have affected the result.
+tells you if a renamed field or a migration may have affected the result.
 
 -archived also searches the archive, and prints one machine after another. It
 reads every machine and every archived record, so it can take long; -kind limits

@@ -25,6 +25,11 @@ type (
 	inCoins struct {
 		Coins int `msgpack:"Coins,alias:Gems"`
 		Debt  int `msgpack:",omitempty"`
+
+		// Another field of the same name has another alias.
+		Bonus *struct {
+			Coins int `msgpack:"Coins,alias:Gold"`
+		} `msgpack:",omitempty"`
 	}
 )
 
@@ -76,7 +81,7 @@ func TestQueryField_Renamed(t *testing.T) {
 	require.NoError(t, db.Close())
 	converted(cli.Kind(kind))
 
-	const warning = "Gems may have been renamed to Coins.*" + asStoredWarning + ".*Go types"
+	const warning = "Coins and Gems may be one field.*" + asStoredWarning + ".*Go types"
 	for _, field := range append(affected, "Cash.Gems") {
 		assert.Regexp(t, warning, output(nil, field), field)
 	}
@@ -87,8 +92,29 @@ func TestQueryField_Renamed(t *testing.T) {
 	assert.NotContains(t, output(nil, "Cash.Coins", "-actor", "bob"), asStoredWarning)
 }
 
+// TestQueryField_RenamedBehindNewPointer renames a field in the release that also makes a pointer of
+// the struct around it. Neither change needs a migration.
+func TestQueryField_RenamedBehindNewPointer(t *testing.T) {
+	ctx, path := t.Context(), filepath.Join(t.TempDir(), "s.db")
+	within(t, path, saversOf[inGems](), func(s *savepoint.Store[saver[inGems]]) {
+		must(s.Append(ctx, "a", visited[inGems]{inGems{500}}))
+	})
+	within(t, path, saversOf[*inCoins](), func(s *savepoint.Store[saver[*inCoins]]) {
+		must(s.Save(ctx, "a", saver[*inCoins]{Cash: &inCoins{Coins: 500}}))
+	})
+	_, lines, output := ledger(t, nil, path, "Cash.Coins")
+	assert.Equal(t, []string{"a 2 Cash.Coins >500"}, lines)
+	assert.Contains(t, output, asStoredWarning)
+}
+
 // TestQueryField_Revalued has a migration that keeps the name of a field, but changes its unit.
 func TestQueryField_Revalued(t *testing.T) {
+	for _, to := range []savepoint.Version{v2, savepoint.V(1, 1, 0)} {
+		t.Run(to.String(), func(t *testing.T) { testRevalued(t, to) })
+	}
+}
+
+func testRevalued(t *testing.T, to savepoint.Version) {
 	inCents := func(d savepoint.Doc) (savepoint.Doc, error) {
 		coins, _ := d["Coins"].(int64)
 		d["Coins"] = 100 * coins
@@ -106,14 +132,14 @@ func TestQueryField_Revalued(t *testing.T) {
 		require.NoError(t, db.Close())
 	}
 	play(5, 5)
-	played.Version, played.Migrations = v2, []savepoint.Migration{{From: v1, To: v2, Up: inCents}}
-	kept.Version, kept.Migrations = v2, []keep.Migration{{From: v1, To: v2, Up: inCents}}
+	played.Version, played.Migrations = to, []savepoint.Migration{{From: v1, To: to, Up: inCents}}
+	kept.Version, kept.Migrations = to, []keep.Migration{{From: v1, To: to, Up: inCents}}
 	play(1, 501)
 
 	for _, kind := range []string{played.Name, kept.Name} {
 		code, _, output := ledger(t, nil, path, "Coins", "-kind", kind)
 		assert.Zero(t, code, output)
-		assert.Regexp(t, "versions 1.0.0 and 2.0.0.*"+asStoredWarning, output, kind)
+		assert.Regexp(t, "versions 1.0.0 and "+to.String()+".*"+asStoredWarning, output, kind)
 
 		_, lines, output := ledger(t, []cli.Option{cli.Kind(played), cli.KeepKind(kept)}, path, "Coins", "-kind", kind)
 		assert.Regexp(t, "Coins 500>501", lines)

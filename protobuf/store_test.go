@@ -158,6 +158,31 @@ func TestStore_RenamedField(t *testing.T) {
 	}), nil)
 }
 
+// Without the types, the command compares states as they are stored, so it must warn of a rename.
+func TestStore_RenamedFieldInLedger(t *testing.T) {
+	defer func(recorded bool) { tables.Recorded = recorded }(tables.Recorded)
+	tables.Recorded = true
+	path := playEarlier(t, func(card object) {
+		delete(card, "suit#2")
+		card["color#2"] = "HEARTS#1"
+	})
+	db, s := open(t, path, tables)
+	_, err := s.Append(t.Context(), "g", played{&testpb.Card{Rank: 1}})
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
+
+	warnings := func(field string, options ...cli.Option) string {
+		var out, errs bytes.Buffer
+		require.Zero(t, cli.Run(t.Context(), []string{"query", path, "-field", field, "-json"}, nil, &out, &errs, options...), &errs)
+		return errs.String()
+	}
+	for _, field := range []string{"Pile", "Pile[1].suit", "Pile[1].color"} {
+		assert.Contains(t, warnings(field), "color#2 and suit#2", field)
+	}
+	assert.Empty(t, warnings("Pile[1].rank"))
+	assert.Empty(t, warnings("Pile", cli.Kind(tables)))
+}
+
 func TestStore_RemovedField(t *testing.T) {
 	path := playEarlier(t, func(card object) { card["owner#3"] = "Ann" })
 	db, s := open(t, path, tables)

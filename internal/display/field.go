@@ -31,8 +31,9 @@ type Field struct {
 
 	unfollowed string // see Unfollowed
 
-	versions map[uint16]savepoint.Version // of the states that were not migrated, by major version
-	renames  renames
+	versions         map[savepoint.Version]bool // of the states that were not migrated
+	migrationChanged bool                       // the record of a migration changed the value
+	renames          renames
 }
 
 // Field returns the Field for a path in the states of a kind. The caller must call Release.
@@ -45,7 +46,7 @@ func (r *Reader) Field(ctx context.Context, kind string, p fieldpath.Path) *Fiel
 		storedAs: cmp.Or(note.StoredAs, kind),
 		readings: map[form]*reading{},
 		nearest:  absent{},
-		versions: map[uint16]savepoint.Version{},
+		versions: map[savepoint.Version]bool{},
 		renames:  renamesOf(r.note(ctx, kind), history.comparer.schema),
 	}
 }
@@ -59,7 +60,8 @@ func (f *Field) Release() {
 
 // Changes returns what a record of any type changed at or below the path. Consecutive records of
 // one machine all cost one replay, and recorded ones need none.
-func (f *Field) Changes(ctx context.Context, r *savepoint.AnyRecord) ([]Change, error) {
+func (f *Field) Changes(ctx context.Context, r *savepoint.AnyRecord) (changes []Change, err error) {
+	defer func() { f.migrationChanged = f.migrationChanged || (r.Reason == record.Migrated && len(changes) > 0) }()
 	h := f.history
 	if h.id != r.ID {
 		h.Release()
@@ -77,7 +79,7 @@ func (f *Field) Changes(ctx context.Context, r *savepoint.AnyRecord) ([]Change, 
 	if isCreation := r.Seq == 1 && r.Name == record.Replaced; ok && !isCreation {
 		return f.compare(before, after), nil
 	}
-	changes, err := f.replayedChanges(ctx, r)
+	changes, err = f.replayedChanges(ctx, r)
 	if errors.Is(err, ErrNeedsTypes) && f.chain.broken != nil { // They would not help.
 		err = f.chain.broken
 	}

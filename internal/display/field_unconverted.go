@@ -1,11 +1,12 @@
 package display
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
+	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/text/fieldpath"
@@ -16,24 +17,11 @@ import (
 
 // Unconverted describes why the states that Changes has seen may not be comparable, or returns "".
 func (f *Field) Unconverted() string {
-	if v := f.versions; len(v) > 1 {
-		majors := slices.Sorted(maps.Keys(v))
-		return fmt.Sprintf("the states have the versions %s and %s", v[majors[0]], v[majors[len(majors)-1]])
+	v := slices.SortedFunc(maps.Keys(f.versions), savepoint.Version.Compare)
+	if last := len(v) - 1; last > 0 && (f.migrationChanged || v[0].Major != v[last].Major) {
+		return fmt.Sprintf("the states have the versions %s and %s", v[0], v[last])
 	}
-	for _, owner := range slices.Sorted(maps.Keys(f.renames.seen)) {
-		names := slices.Sorted(maps.Keys(f.renames.seen[owner]))
-		former, later := among(names, f.renames.former), among(names, f.renames.later)
-		if len(names) > 1 && former != "" && later != "" {
-			return fmt.Sprintf("%s may have been renamed to %s", former, later)
-		}
-	}
-	return ""
-}
-
-// among lists the names that are in a set.
-func among(names []string, set map[string]bool) string {
-	lacks := func(name string) bool { return !set[name] }
-	return strings.Join(slices.DeleteFunc(slices.Clone(names), lacks), " or ")
+	return f.renames.found
 }
 
 // noteVersion remembers the version of the history's state, unless that was migrated.
@@ -43,64 +31,67 @@ func (f *Field) noteVersion() {
 	if h.comparer.kept {
 		migrated = h.head.Upcast // See History.read.
 	}
-	if v := h.head.Version; !migrated {
-		f.versions[v.Major] = v
+	if !migrated {
+		f.versions[h.head.Version] = true
 	}
 }
 
-// renames tracks the fields of a kind that may have been renamed.
+// renames finds a field that states have under two names.
 type renames struct {
-	fields        map[string]bool // see schema
-	former, later map[string]bool
+	schema
+	aliased  map[string][]string // the identities of fields with an alias, by both of their names
+	numbered bool                // the state's protobuf messages have changed, perhaps by a rename
 
-	// seen holds the names that have occurred in states, by the name of the enclosing field.
-	seen map[string]map[string]bool
+	seen  map[[2]string]string // a field's key, by the enclosing field and the identity
+	found string               // describes the first such field
 }
 
-// renamesOf finds the fields that one shape of a kind's state has lost while it has gained others.
 func renamesOf(n *kindnote.Note, s schema) renames {
-	r := renames{s.fields, map[string]bool{}, map[string]bool{}, map[string]map[string]bool{}}
-	previous := ""
+	r := renames{schema: s, aliased: map[string][]string{}, seen: map[[2]string]string{}}
+	messages := ""
 	for _, shape := range n.Shapes {
 		if shape.Event != "" {
 			continue
 		}
-		// Compare backward, because an alias hides the change in the other direction.
-		changes, _ := codec.CompareShapes(shape.Text, previous) // The first shape has none.
-		previous = shape.Text
-		names := map[codec.What][]string{}
-		for _, c := range changes {
-			names[c.What] = append(names[c.What], c.Path[strings.LastIndexByte(c.Path, '.')+1:])
-		}
-		for _, former := range names[codec.Added] {
-			for _, later := range names[codec.Gone] {
-				r.former[former], r.later[later] = true, true
+		messages = cmp.Or(messages, shape.Schema)
+		r.numbered = r.numbered || shape.Schema != messages
+		for name, alias := range codec.Aliases(shape.Text) {
+			if id := name + "|" + alias; !slices.Contains(r.aliased[name], id) {
+				r.aliased[name], r.aliased[alias] = append(r.aliased[name], id), append(r.aliased[alias], id)
 			}
 		}
 	}
 	return r
 }
 
-func (r *renames) has(name string) bool { return r.former[name] || r.later[name] }
+// identities identifies the fields that have the given key, and may have another.
+func (r *renames) identities(key string) []string {
+	if r.numbered && withoutNumber(key) != key {
+		return []string{key[len(withoutNumber(key)):]}
+	}
+	return r.aliased[key]
+}
 
-// seePath notes the names among the keys of a path, and returns the last field in it.
+// seePath notes the keys of a path that starts in the field owner, and returns its last field.
 func (r *renames) seePath(owner string, keys ...any) string {
 	for _, key := range keys {
 		name, _ := key.(string)
-		if r.has(name) {
-			if r.seen[owner] == nil {
-				r.seen[owner] = map[string]bool{}
+		ids := r.identities(name)
+		for _, id := range ids {
+			at := [2]string{owner, id}
+			if other := r.seen[at]; other != "" && other != name && r.found == "" {
+				r.found = fmt.Sprintf("%s and %s may be one field that was renamed", min(name, other), max(name, other))
 			}
-			r.seen[owner][name] = true
+			r.seen[at] = name
 		}
-		if r.fields[name] {
+		if ids != nil || r.fields[name] {
 			owner = name
 		}
 	}
 	return owner
 }
 
-// seeValue notes the names within v, which is the value of the field owner or an element of it.
+// seeValue notes the keys within v, which is the value of the field owner or an element of it.
 func (r *renames) seeValue(owner string, v any) {
 	list, _ := v.([]any)
 	for _, e := range list {
@@ -112,10 +103,10 @@ func (r *renames) seeValue(owner string, v any) {
 	}
 }
 
-// noteNames notes the renamed fields that matter to a lookup of the path, which ended at v.
+// noteNames notes the keys that matter to a lookup of the path, which ended at v.
 func (f *Field) noteNames(keys []any, v any, found bool) {
 	r := &f.renames
-	if len(r.former) == 0 {
+	if len(r.aliased) == 0 && !r.numbered {
 		return
 	}
 	owner := r.seePath("", keys...)
@@ -123,8 +114,8 @@ func (f *Field) noteNames(keys []any, v any, found bool) {
 		r.seeValue(owner, v)
 		return
 	}
-	mayBeRenamed := func(step fieldpath.Step) bool { return r.has(step.Name) }
-	if slices.ContainsFunc(f.path[len(keys):], mayBeRenamed) { // v may have it under another name.
+	hasAlias := func(step fieldpath.Step) bool { return r.aliased[step.Name] != nil }
+	if r.numbered || slices.ContainsFunc(f.path[len(keys):], hasAlias) { // v may have it under another name.
 		others, _ := keysOf(v)
 		for _, key := range others {
 			r.seePath(owner, key)
