@@ -92,12 +92,18 @@ func (p *fieldPrinter) printField(ctx context.Context, records iter.Seq2[savepoi
 }
 
 func (p *fieldPrinter) printMatches(ctx context.Context, records iter.Seq2[savepoint.AnyRecord, error]) error {
-	for rows := range p.batches(records) {
-		if err := p.printBatch(ctx, rows); err != nil || p.isFull() {
+	first := min(cmp.Or(p.most, firstBatch), firstBatch)
+	var b batch
+	for r, err := range records {
+		b.add(&r, err)
+		if !b.isFull(first) {
+			continue
+		}
+		if err := p.printBatch(ctx, b.take()); err != nil || p.isFull() {
 			return err
 		}
 	}
-	return nil
+	return p.printBatch(ctx, b.take())
 }
 
 // printBatch compares and prints rows, and clears them. Small events can change large values, so
@@ -152,21 +158,6 @@ func (p *fieldPrinter) printUncompared(r *savepoint.AnyRecord, err error) {
 	p.print(r, nil)
 	p.problem(r, fmt.Errorf("cannot tell whether record %d changed the field", r.Seq))
 	p.noState = cmp.Or(p.noState, err)
-}
-
-// batches yields records in growing batches.
-func (p *fieldPrinter) batches(records iter.Seq2[savepoint.AnyRecord, error]) iter.Seq[[]logRow] {
-	first := min(cmp.Or(p.most, firstBatch), firstBatch)
-	return func(yield func([]logRow) bool) {
-		var b batch
-		for r, err := range records {
-			b.add(&r, err)
-			if b.isFull(first) && !yield(b.take()) {
-				return
-			}
-		}
-		yield(b.take())
-	}
 }
 
 var errLargeChanges = errors.New("the changes of a batch are too large to hold")
