@@ -83,7 +83,7 @@ func (p *fieldPrinter) printField(ctx context.Context, records iter.Seq2[savepoi
 		p.c.note("%s", term.Printable(p.noState.Error()))
 	}
 	for _, why := range unconverted {
-		p.c.note("%s, so the changes may be wrong or incomplete: old states are converted only by a running server or by a binary with your kind's Go types", why)
+		p.c.note("%s, so the changes may be wrong or incomplete: old states are converted only by a running server or by a binary with your kind's Go types", term.Printable(why))
 	}
 	if inner != "" {
 		p.c.note("changes behind %s are not shown, because it is a pointer or a shared map whose content is stored outside %s: to see them, pass that path to -field, and do the same for any other such pointer", inner, p.path)
@@ -92,12 +92,18 @@ func (p *fieldPrinter) printField(ctx context.Context, records iter.Seq2[savepoi
 }
 
 func (p *fieldPrinter) printMatches(ctx context.Context, records iter.Seq2[savepoint.AnyRecord, error]) error {
-	for rows := range p.batches(records) {
-		if err := p.printBatch(ctx, rows); err != nil || p.isFull() {
+	first := min(cmp.Or(p.most, firstBatch), firstBatch)
+	var b batch
+	for r, err := range records {
+		b.add(&r, err)
+		if !b.isFull(first) {
+			continue
+		}
+		if err := p.printBatch(ctx, b.take()); err != nil || p.isFull() {
 			return err
 		}
 	}
-	return nil
+	return p.printBatch(ctx, b.take())
 }
 
 // printBatch compares and prints rows, and clears them. Small events can change large values, so
@@ -152,21 +158,6 @@ func (p *fieldPrinter) printUncompared(r *savepoint.AnyRecord, err error) {
 	p.print(r, nil)
 	p.problem(r, fmt.Errorf("cannot tell whether record %d changed the field", r.Seq))
 	p.noState = cmp.Or(p.noState, err)
-}
-
-// batches yields records in growing batches.
-func (p *fieldPrinter) batches(records iter.Seq2[savepoint.AnyRecord, error]) iter.Seq[[]logRow] {
-	first := min(cmp.Or(p.most, firstBatch), firstBatch)
-	return func(yield func([]logRow) bool) {
-		var b batch
-		for r, err := range records {
-			b.add(&r, err)
-			if b.isFull(first) && !yield(b.take()) {
-				return
-			}
-		}
-		yield(b.take())
-	}
 }
 
 var errLargeChanges = errors.New("the changes of a batch are too large to hold")
