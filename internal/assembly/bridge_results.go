@@ -79,10 +79,14 @@ func (b Bridge) Sweeps(games, markers, name string) projection.Sweeps {
 		return n, err
 	}
 	return projection.Sweeps{
-		Notes:      b.DB.Notes,
-		Name:       name,
-		Rules:      fmt.Sprintln(k.Name, k.PackedVersion, k.Final, markers),
-		Balance:    balance,
-		PurgeAfter: k.Retention.PurgeAfter,
+		Notes:   b.DB.Notes,
+		Name:    name,
+		Rules:   fmt.Sprintln(k.Name, k.PackedVersion, k.Final, markers),
+		Balance: balance,
+		Eras:    b.DB.Eras,
 	}
+}
+
+func (b Bridge) OnPurge(kind string, fn func(ctx context.Context, id string) error) {
+	b.DB.Projections.OnPurge(kind, fn)
 }

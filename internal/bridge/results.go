@@ -26,6 +26,9 @@ type Results interface {
 	Labeled(ctx context.Context, kind string) (LabelLister, error)
 	// Sweeps returns the stored record of the sweeps of the leaderboard whose projection has the name.
 	Sweeps(games, markers, name string) projection.Sweeps
+	// OnPurge makes Store.Purge and retention call fn before they lock a machine of the kind. If fn
+	// fails, the machine is not purged.
+	OnPurge(kind string, fn func(ctx context.Context, id string) error)
 	// Lives returns the lives of a machine, starting with the one that record from belongs to. It
 	// runs none of the application's code.
 	Lives(ctx context.Context, kind, id string, from uint64) (Lives, error)

@@ -110,6 +110,10 @@ func TestRun_SweepsOnlyWhenDue(t *testing.T) {
 		}
 		assert.Equal(t, 1, sweeps(setup{}, time.Hour), "the first start")
 		assert.Equal(t, 0, sweeps(setup{}, time.Hour), "a restart")
+		var expiring setup
+		expiring.options.Retention.PurgeAfter = 30 * time.Hour
+		openLeague(t, path).close()
+		assert.Equal(t, 0, sweeps(expiring, time.Minute), "a process that wrote nothing, and games that expire soon")
 		time.Sleep(21 * time.Hour)
 		assert.Equal(t, 1, sweeps(setup{}, 2*time.Hour), "restarts do not postpone it")
 		assert.Equal(t, 0, sweeps(setup{winner: func(*duel) Player { panic("no such seat") }}, time.Minute))

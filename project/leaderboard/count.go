@@ -29,6 +29,18 @@ func (b *Board) Count(ctx context.Context, game string) error {
 	return nil
 }
 
+// countBeforePurge counts a game that is about to be purged, in case Run is behind or has missed it.
+// A game that cannot be counted is reported, and does not hold up its purge.
+func (b *Board) countBeforePurge(ctx context.Context, id string) error {
+	err := b.Count(ctx, id)
+	faultOfCaller := errors.Is(err, savepoint.ErrNested) || errors.Is(err, savepoint.ErrReadOnly)
+	if err != nil && !faultOfCaller && isFaultOfGame(ctx, err) {
+		b.skip(id, err)
+		return nil
+	}
+	return err
+}
+
 // headOf returns the zero Head if the game does not exist.
 func (b *Board) headOf(ctx context.Context, id string) (savepoint.Head, error) {
 	head, _, err := b.inner.Head(ctx, b.games.Kind(), id)

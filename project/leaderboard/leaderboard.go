@@ -16,8 +16,9 @@
 //   - A game counts while it is in a phase of Kind.Final, even if it is older than the leaderboard.
 //   - After an undo or a repair, the win goes to the new winner, if there is one. Restarting a game
 //     in place counts as an undo.
-//   - A game that is deleted, archived or purged keeps its win. One that is purged before it has
-//     been counted has none.
+//   - A game that is deleted, archived or purged keeps its win. Store.Purge and retention first
+//     count a game if that is necessary. A process that has not called [New] cannot do so; the
+//     log and DB.Health then report the loss, as they do for any projection.
 //   - A fork is another game, and so is a new game under a deleted or purged ID. Recovering such an
 //     ID to a state of its earlier game changes the result of the new one.
 //   - After a changed rule or a rollback, a game counts with the result that its players saw.
@@ -108,6 +109,7 @@ func New[S any](games *savepoint.Store[S], winner func(*S) Player, names *Names)
 		return nil, b.wrap(err)
 	}
 	b.sweeps = b.inner.Sweeps(games.Kind(), b.names.Markers, b.names.Projection)
+	b.inner.OnPurge(games.Kind(), b.countBeforePurge)
 	return b, nil
 }
 

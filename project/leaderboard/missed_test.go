@@ -4,6 +4,8 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +13,8 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/project"
 )
 
@@ -32,43 +36,107 @@ func sweptFile(t *testing.T) string {
 	path := tempFile(t)
 	l := openLeague(t, path)
 	defer l.close()
+	l.playAndSweep()
+	return path
+}
+
+func (l league) playAndSweep() {
 	l.play("a", "ann")
 	l.play("b", "ann")
 	l.play("undone", "pass cy count undo count")
 	l.play("playing", "pass")
-	assert.Equal(t, "ANN:2", l.run())
+	assert.Equal(l.t, "ANN:2", l.run())
 	time.Sleep(time.Minute)
-	return path
 }
 
-// A game that waited for the daily sweep could be purged first.
-func TestRun_StartsWithWhatAnotherReleaseMissed(t *testing.T) {
-	for name, c := range map[string]struct {
-		steps      map[string]string
-		purgeAfter time.Duration
-	}{
-		"new":                  {steps: map[string]string{"g": "bob"}},
-		"begun":                {steps: map[string]string{"playing": "bob"}},
-		"undone":               {steps: map[string]string{"undone": "bob"}},
-		"deleted":              {steps: map[string]string{"g": "bob delete"}},
-		"more purged":          {steps: map[string]string{"g": "bob", "a": "purge", "b": "purge"}},
-		"same counts, expires": {map[string]string{"g": "bob", "a": "purge"}, 10 * time.Hour},
-		"reused ID, expires":   {map[string]string{"a": "delete bob"}, 10 * time.Hour},
-	} {
+// misses lists what another release may do after playAndSweep. Bob wins the last game of each list.
+var misses = map[string][]string{
+	"new":         {"g: bob"},
+	"begun":       {"playing: bob"},
+	"undone":      {"undone: bob"},
+	"deleted":     {"g: bob delete"},
+	"more purged": {"a: purge", "b: purge", "g: bob"},
+	"same counts": {"a: purge", "g: bob"},
+	"reused ID":   {"a: delete bob"},
+	"purged ID":   {"a: purge bob"},
+}
+
+// playAll performs one of misses, and returns the ID of Bob's game.
+func (l league) playAll(miss []string) (id string) {
+	for _, game := range miss {
+		var steps string
+		id, steps, _ = strings.Cut(game, ":")
+		l.play(id, steps)
+	}
+	return id
+}
+
+// afterwards lists what may follow a missed game. Each starts with the closed database at path,
+// and returns the scores.
+var afterwards = map[string]func(t *testing.T, path, id string) string{
+	"start": func(t *testing.T, path, _ string) string { return openLeague(t, path).run() },
+	"start without Run, and restart": func(t *testing.T, path, _ string) string {
+		openLeague(t, path).close()
+		return openLeague(t, path).run()
+	},
+	"purge before Run": func(t *testing.T, path, id string) string {
+		l := openLeague(t, path)
+		l.play(id, "purge")
+		return l.run()
+	},
+	"start, and purge by the command": func(t *testing.T, path, id string) string {
+		l := openLeague(t, path)
+		l.run()
+		l.close()
+		l.command("purge", "-yes", path, "duel/"+id)
+		return openLeague(t, path).run()
+	},
+}
+
+func TestRun_CountsWhatAnotherReleaseMissed(t *testing.T) {
+	for name, miss := range misses {
 		for how, interim := range map[string]setup{"skipped": {}, "SnapshotOnly": eventless()} {
 			t.Run(name+"/"+how, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					path := sweptFile(t)
-					l := interim.openGames(t, path)
-					for id, steps := range c.steps {
-						l.play(id, steps)
-					}
-					l.passRecords()
-					l.close()
+				for then, scores := range afterwards {
+					synctest.Test(t, func(t *testing.T) {
+						path := sweptFile(t)
+						l := interim.openGames(t, path)
+						id := l.playAll(miss)
+						l.passRecords()
+						l.close()
+						assert.Equal(t, "ANN:2 BOB:1", scores(t, path, id), then)
+					})
+				}
+			})
+		}
+	}
+}
 
-					var s setup
-					s.options.Retention.PurgeAfter = c.purgeAfter
-					assert.Equal(t, "ANN:2 BOB:1", s.open(t, path).run())
+// Nothing tells a running leaderboard that another process has finished a game without a record.
+func TestPurge_CountsWhatAnotherProcessMissed(t *testing.T) {
+	for name, miss := range misses {
+		for how, purgeAfter := range map[string]time.Duration{"Purge": 0, "PurgeAfter": 2 * time.Hour} {
+			t.Run(name+"/"+how, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					store := memory.New()
+					options := savepoint.Options{Engine: store.Share(), Shared: true}
+					options.Retention.PurgeAfter = purgeAfter
+					l := setup{options: options}.open(t, "")
+					l.playAndSweep()
+
+					interim := eventless()
+					interim.options = savepoint.Options{Engine: store.Share(), Shared: true}
+					other := interim.openGames(t, "")
+					id := other.playAll(miss)
+					other.close()
+
+					l.play("playing on", "pass")
+					time.Sleep(6 * time.Hour)
+					if purgeAfter == 0 {
+						l.play(id, "purge")
+					}
+					assert.ErrorIs(t, l.duels.Purge(l.ctx, id), savepoint.ErrNotFound)
+					assert.Equal(t, "ANN:2 BOB:1", l.best())
 				})
 			})
 		}
@@ -84,8 +152,85 @@ func TestRun_StartsWithImportedGamesWithoutRecords(t *testing.T) {
 		export := filepath.Join(t.TempDir(), "games.jsonl")
 		l.ok(nil, os.WriteFile(export, l.command("export", source), 0o600))
 		l.command("import", path, export)
+		l.command("purge", "-yes", path, "duel/a")
 		assert.Equal(t, "ANN:2 BOB:1", openLeague(t, path).run())
 	})
+}
+
+func TestPurge_RetriesASkippedGame(t *testing.T) {
+	for want, failures := range map[string]int{"ANN:1": 0, "": 1} {
+		synctest.Test(t, func(t *testing.T) {
+			broken := true
+			l := setup{winner: func(d *duel) Player {
+				if broken {
+					panic("no such seat")
+				}
+				return duelWinner(d)
+			}}.open(t, savepoint.Memory)
+			l.play("g", "ann")
+			assert.Empty(t, l.run())
+			before := l.db.Stats().Feeds["leaderboard"].SetAside
+			broken = failures > 0
+			l.play("g", "purge")
+			assert.Equal(t, want, l.best())
+			assert.EqualValues(t, failures, l.db.Stats().Feeds["leaderboard"].SetAside-before)
+		})
+	}
+}
+
+func TestPurge_FailsIfCountingMeetsAnOutage(t *testing.T) {
+	var outage atomic.Bool
+	e := faulty.NewMemory(faulty.Fault{Before: func(c faulty.Call) error {
+		if c.Method == "Load" && outage.Swap(false) {
+			return savepoint.ErrUnavailable
+		}
+		return nil
+	}})
+	l := setup{options: savepoint.Options{Engine: e, NoVerify: true}}.open(t, "")
+	l.play("g", "ann")
+	outage.Store(true)
+	assert.ErrorIs(t, l.duels.Purge(l.ctx, "g"), savepoint.ErrUnavailable)
+	l.play("g", "purge")
+	assert.Equal(t, "ANN:1", l.best())
+}
+
+func TestPurge_StoresNothingAboutAnUnfinishedGame(t *testing.T) {
+	l := openLeague(t, savepoint.Memory)
+	l.play("g", "pass purge")
+	assert.Empty(t, l.markedGames())
+}
+
+func TestPurge_RejectedCallReportsNoLoss(t *testing.T) {
+	path := tempFile(t)
+	l := openLeague(t, path)
+	l.play("g", "ann")
+	l.play("h", "ann")
+	_, err := l.duels.Update(l.ctx, "g", func(*savepoint.Machine[duel]) error { return l.duels.Purge(l.ctx, "g") })
+	assert.ErrorIs(t, err, savepoint.ErrNested)
+	assert.False(t, l.skipped())
+
+	l = setup{options: savepoint.Options{ReadOnly: true}}.open(t, path)
+	assert.ErrorIs(t, l.duels.Purge(l.ctx, "h"), savepoint.ErrReadOnly)
+	assert.False(t, l.skipped())
+}
+
+// A process without the leaderboard purges a game whose last record Run has just read.
+func TestRun_ReportsAGamePurgedInItsBatch(t *testing.T) {
+	for steps, losses := range map[string]int{"": 0, "purge": 1, "purge pass": 1} {
+		synctest.Test(t, func(t *testing.T) {
+			store := memory.New()
+			l := setup{options: savepoint.Options{Engine: store.Share(), Shared: true}}.open(t, "")
+			other := setup{options: savepoint.Options{Engine: store.Share(), Shared: true}}.openGames(t, "")
+			l.run()
+			l.counting <- struct{}{}
+			other.play("g", "pass ann")
+			time.Sleep(time.Second)
+			other.play("g", steps)
+			<-l.counting
+			time.Sleep(time.Second)
+			assert.EqualValues(t, losses, l.db.Stats().Feeds["leaderboard"].Losses, steps)
+		})
+	}
 }
 
 func TestRun_StartsByRemovingTheMarkersOfPurgedGames(t *testing.T) {

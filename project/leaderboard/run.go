@@ -16,8 +16,8 @@ import (
 
 // Run counts the games as they finish, until ctx is done or the database is closed. Once a day, it
 // also looks for games that it has missed, and removes the markers of purged games. It does so when
-// it starts too, if the numbers of finished games and markers suggest that there are any. Start it
-// in a goroutine, in each process that shares the database.
+// it starts too, if there may be any, as after a command or a release without the leaderboard has
+// written to the database. Start it in a goroutine, in each process that shares the database.
 //
 // Run always returns an error, as [project.Run] does. If it cannot continue, it reports that in the
 // database's log and in DB.Health.
@@ -62,12 +62,26 @@ func (b *Board) newAside(ctx context.Context) func(savepoint.AnyRecord, error) e
 // handle updates the scores for each game whose result the records may have changed.
 func (b *Board) handle(ctx context.Context, records []savepoint.AnyRecord) error {
 	var ids []string
+	records = slices.DeleteFunc(records, func(r savepoint.AnyRecord) bool { return !b.mayChangeResult(&r.Meta) })
 	for _, r := range records {
-		if b.mayChangeResult(&r.Meta) && !slices.Contains(ids, r.ID) {
+		if !slices.Contains(ids, r.ID) {
 			ids = append(ids, r.ID)
 		}
 	}
-	return b.updateScoresOrSkip(ctx, ids...)
+	if err := b.updateScoresOrSkip(ctx, ids...); err != nil || len(ids) == 0 {
+		return err
+	}
+	// project.Run reports a purge only if it has not read the records yet.
+	games, err := b.inner.Tips(ctx, b.games.Kind(), ids)
+	if err != nil && isFaultOfGame(ctx, err) { // It has been reported.
+		return nil
+	}
+	if err == nil && slices.ContainsFunc(records, func(r savepoint.AnyRecord) bool { return games[r.ID].Seq < r.Seq }) {
+		b.log.Warn("a game was purged while a leaderboard read it: its win is lost, unless the purging process has the leaderboard too",
+			"name", b.names.Projection, "kind", b.games.Kind())
+		b.report(func(s *projection.Status) { s.Losses++ })
+	}
+	return err
 }
 
 // mayChangeResult reports whether a record may finish a game, or change a finished one.
@@ -86,8 +100,13 @@ func isFaultOfGame(ctx context.Context, err error) bool {
 func (b *Board) skip(id string, why error) {
 	b.log.Error("a leaderboard cannot count a game, so its scores omit that result; it continues with the other games",
 		"name", b.names.Projection, "kind", b.games.Kind(), "id", id, "error", why)
+	b.report(func(s *projection.Status) { s.SetAside++ })
+}
+
+// report updates what DB.Stats and DB.Health know about the projection.
+func (b *Board) report(update func(*projection.Status)) {
 	if source, err := b.inner.OpenProjection(b.names.Projection); err == nil {
-		source.(projection.Source[savepoint.AnyRecord]).Report(func(s *projection.Status) { s.SetAside++ })
+		source.(projection.Source[savepoint.AnyRecord]).Report(update)
 	}
 }
 

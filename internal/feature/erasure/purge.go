@@ -45,6 +45,9 @@ func Purge(ctx context.Context, db *core.DB, k *core.Kind, id string, game repai
 
 // purge removes a machine from the database. For left, see checkArchiveReachable.
 func purge(ctx context.Context, db *core.DB, k *core.Kind, id string, game repair.Game, start time.Time) (left, err error) {
+	if err := db.Projections.BeforePurge(ctx, k.Name, id); err != nil {
+		return nil, err
+	}
 	err = db.Rewrite(ctx, k.At(id), core.Rewriting{
 		Queue: func(ctx context.Context, m *core.Machine) (_ *core.Ack, err error) {
 			if err := CheckGame(ctx, db, k, id, game); err != nil {

@@ -32,6 +32,11 @@ func (r retained) BeginPurge(ctx context.Context, c *retainer.Candidate, dryRun 
 	if c.Interrupted {
 		return &retainer.Purge{Finish: p.finish}, nil
 	}
+	if !dryRun {
+		if err := db.Projections.BeforePurge(ctx, k.Name, c.ID); err != nil {
+			return nil, err
+		}
+	}
 	// The list comes first, so that it cannot contain records from after the confirmation.
 	proof := erasure.OwnershipProofOf(ctx, db, k, c.ID)
 	segments, err := r.segmentsOf(ctx, c.ID, proof)

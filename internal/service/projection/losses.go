@@ -28,6 +28,26 @@ var purgesNote = notes.Declare[[]Purge](listSpec(record.NotePurges))
 // running.
 const maxPurges = 1000
 
+type purgeHook struct {
+	kind string
+	fn   func(ctx context.Context, id string) error
+}
+
+// OnPurge makes BeforePurge call fn for the machines of a kind.
+func (r *Registry) OnPurge(kind string, fn func(ctx context.Context, id string) error) {
+	r.onPurge.Store(&purgeHook{kind, fn}, nil)
+}
+
+// BeforePurge gives the leaderboards a last chance to read a machine, which must not be locked.
+func (r *Registry) BeforePurge(ctx context.Context, kind, id string) (err error) {
+	for key := range r.onPurge.Range {
+		if hook := key.(*purgeHook); hook.kind == kind && err == nil {
+			err = hook.fn(ctx, id)
+		}
+	}
+	return err
+}
+
 // LogPurge records the upcoming purge of a machine if a projection has not read all its records. It
 // must precede the purge, so that a crash cannot hide the loss. If the purge then fails, the entry
 // is harmless: Purged ignores it as long as the record exists. last describes the machine's last

@@ -3,6 +3,7 @@ package projection
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/run/task"
@@ -34,6 +35,8 @@ type Registry struct {
 	env Env
 	statuses
 	runners
+
+	onPurge sync.Map // the keys are of type *purgeHook
 }
 
 // New returns the Registry of a database.

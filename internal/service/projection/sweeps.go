@@ -2,8 +2,10 @@ package projection
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -12,19 +14,20 @@ import (
 // do so at each start.
 type Sweeps struct {
 	Notes notes.Store
-	Name  string // of the projection
-	Rules string // what decides which games count; a sweep under other rules has to be repeated
+	Name  string       // of the projection
+	Rules string       // what decides which games count; a sweep under other rules has to be repeated
+	Eras  []engine.Era // as of the opening of the database
 
 	// Balance returns the number of finished games minus the number of markers. Finishing a game and
-	// counting it leaves that unchanged, so it shows what releases without this note have missed.
-	Balance    func(context.Context) (int64, error)
-	PurgeAfter time.Duration // of the games
+	// counting it leaves that unchanged. It stands in for Eras where processes share an era.
+	Balance func(context.Context) (int64, error)
 }
 
 type lastSweep struct {
 	Ended   int64 // microseconds since 1970
 	Rules   string
-	Balance int64 // need not be 0, because an unfinished game can have a marker
+	Balance int64  // need not be 0, because an unfinished game can have a marker
+	Era     uint64 // the ID of the latest era in which the leaderboard ran with no sweep outstanding
 	// Skips increases whenever games are skipped, and Retried is its value when the sweep began. With
 	// a flag, a sweep could erase what another goroutine or process has skipped in the meantime.
 	Skips, Retried uint64
@@ -35,20 +38,35 @@ var sweepNote = notes.Declare[lastSweep](notes.Spec{Name: record.NoteLeaderboard
 // DueIn returns the time until the latest sweep has the given age. It returns 0 if there is another
 // reason to sweep, or if that is unknown.
 func (s Sweeps) DueIn(ctx context.Context, maxAge time.Duration) time.Duration {
-	// A purge or a reused ID can hide a missed game from the balance. Such a game must not expire
-	// before the next sweep.
-	if s.PurgeAfter > 0 && s.PurgeAfter < 2*maxAge {
-		return 0
-	}
 	last, err := sweepNote.Of(s.Name).Read(ctx, s.Notes)
 	age := time.Since(time.UnixMicro(last.Ended))
-	if err != nil || age < 0 || last.Rules != s.Rules || last.Skips != last.Retried {
+	if err != nil || age < 0 || last.Rules != s.Rules || last.Skips != last.Retried || s.othersWroteAfter(last.Era) {
 		return 0
 	}
 	if balance, err := s.Balance(ctx); err != nil || balance != last.Balance {
 		return 0
 	}
+	// If this fails, the next start sweeps.
+	_ = sweepNote.Of(s.Name).Update(ctx, s.Notes, func(last *lastSweep) error {
+		last.Era = s.era().ID
+		return nil
+	})
 	return max(0, maxAge-age)
+}
+
+// era returns the era of this process.
+func (s Sweeps) era() (current engine.Era) {
+	if n := len(s.Eras); n > 0 {
+		current = s.Eras[n-1]
+	}
+	return current
+}
+
+// othersWroteAfter reports whether anything may have been written between an era and the current one.
+// Such a process, whether a command or another release, may have left games uncounted.
+func (s Sweeps) othersWroteAfter(id uint64) bool {
+	i := slices.IndexFunc(s.Eras, func(e engine.Era) bool { return e.ID == id })
+	return i < 0 || (i+1 < len(s.Eras) && s.Eras[i+1].After != s.era().After)
 }
 
 // Do calls sweep, and records it if it succeeds.
@@ -66,7 +84,7 @@ func (s Sweeps) Do(ctx context.Context, sweep func(context.Context) error) error
 		return err
 	}
 	return note.Update(ctx, s.Notes, func(last *lastSweep) error {
-		*last = lastSweep{Ended: time.Now().UnixMicro(), Rules: s.Rules, Balance: balance, Skips: last.Skips, Retried: before.Skips}
+		*last = lastSweep{Ended: time.Now().UnixMicro(), Rules: s.Rules, Balance: balance, Era: s.era().ID, Skips: last.Skips, Retried: before.Skips}
 		return nil
 	})
 }
