@@ -29,7 +29,8 @@ func (db *DB) correctJoint(drafts []*Draft) error {
 		if d.Seq == d.Machine.Seq {
 			continue
 		}
-		boundTime(d, joint)
+		// The draft's records may have had a wrong guess or, under SnapshotOnly, no Meta.Joint.
+		d.Head.Bounds.Joint = d.Machine.Head.Bounds.JointAfter(d.Now, joint)
 		if !savepoint.KeepsEvents(d.Machine.Kind.Strategy) || d.joint == joint {
 			continue
 		}
@@ -38,17 +39,4 @@ func (db *DB) correctJoint(drafts []*Draft) error {
 		}
 	}
 	return nil
-}
-
-// boundTime sets the earliest time for the records after a transaction's draft, whose own records
-// may have had a wrong guess or, under SnapshotOnly, no Meta.Joint.
-func boundTime(d *Draft, joint bool) {
-	switch before := d.Machine.Head.Bounds.Joint; {
-	case joint:
-		d.Head.Bounds.Joint = d.Now
-	case before <= d.Now:
-		d.Head.Bounds.Joint = before
-	default:
-		d.Head.Bounds.Joint = 0
-	}
 }

@@ -44,12 +44,18 @@ func (b *TimeBounds) follow(previous int64, e *Envelope) {
 	if b.Peak == e.Time {
 		b.Peak = 0
 	}
+	b.Joint = b.JointAfter(e.Time, e.Joint)
+}
+
+// JointAfter returns the value of b.Joint after a record with the time at.
+func (b TimeBounds) JointAfter(at int64, joint bool) int64 {
 	switch {
-	case e.Joint:
-		b.Joint = e.Time
-	case e.Time < b.Joint:
-		b.Joint = 0
+	case joint:
+		return at
+	case at < b.Joint:
+		return 0
 	}
+	return b.Joint
 }
 
 // appendFields adds b to the extension fields of a head whose latest record has the time updated.
