@@ -8,7 +8,6 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
-	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
 // idleAfter is how long the checkpointer must be idle before it releases the memory and disk space
@@ -49,8 +48,7 @@ func releaseIdleResources(j *journalWriter) bool {
 	defer e.writing.Unlock()
 	j.checkpointing.Lock()
 	defer j.checkpointing.Unlock()
-	e.batch.index.pages = format.PageBuilder{}
-	e.batch.buckets.dropBuffers(0)
+	e.batch.index.dropBuffers()
 	e.reserve.releaseSpace(e.memtable.Unstored()) // groups may have arrived since the checkpoint
 	return true
 }

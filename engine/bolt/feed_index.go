@@ -33,6 +33,12 @@ type indexWriter struct {
 	small   []indexPageKey // result of mergeable
 }
 
+// dropBuffers releases the memory of w and of its bucketWriter. The next write allocates it again.
+func (w *indexWriter) dropBuffers() {
+	w.pages = format.PageBuilder{}
+	w.buckets.dropBuffers(0)
+}
+
 // pageSizes are the thresholds, in positions, for merging index pages. Small groups produce small
 // pages, and the latest of these are merged into one whenever they together reach a threshold. An
 // entry is thus rewritten at most three times before it is in a page of the largest size.

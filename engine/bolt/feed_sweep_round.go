@@ -106,8 +106,8 @@ func (r *sweepRound) store(w *indexWriter) error {
 			return err
 		}
 	}
-	// Merged pages are far larger than what a quiet server writes, so their buffers are not kept.
-	w.pages = format.PageBuilder{}
-	w.buckets.payload, w.buckets.scratch = nil, nil
+	if len(r.pages) > 0 { // Merged pages are far larger than what a quiet server writes.
+		w.dropBuffers()
+	}
 	return nil
 }
