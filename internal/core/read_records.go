@@ -8,6 +8,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/storage/statedoc"
 )
@@ -68,10 +69,22 @@ func (p *LogPages) Records(
 			meta := savepoint.Meta{Kind: p.Kind.Name, ID: p.ID, Seq: e.Gap.From}
 			return StopUnless(yield(savepoint.AnyRecord{Meta: meta}, e.Gap))
 		}
-		rec, err := decode(p, e)
-		rec.Took = e.sincePrevious
+		rec, err := p.timed(decode, e)
 		return StopUnless(yield(rec, p.db.RecordError(ctx, p.Kind, p.ID, err)))
 	})
+}
+
+// timed decodes a record, and sets its Meta.Took.
+func (p *LogPages) timed(decode recordDecoder, e *LogEntry) (savepoint.AnyRecord, error) {
+	rec, err := decode(p, e)
+	rec.Took = e.sincePrevious
+	return rec, err
+}
+
+// Decode returns what [DB.AnyEvents] yields for the next record, which is intact. It is for a caller
+// that has read the log itself.
+func (p *LogPages) Decode(e *machinelog.Entry) (savepoint.AnyRecord, error) {
+	return p.timed((*LogPages).anyEntry, &p.add(nil, e)[0])
 }
 
 // Entry decodes a record with the types of its kind.

@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -30,7 +31,7 @@ type ShortLogs struct {
 // nothing unless the engine is an [engine.BulkLoader].
 func ReadShortLogs(ctx context.Context, db *core.DB, k *core.Kind, ids []string) ShortLogs {
 	s := ShortLogs{db, k, map[string][]engine.Item{}}
-	reader, ok := contract.As[engine.BulkLoader](db.Engine)
+	reader, ok := contract.AsBulkLoader(db.Engine)
 	if !ok || !savepoint.KeepsEvents(k.Strategy) {
 		return s
 	}
@@ -72,7 +73,7 @@ func (s ShortLogs) Records(ctx context.Context, id string) (records []savepoint.
 	key := s.kind.KeyOf(id)
 	log, ok := s.logs[key]
 	records = make([]savepoint.AnyRecord, len(log))
-	var previous int64
+	pages := s.db.PagesOf(s.kind, id, core.EventRange{})
 	for i, r := range log {
 		if s.db.Shredding != nil { // Reading the head has cached the key.
 			r.Bytes, r.Err = s.db.Shredding.OpenEvent(ctx, key, r.Seq, r.Bytes)
@@ -81,15 +82,11 @@ func (s ShortLogs) Records(ctx context.Context, id string) (records []savepoint.
 		if r.Err != nil || env.Parse(r.Bytes, nil) != nil {
 			return nil, false
 		}
-		rec, err := s.db.DecodeRecord(s.kind.Name, id, r.Seq, r.Pos, &env)
+		rec, err := pages.Decode(&machinelog.Entry{Seq: r.Seq, Last: r.Seq, Pos: r.Pos, Record: &env})
 		if err != nil {
 			return nil, false
 		}
-		if i > 0 {
-			rec.Took = core.MicrosBetween(previous, env.Time)
-		}
 		records[i] = rec
-		previous = env.Time
 	}
 	return records, ok
 }

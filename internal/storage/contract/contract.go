@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -94,18 +93,7 @@ func offered[T any](e engine.Engine) (ability T, ok bool) {
 			break
 		}
 	}
-	if _, bulk := any((*T)(nil)).(*engine.BulkLoader); bulk && ok {
-		ok = !embeds[T](e) // The inherited method would bypass the wrapper's Load.
-	}
 	return ability, ok
-}
-
-// embeds reports whether e is a struct, or a pointer to one, with an embedded field that is a T.
-func embeds[T any](e engine.Engine) bool {
-	v, want := reflect.Indirect(reflect.ValueOf(e)), reflect.TypeFor[T]()
-	return v.Kind() == reflect.Struct && slices.ContainsFunc(reflect.VisibleFields(v.Type()), func(f reflect.StructField) bool {
-		return f.Anonymous && (f.Type.Implements(want) || reflect.PointerTo(f.Type).Implements(want))
-	})
 }
 
 func broken(format string, args ...any) error {
