@@ -29,7 +29,7 @@ func (c *call) advice(err error, code int) string {
 		return c.helpCommandLine()
 	}
 	if errors.Is(err, savepoint.ErrLocked) && c.onShard() {
-		if c.command.shards == throughOwner {
+		if c.command.prefersOwner() {
 			return reachOwner
 		}
 		return stopOwner

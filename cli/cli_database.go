@@ -236,16 +236,14 @@ func (c *call) writeWith(ctx context.Context, o *savepoint.Options, fn func(*sav
 	if o.Archive, err = archiveOf(o, path); err != nil {
 		return err
 	}
-	c.quiet(o, path)
-	o.VacuumAtOpen, o.Backup = 0, backup.Options{} // the file may be a trial copy, which must not start a new timeline in the backup
+	o.Backup = backup.Options{} // the file may be a trial copy, which must not start a new timeline in the backup
 	if _, err := os.Stat(path); o.MustExist && errors.Is(err, fs.ErrNotExist) {
 		return errMissing(path)
 	}
-	db, err := savepoint.OpenContext(bridge.WithScratch(context.Background()), path, o)
+	db, err := c.openToWrite(context.Background(), o)
 	if err != nil {
 		return err
 	}
-	bridge.Of(db).LeaveRollbacks()
 	if db.OpenReport().Created {
 		atomicfile.Belong(path, filepath.Dir(path))
 	}
@@ -258,6 +256,17 @@ func (c *call) writeWith(ctx context.Context, o *savepoint.Options, fn func(*sav
 		c.connectNewArchive(path)
 	}
 	return errors.Join(err, db.Close())
+}
+
+// openToWrite opens the file or the shard without the work that a server does when it starts.
+func (c *call) openToWrite(ctx context.Context, o *savepoint.Options) (*savepoint.DB, error) {
+	c.quiet(o, c.args[0])
+	o.VacuumAtOpen = 0
+	db, err := savepoint.OpenContext(bridge.WithScratch(ctx), c.args[0], o)
+	if err == nil {
+		bridge.Of(db).LeaveRollbacks()
+	}
+	return db, err
 }
 
 // hasBackup reports whether a target contains a continuous backup. It also returns true if the

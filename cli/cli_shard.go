@@ -56,7 +56,7 @@ func (c *call) readShard(ctx context.Context, d *database, o *savepoint.Options)
 	if err != nil {
 		return nil, err
 	}
-	if c.command.shards == throughOwner {
+	if c.command.prefersOwner() {
 		if d.live, d.serverDir, err = shardsocket.Dial(ctx, follower); err != nil && ctx.Err() == nil {
 			c.warn("cannot use the admin socket of the shard's last owner: " + withoutPrefix(err.Error()))
 		}
@@ -78,15 +78,12 @@ func (c *call) writeShard(ctx context.Context, o *savepoint.Options, fn func(*sa
 	if err != nil {
 		return err
 	}
-	c.quiet(o, c.args[0])
 	o.Engine = eng
 	o.Admin = false
-	o.VacuumAtOpen = 0
-	db, err := savepoint.OpenContext(bridge.WithScratch(ctx), c.args[0], o)
+	db, err := c.openToWrite(ctx, o)
 	if err != nil {
 		return errors.Join(err, eng.Close())
 	}
-	bridge.Of(db).LeaveRollbacks()
 	if db.OpenReport().Created {
 		c.note("the shard did not exist, and was created: check -shard if you did not expect that")
 	}

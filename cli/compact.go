@@ -15,7 +15,7 @@ import (
 func compactCommand() *command {
 	var to pointFlag
 	var undo bool
-	return &command{name: "compact", args: "<file.db> <machine>", group: groupModify, summary: "move a machine's old records to the archive", opens: true, shards: throughOwner,
+	return &command{name: "compact", args: "<file.db> <machine>", group: groupModify, summary: "move a machine's old records to the archive", opens: true, shards: directly, ownerIf: &undo,
 		text: `
 Move a machine's records, or only those up to a point in time, from the file to
 the archive. The archive is the directory <file.db>.archive, a location under
@@ -38,7 +38,6 @@ the packages keep and document do not.`,
 			if o, err := c.settings(); err == nil && c.onShard() && o.Archive == nil {
 				return errors.New("nothing was changed: a shard has no default archive, so the records would be lost: " + passArchive)
 			}
-			c.command.shards = directly // No server compacts for the command.
 			return c.change(ctx, func(_ *database, head savepoint.Head, _ machines) (string, error) {
 				return fmt.Sprintf("Records of %s/%s will be moved to the archive.", head.Kind, head.ID), nil
 			}, func(head savepoint.Head, m machines) error {
