@@ -68,7 +68,7 @@ func (s *Server) call(ctx context.Context, q *request, w *frameWriter) (any, err
 			return s.db.Migrate(ctx, q.Migration)
 		}
 	case "repair", "look up":
-		if unexported.Get(s.db.repairSlot) != nil {
+		if unexported.Get(s.db.ownerSlot) != nil {
 			return s.repair(ctx, q, w)
 		}
 	case "status":

@@ -14,7 +14,10 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/repair"
 )
 
-// repairSlot gives package assembly and the command-line tool access to the call "repair".
+// ownerSlot lets package assembly provide the call "repair".
+type ownerSlot = unexported.Slot[repair.Owner]
+
+// repairSlot gives the command-line tool access to that call.
 type repairSlot = unexported.Slot[repair.Repairer]
 
 // repair executes the calls "repair" and "look up".
@@ -29,7 +32,7 @@ func (s *Server) repair(ctx context.Context, q *request, w *frameWriter) (any, e
 	if err := w.send(&frame{}, true); err != nil {
 		return repair.Result{}, err
 	}
-	result, err := unexported.Get(s.db.repairSlot).Repair(ctx, q.Repair)
+	result, err := unexported.Get(s.db.ownerSlot).Repair(ctx, q.Repair)
 	if err != nil { // An engine.Damage inside it must not replace the message and the sentinels.
 		err = &remoteError{Text: err.Error(), Is: toRemote(err).Is}
 	}

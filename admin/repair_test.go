@@ -25,10 +25,12 @@ func (f repairFunc) Repair(ctx context.Context, _ repair.Request) (repair.Result
 	return repair.Result{}, f(ctx)
 }
 
+func (repairFunc) NoticeCorrupt(context.Context, ...error) {}
+
 func serveRepairs(t *testing.T, path string, fn repairFunc) (*Server, *Client) {
 	require.NoError(t, os.WriteFile(path, nil, 0o600))
 	db := Database{Engine: memory.New()}
-	unexported.Set[repair.Repairer](&db, fn)
+	unexported.Set[repair.Owner](&db, fn)
 	s, err := Serve(path, db, slog.Default())
 	require.NoError(t, err)
 	t.Cleanup(func() { s.Close() })

@@ -41,7 +41,7 @@ type Database struct {
 	Stats   func() report.Stats
 	Health  func() report.Health
 
-	repairSlot
+	ownerSlot
 }
 
 // A Server serves a database until it is closed.
@@ -158,10 +158,7 @@ func (s *Server) serve(conn *net.UnixConn) {
 
 // noticeCorrupt tells the database about errs, in case a call has run into corruption.
 func (s *Server) noticeCorrupt(ctx context.Context, errs ...error) {
-	type noticer interface {
-		NoticeCorrupt(context.Context, ...error)
-	}
-	if db, ok := unexported.Get(s.db.repairSlot).(noticer); ok {
+	if db := unexported.Get(s.db.ownerSlot); db != nil {
 		db.NoticeCorrupt(ctx, errs...)
 	}
 }

@@ -92,7 +92,7 @@ func adminDatabase(db *core.DB) admin.Database {
 		Verify:  a.verify,
 		Changes: a.changes,
 	}
-	unexported.Set[repair.Repairer](&served, Bridge{db})
+	unexported.Set[repair.Owner](&served, Bridge{db})
 	return served
 }
 

@@ -20,6 +20,13 @@ type Repairer interface {
 	Repair(context.Context, Request) (Result, error)
 }
 
+// An Owner is the database behind an admin socket.
+type Owner interface {
+	Repairer
+	// NoticeCorrupt reports the errors that show corruption in the log and in the health.
+	NoticeCorrupt(ctx context.Context, errs ...error)
+}
+
 // ErrOldServer means that the server does not know repairs.
 var ErrOldServer = errors.New("the running server uses an earlier release of savepoint, which cannot make repairs: upgrade the server, or stop it and run this command again")
 
