@@ -56,7 +56,7 @@ func TestShard_ErasureNeedsTheArchive(t *testing.T) {
 }
 
 func TestShard_SearchNeedsTheKeyStore(t *testing.T) {
-	s := &testShard{t: t, data: memory.New()}
+	s := &testShard{t: t, data: memory.New(), kind: scores}
 	erasable := scores
 	erasable.Erasable = true
 	keys := keystore.Dir(t.TempDir())

@@ -35,10 +35,11 @@ type testShard struct {
 	shared  bool
 	leases  int // that commands have taken
 	options savepoint.Options
+	kind    savepoint.Kind[score] // of the commands
 }
 
 func newShard(t *testing.T) *testShard {
-	s := &testShard{t: t, data: memory.New()}
+	s := &testShard{t: t, data: memory.New(), kind: scores}
 	games := s.serve(false)
 	for _, points := range []int{3, 4} {
 		_, err := games.Append(t.Context(), "ann", won{points}, savepoint.By("annabel"))
@@ -87,7 +88,7 @@ func (s *testShard) run(status int, line string) string {
 func (s *testShard) runWith(status int, args ...string) string {
 	s.t.Helper()
 	var out strings.Builder
-	got := cli.Run(s.t.Context(), args, strings.NewReader(""), &out, &out, cli.Kind(scores), cli.OnShards(s.open), cli.Options(&s.options))
+	got := cli.Run(s.t.Context(), args, strings.NewReader(""), &out, &out, cli.Kind(s.kind), cli.OnShards(s.open), cli.Options(&s.options))
 	assert.Equal(s.t, status, got, "%v: %s", args, &out)
 	assert.NotContains(s.t, out.String(), shardPassword)
 	return out.String()
@@ -119,6 +120,23 @@ func TestShard_ReadsWhileOwned(t *testing.T) {
 	} {
 		assert.Contains(t, s.run(0, line), want)
 	}
+}
+
+// wonDouble is won with a changed rule.
+type wonDouble won
+
+func (w wonDouble) Apply(s *score, _ savepoint.Meta) error { s.Points += 2 * w.Points; return nil }
+
+func TestShard_RehearsalOfUnstoredMovesNeedsTheOwner(t *testing.T) {
+	s := newShard(t)
+	_, err := s.serve(false).Append(t.Context(), "ann", won{1})
+	require.NoError(t, err)
+	s.options.Shared = true // as the engine implies if it follows a PostgreSQL shard
+	s.kind.Events = savepoint.Events[score]{"won": wonDouble{}}
+	const advice = "only the shard's owner knows"
+	assert.NotContains(t, s.run(1, "rehearse"), advice, "an undeclared change")
+	s.kind.Version = savepoint.V(1, 1, 0)
+	assert.Contains(t, s.run(1, "rehearse"), advice)
 }
 
 func TestShard_Changes(t *testing.T) {
@@ -207,6 +225,14 @@ func TestShard_CompactNeedsAnArchive(t *testing.T) {
 	assert.Contains(t, s.run(0, "compact ann"), "2 records moved")
 	assert.Contains(t, s.run(0, "compact ann -undo"), "2 records moved")
 	assert.Contains(t, s.run(2, "purge ann"), "has no mirrors")
+}
+
+func TestShard_OnlyUndoOfCompactWantsTheOwner(t *testing.T) {
+	s := newShard(t)
+	s.options.Archive = archive.Dir(t.TempDir())
+	s.serve(false)
+	assert.NotContains(t, s.run(3, "compact ann"), "ADMIN_SOCKET")
+	assert.Contains(t, s.run(3, "compact ann -undo"), "ADMIN_SOCKET")
 }
 
 func TestShard_Slips(t *testing.T) {

@@ -173,7 +173,7 @@ func (r *rehearser) judge(k *core.Kind, ids []string, trials []trial, unsteady m
 	tried := map[string]uint64{}
 	var keyless []int
 	withKey := 0
-	advised := map[string]bool{} // Many machines usually share one cause.
+	advised := map[errs.Remedy]bool{} // Many machines usually share one cause.
 	for i := range trials {
 		t := &trials[i]
 		switch {
@@ -198,7 +198,7 @@ func (r *rehearser) judge(k *core.Kind, ids []string, trials []trial, unsteady m
 		}
 		if err := t.verdict(unsteady); err != nil {
 			if remedy := r.remedy(k, t, err); remedy != "" && !advised[remedy] {
-				err = fmt.Errorf("%w; what to do: %s", err, remedy)
+				err = fmt.Errorf("%w; what to do: %w", err, remedy)
 				advised[remedy] = true
 			}
 			if errors.Is(err, errs.ErrKeyStore) { // Otherwise it would look like a newer Kind.Version.
@@ -222,7 +222,7 @@ func (r *rehearser) judge(k *core.Kind, ids []string, trials []trial, unsteady m
 }
 
 // remedy says what to do about err, the result of verdict. It returns "" if err already says so.
-func (r *rehearser) remedy(k *core.Kind, t *trial, err error) string {
+func (r *rehearser) remedy(k *core.Kind, t *trial, err error) errs.Remedy {
 	switch {
 	case t.stale || t.cause.Moved || core.IsUnknownVersion(err):
 		return ""
@@ -231,7 +231,7 @@ func (r *rehearser) remedy(k *core.Kind, t *trial, err error) string {
 	case t.cause.Declared && t.version <= k.PackedVersion:
 		return r.unstoredRemedy(k)
 	case len(t.cause.Added) > 0:
-		return fmt.Sprintf(errs.NewFields, strings.Join(t.cause.Added, ", "))
+		return errs.Remedy(fmt.Sprintf(errs.NewFields, strings.Join(t.cause.Added, ", ")))
 	case errors.As(err, new(*savepoint.MigrationError)):
 		return errs.FailedMigration
 	case errors.Is(err, savepoint.ErrShape):

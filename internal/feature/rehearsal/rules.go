@@ -60,7 +60,7 @@ func (r *rehearser) compareTail(k *core.Kind, id string, s *core.LoadedState, t 
 }
 
 // unstoredRemedy says what to do about moves of other rules that no stored state follows.
-func (r *rehearser) unstoredRemedy(k *core.Kind) string {
+func (r *rehearser) unstoredRemedy(k *core.Kind) errs.Remedy {
 	switch {
 	case !r.db.StoresTails(k):
 		return errs.NeverStored
@@ -148,7 +148,7 @@ func (r *rehearser) reportExposed(k *core.Kind, ids []string, newRules bool) {
 	if len(ids) == 0 {
 		return
 	}
-	err := fmt.Errorf("a changed rule would also apply to the last moves of %s, such as %.60q; what to do if a rule has changed: %s",
+	err := fmt.Errorf("a changed rule would also apply to the last moves of %s, such as %.60q; what to do if a rule has changed: %w",
 		plural.Count(len(ids), "machine"), ids[0], r.unstoredRemedy(k))
 	if newRules {
 		r.problem(k.Name, "", err)
