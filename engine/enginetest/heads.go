@@ -3,7 +3,6 @@ package enginetest
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -74,24 +73,7 @@ func testHeadsStop(s *subject) {
 		keys = append(keys, fmt.Sprintf("%03d", i))
 		s.store(grow(keys[i], 0, 1))
 	}
-	own := errors.New("own")
-	read := func(ctx context.Context, at int, end error) error {
-		n := 0
-		defer func() { require.Equal(s.t, at, n) }()
-		return s.e.(engine.HeadReader).Heads(ctx, keys, func(string, engine.Head) error {
-			if n++; n == at {
-				return end
-			}
-			return nil
-		})
-	}
-	for _, at := range []int{1, 2, 128, 129, 256, 300} {
-		require.NoError(s.t, read(s.ctx(), at, engine.Stop))
-		require.ErrorIs(s.t, read(s.ctx(), at, own), own)
-	}
-	ended, cancel := context.WithCancel(s.ctx())
-	cancel()
-	require.ErrorIs(s.t, read(ended, 0, nil), context.Canceled)
-	require.NoError(s.t, s.e.Close())
-	require.ErrorIs(s.t, read(s.ctx(), 0, nil), engine.ErrClosed)
+	s.checkStop([]int{1, 2, 128, 129, 256, 300}, func(ctx context.Context, call func() error) error {
+		return s.e.(engine.HeadReader).Heads(ctx, keys, func(string, engine.Head) error { return call() })
+	})
 }

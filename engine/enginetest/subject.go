@@ -196,20 +196,25 @@ func (s *subject) load(machine string, want engine.LoadRange) (engine.Head, []it
 
 func load(ctx context.Context, e engine.Engine, machine string, want engine.LoadRange) (engine.Head, []item, error) {
 	var items []item
-	h, err := e.Load(ctx, machine, want, func(it engine.Item) error {
+	h, err := e.Load(ctx, machine, want, collect(&items))
+	own := bytes.Clone(h.Bytes)
+	overwrite(h.Bytes)
+	h.Bytes = own
+	return h, items, err
+}
+
+// collect returns a callback that appends intact items to a list, and fails at any other.
+func collect(items *[]item) func(engine.Item) error {
+	return func(it engine.Item) error {
 		if it.Err != nil {
 			return it.Err
 		}
 		if it.Last != it.Seq {
 			return errors.New("an intact item has a Last that differs from its Seq")
 		}
-		items = append(items, item{it.Part, it.Seq, it.Pos, string(it.Bytes)})
+		*items = append(*items, item{it.Part, it.Seq, it.Pos, string(it.Bytes)})
 		return nil
-	})
-	own := bytes.Clone(h.Bytes)
-	overwrite(h.Bytes)
-	h.Bytes = own
-	return h, items, err
+	}
 }
 
 // heading holds the arguments of one call of Scan's callback.
@@ -273,4 +278,29 @@ func (s *subject) all() map[string]stored {
 		all[at.machine] = stored{h, items}
 	}
 	return all
+}
+
+// checkStop checks that read ends when its callback fails in each of the given calls, and that it
+// does not begin with a canceled context or a closed engine.
+func (s *subject) checkStop(calls []int, read func(ctx context.Context, call func() error) error) {
+	own := errors.New("own")
+	failAt := func(ctx context.Context, at int, end error) error {
+		n := 0
+		defer func() { require.Equal(s.t, at, n) }()
+		return read(ctx, func() error {
+			if n++; n == at {
+				return end
+			}
+			return nil
+		})
+	}
+	for _, at := range calls {
+		require.NoError(s.t, failAt(s.ctx(), at, engine.Stop))
+		require.ErrorIs(s.t, failAt(s.ctx(), at, own), own)
+	}
+	ended, cancel := context.WithCancel(s.ctx())
+	cancel()
+	require.ErrorIs(s.t, failAt(ended, 0, nil), context.Canceled)
+	require.NoError(s.t, s.e.Close())
+	require.ErrorIs(s.t, failAt(s.ctx(), 0, nil), engine.ErrClosed)
 }

@@ -27,7 +27,7 @@ func openOwned(t *testing.T, shard string) engine.Engine {
 // the entire suite with SAVEPOINT_LONG.
 func TestConformance_Owned(t *testing.T) {
 	server(t)
-	only := []string{"Commit_Group", "Commit_Conflict", "Commit_Was", "Feed_History", "Notes", "Close", "Second"}
+	only := []string{"Commit_Group", "Commit_Conflict", "Commit_Was", "LoadMany_Stop", "Feed_History", "Notes", "Close", "Second"}
 	if os.Getenv(long.Variable) != "" {
 		only = nil
 	}
