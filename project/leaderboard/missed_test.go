@@ -79,6 +79,23 @@ var afterwards = map[string]func(t *testing.T, path, id string) string{
 		openLeague(t, path).close()
 		return openLeague(t, path).run()
 	},
+	"interrupted sweep, and restart": func(t *testing.T, path, _ string) string {
+		l := openLeague(t, path)
+		assert.Zero(t, l.sweeps.DueIn(l.ctx, sweepEvery))
+		assert.Error(t, l.sweeps.Do(l.ctx, func(context.Context) error { return context.Canceled }))
+		l.close()
+		return openLeague(t, path).run()
+	},
+	"compaction before Run": func(t *testing.T, path, id string) string {
+		l := openLeague(t, path)
+		l.play(id, "compact")
+		return l.run()
+	},
+	"archiving and purge before Run": func(t *testing.T, path, id string) string {
+		l := setup{}.archived(t).open(t, path)
+		l.play(id, "compact purge")
+		return l.run()
+	},
 	"purge before Run": func(t *testing.T, path, id string) string {
 		l := openLeague(t, path)
 		l.play(id, "purge")
@@ -97,16 +114,20 @@ func TestRun_CountsWhatAnotherReleaseMissed(t *testing.T) {
 	for name, miss := range misses {
 		for how, interim := range map[string]setup{"skipped": {}, "SnapshotOnly": eventless()} {
 			t.Run(name+"/"+how, func(t *testing.T) {
-				for then, scores := range afterwards {
-					synctest.Test(t, func(t *testing.T) {
-						path := sweptFile(t)
-						l := interim.openGames(t, path)
-						id := l.playAll(miss)
-						l.passRecords()
-						l.close()
+				synctest.Test(t, func(t *testing.T) {
+					path := sweptFile(t)
+					l := interim.openGames(t, path)
+					id := l.playAll(miss)
+					l.passRecords()
+					l.close()
+					stored, err := os.ReadFile(path)
+					l.ok(nil, err)
+					for then, scores := range afterwards {
+						path := tempFile(t)
+						l.ok(nil, os.WriteFile(path, stored, 0o600))
 						assert.Equal(t, "ANN:2 BOB:1", scores(t, path, id), then)
-					})
-				}
+					}
+				})
 			})
 		}
 	}

@@ -49,7 +49,6 @@ func TestRun_ChangedRule(t *testing.T) {
 		"ann delete | bob compact":       "ANN:1 EVE:1",
 		"ann bob delete |":               "BOB:1",
 		"ann bob delete cy delete bob |": "BOB:2 CY:1",
-		"ann delete bob | compact":       "ANN:1 BOB:1",
 		"ann count delete bob compact |": "ANN:1 BOB:1",
 		"ann delete compact bob |":       "ANN:1 BOB:1",
 		"pass |":                         "",
@@ -65,6 +64,7 @@ func TestRun_ChangedRule(t *testing.T) {
 		"ann delete unsnap |":      lost,
 		"ann delete unsnap bob |":  "BOB:1" + lost,
 		"ann delete bob compact |": "BOB:1" + lost,
+		"ann delete bob | compact": "BOB:1" + lost,
 	} {
 		t.Run(steps, func(t *testing.T) {
 			before, after, _ := strings.Cut(steps, "|")
