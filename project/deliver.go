@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	values "github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/outdated"
 	"github.com/liap-tui/savepoint/internal/service/projection"
 	"github.com/liap-tui/savepoint/project/internal/fault"
@@ -132,7 +133,7 @@ func (r *run) deliver(ctx context.Context, records []savepoint.AnyRecord) error 
 }
 
 func (r *run) call(ctx context.Context, records []savepoint.AnyRecord) (err error) {
-	defer guard("the handler of project.Run", &err)
+	defer values.Guard("the handler of project.Run", &err)
 	return r.fn(ctx, records)
 }
 
@@ -183,7 +184,7 @@ func (r *run) setAside(ctx context.Context, record savepoint.AnyRecord, why erro
 	if err := r.mayDeliver(ctx); err != nil {
 		return err
 	}
-	defer guard("Options.Aside", &err)
+	defer values.Guard("Options.Aside", &err)
 	return r.Aside(record, why)
 }
 

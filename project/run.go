@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"time"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/pace"
+	values "github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/outdated"
 	"github.com/liap-tui/savepoint/internal/service/projection"
 	"github.com/liap-tui/savepoint/project/internal/fault"
@@ -169,7 +169,7 @@ func (r *run) begin(ctx context.Context) error {
 }
 
 func (r *run) resume(ctx context.Context) (pos uint64, err error) {
-	defer guard("Options.Resume", &err)
+	defer values.Guard("Options.Resume", &err)
 	text, err := r.Resume(ctx)
 	if err != nil || text == "" {
 		return 0, err
@@ -295,10 +295,4 @@ func (r *run) busy() {
 			s.BusySince = time.Now()
 		}
 	})
-}
-
-func guard(in string, err *error) {
-	if v := recover(); v != nil {
-		*err = &savepoint.PanicError{In: in, Value: v, Stack: debug.Stack()}
-	}
 }

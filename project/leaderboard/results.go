@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"runtime/debug"
 	"time"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	values "github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -49,11 +49,7 @@ func (r results[S]) inSnapshot(ctx context.Context, id string, seq uint64) (resu
 }
 
 func (r results[S]) judge(game *savepoint.State[S]) (res result, err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			err = &savepoint.PanicError{In: "the winner function of a leaderboard", Value: v, Stack: debug.Stack()}
-		}
-	}()
+	defer values.Guard("the winner function of a leaderboard", &err)
 	res.created = game.Created
 	// game.Phase may be the name that a rolled-back release gave it.
 	phase, err := bridge.Of(r.games.DB()).PhaseOf(r.games.Kind(), game)
