@@ -30,7 +30,8 @@ dots, as in Players.1.Name. In a saved state, "State." may come first.
 Before it asks, the command lists the paths in the state that will change. It
 changes nothing if values would change that are not made of the erased data,
 such as cards that were dealt in the order of the names. With Kind.Recorded,
-pass -as-played to keep them.
+pass -as-played to keep them. The command lists every path that it keeps: check
+that none is made of the data, as a hash is.
 
 With Kind.Recorded, an old rule may have left the text where today's rules do
 not put it. The command then changes nothing. If every mention of the text is
@@ -84,6 +85,9 @@ free space until you run "vacuum".` + repairHelp,
 					// This is the form of the logged warning, so that only one of them is printed.
 					c.warn(fmt.Sprintf("%s (kind %s, id %s)", repair.UncheckedForms, q.Kind, q.ID))
 				}
+				if r.AsPlayed {
+					c.note("%s", keptPaths(result))
+				}
 				if c.json {
 					c.printJSON(map[string]any{"kind": q.Kind, "id": q.ID, "redacted": seqs})
 				} else {
@@ -94,7 +98,7 @@ free space until you run "vacuum".` + repairHelp,
 		}}
 }
 
-// previewRedaction returns the lines that list the paths which q will change.
+// previewRedaction returns the lines that list the paths which q will change and keep.
 func previewRedaction(ctx context.Context, d *database, q repair.Request) (string, error) {
 	q.Op = repair.PreviewRedact
 	result, err := d.repairer().Repair(ctx, q)
@@ -103,10 +107,23 @@ func previewRedaction(ctx context.Context, d *database, q repair.Request) (strin
 		return "The running server cannot show which paths will change. If it uses an earlier release of savepoint, it may also change values that are not made of the erased data.\n", nil
 	case err != nil:
 		return "", err
-	case len(result.Paths) == 0:
-		return "No state will change.\n", nil
 	}
-	return "These paths will change in its states:\n  " + strings.Join(result.Paths, "\n  ") + "\n", nil
+	lines := "No state will change.\n"
+	if len(result.Paths) > 0 {
+		lines = "These paths will change in its states:\n  " + strings.Join(result.Paths, "\n  ") + "\n"
+	}
+	if q.Redaction.AsPlayed {
+		lines += keptPaths(result) + "\n"
+	}
+	return lines, nil
+}
+
+// keptPaths says what -as-played keeps.
+func keptPaths(result repair.Result) string {
+	if len(result.Kept) == 0 {
+		return "-as-played keeps nothing, unless a server of savepoint 0.9.0 runs it, which does not list what it keeps"
+	}
+	return "-as-played keeps the values in these paths, so check that none is made of the erased data: " + strings.Join(result.Kept, ", ")
 }
 
 // A redaction specifies what to remove from records.

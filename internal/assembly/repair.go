@@ -106,10 +106,10 @@ func repairMachine(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Req
 		if err := erasure.CheckGame(ctx, db, k, q.ID, q.Game); err != nil {
 			return r, err
 		}
-		r.Unchecked, err = erasure.Redact(ctx, db, k, q.ID, redactionOf(q))
+		r, err = erasure.Redact(ctx, db, k, q.ID, redactionOf(q))
 	case repair.PreviewRedact:
+		r, err = erasure.PreviewRedaction(ctx, db, k, q.ID, redactionOf(q))
 		r.Previewed = true
-		r.Paths, err = erasure.PreviewRedaction(ctx, db, k, q.ID, redactionOf(q))
 	case repair.Purge:
 		err = erasure.Purge(ctx, db, k, q.ID, q.Game)
 	default:

@@ -165,7 +165,7 @@ func TestRedact_SideEffects_Command(t *testing.T) {
 			require.Contains(t, text, "values in State.Scores that")
 		}
 		_, text := run("-as-played")
-		require.Regexp(t, `will change in its states:\n  State.Last\n  State.Scores\n  State.Seats\n.*pass -yes`, text)
+		require.Regexp(t, `will change in its states:\n  State.Last\n  State.Scores\n  State.Seats\n-as-played keeps .*: State.Scores\n.*pass -yes`, text)
 		status, text := run("-as-played", "-yes")
 		require.Zero(t, status, text)
 		require.Contains(t, text, guest, "the preview has changed nothing")

@@ -32,6 +32,7 @@ type Effects struct {
 
 	isField  func(key string) bool
 	erased   map[string]string  // the erased text, with its replacement
+	encoded  []*Effects         // for each of encodings, one that has only the erased text, in that form
 	accepted map[[3]string]bool // the changes of rule 2: the field, and both encoded values
 	free     map[string]bool    // the fields of rule 4
 	changed  map[string]bool
@@ -46,8 +47,13 @@ type Effects struct {
 
 // NewEffects returns an Effects. isField reports whether a key of a state names a field.
 func NewEffects(isField func(key string) bool) *Effects {
+	var encoded []*Effects
+	for range encodings {
+		encoded = append(encoded, &Effects{erased: map[string]string{}})
+	}
 	return &Effects{
 		isField:  isField,
+		encoded:  encoded,
 		erased:   map[string]string{},
 		accepted: map[[3]string]bool{},
 		free:     map[string]bool{},
@@ -67,8 +73,8 @@ func (e *Effects) Next(payload Pair, metadata map[string]string) {
 	}
 	edit := NewHistory(e.isField)
 	edit.Next(payload)
-	maps.Copy(e.erased, metadata)
-	maps.Copy(e.erased, edit.removed)
+	e.erase(metadata)
+	e.erase(edit.removed)
 	e.opaque = edit.opaque
 	e.everOpaque = e.everOpaque || edit.opaque
 	e.mixed = edit.opaque && len(edit.removed) > 0
@@ -94,12 +100,12 @@ func (e *Effects) Judge(p Pair) []string {
 	return sorted(j.side)
 }
 
-// AsPlayed returns p.After without its side effects. It fails if a value that it would restore may
-// contain the erased text in a form that it cannot replace.
-func (e *Effects) AsPlayed(p Pair) ([]byte, error) {
+// AsPlayed returns p.After without its side effects, and their paths. It fails if a value that it
+// would restore may contain the erased text in a form that it cannot replace.
+func (e *Effects) AsPlayed(p Pair) ([]byte, []string, error) {
 	j := judgment{Effects: e, frees: e.opaque, restores: true}
 	state := j.state(p)
-	return state, j.err
+	return state, sorted(j.side), j.err
 }
 
 // Changed returns the paths of all changes that were accepted, in order.
@@ -212,10 +218,7 @@ func (j *judgment) elements(was, now []byte, at spot) []byte {
 	at.listed = true
 	a, b := partsOf(was), partsOf(now)
 	if len(a) != len(b) {
-		// An empty name may be skipped, and a set may merge two. Otherwise a player has joined or left.
-		skipped := slices.ContainsFunc(a, j.hasCleared)
-		explained := slices.ContainsFunc(a, j.hasErased) && (skipped || slices.ContainsFunc(b, j.hasReplacement))
-		if explained && slices.EqualFunc(slices.DeleteFunc(a, j.hasErased), slices.DeleteFunc(b, j.hasReplacement), bytes.Equal) {
+		if slices.ContainsFunc(j.encoded, func(e *Effects) bool { return e.explainsLength(partsOf(was), partsOf(now)) }) {
 			j.changed[at.path] = true
 			return now
 		}
@@ -228,6 +231,14 @@ func (j *judgment) elements(was, now []byte, at spot) []byte {
 		return now
 	}
 	return append(codec.AppendArray(nil, len(b)), bytes.Join(b, nil)...)
+}
+
+// explainsLength reports whether two lists differ only in elements with erased text: an empty name
+// may be skipped, and a set may merge two. Otherwise a player has joined or left. It modifies both.
+func (e *Effects) explainsLength(a, b [][]byte) bool {
+	skipped := slices.ContainsFunc(a, e.hasCleared)
+	explained := slices.ContainsFunc(a, e.hasErased) && (skipped || slices.ContainsFunc(b, e.hasReplacement))
+	return explained && slices.EqualFunc(slices.DeleteFunc(a, e.hasErased), slices.DeleteFunc(b, e.hasReplacement), bytes.Equal)
 }
 
 // bothAre reports whether each of two encoded values has the given class, or is nil or missing.

@@ -28,16 +28,24 @@ func (j *judgment) isForm(was, now []byte) bool {
 }
 
 // madeOf reports whether all that was has lost in becoming now is made of erased text, and all that
-// it has gained is made of the replacements. That covers another case, initials and abbreviations.
-// The entire erased text may also give way to words that are new to the state, such as "anonymous".
+// it has gained is made of the replacements. That covers another case, initials, abbreviations and
+// encodings. The entire erased text may also give way to words that are new to the state, such as
+// "anonymous".
 func (j *judgment) madeOf(was, now string) bool {
 	if to, ok := j.erased[was]; ok && to == now {
 		return true
 	}
-	if j.folded(was) == j.folded(now) && j.containsErased(was) {
+	replaces := func(e *Effects) bool { return e.containsErased(was) && e.folded(was) == e.folded(now) }
+	if slices.ContainsFunc(j.encoded, replaces) {
 		return true
 	}
-	return j.looksMadeOf(was, now) && !j.changesKept(was, now) && !j.hasMoved(was)
+	if j.looksMadeOf(was, now) {
+		return !j.changesKept(was, now) && !j.hasMoved(was)
+	}
+	plainWas, wasEncoded := fromBase64(was)
+	plainNow, isEncoded := fromBase64(now)
+	const shortest = 4 // Many shorter words are valid base64.
+	return wasEncoded && isEncoded && len(plainWas) >= shortest && j.madeOf(plainWas, plainNow)
 }
 
 // looksMadeOf is the part of madeOf that other text can pass by chance.
@@ -45,13 +53,11 @@ func (j *judgment) looksMadeOf(was, now string) bool {
 	if j.containsErased(was) && !j.containsErased(now) && !j.gainsKnownWord(was, now) {
 		return true
 	}
-	was, now = differingParts(was, now)
-	lost, gained := wordsOf(was), wordsOf(now)
-	differ := false
+	wasPart, nowPart := differingParts(was, now)
+	lost, gained := wordsOf(wasPart), wordsOf(nowPart)
+	differ, abbreviated := false, true
 	for word, n := range lost {
-		if n > gained[word] && !abbreviates(word, maps.Keys(j.erased)) {
-			return false
-		}
+		abbreviated = abbreviated && (n <= gained[word] || abbreviates(word, maps.Keys(j.erased)))
 		differ = differ || n > gained[word]
 	}
 	for word, n := range gained {
@@ -59,7 +65,7 @@ func (j *judgment) looksMadeOf(was, now string) bool {
 			return false
 		}
 	}
-	return differ
+	return differ && (abbreviated || j.losesEscaped(was, now))
 }
 
 // keptIn returns the kept text that text mentions, such as another player's name. It omits single

@@ -138,7 +138,8 @@ func (r *redactedReplay) withoutSideEffects(runs []carry.Pair) ([]carry.Pair, er
 	}
 	var kept []carry.Pair
 	for _, run := range runs {
-		after, err := r.effects.AsPlayed(run)
+		after, paths, err := r.effects.AsPlayed(run)
+		r.kept = slices.Compact(slices.Sorted(slices.Values(append(r.kept, paths...))))
 		if err != nil && r.EditState != nil { // The application answers for the state.
 			return nil, nil
 		} else if err != nil {
@@ -149,18 +150,42 @@ func (r *redactedReplay) withoutSideEffects(runs []carry.Pair) ([]carry.Pair, er
 	return kept, nil
 }
 
-// checkRecordedEffects is like checkEffects, for a recorded state and its redacted form.
-func (r *redactedReplay) checkRecordedEffects(step carry.Step, redacted []byte) error {
+// redactStep returns the redacted form of step.Played, the recorded state after e. If that has side
+// effects, the redaction is refused, and the replay continues as with AsPlayed to find all of them.
+func (r *redactedReplay) redactStep(e *redactedRecord, step carry.Step) (redacted []byte, err error) {
+	if step.Runs, err = r.withoutSideEffects(step.Runs); err != nil {
+		return nil, err
+	}
+	if redacted, err = r.redactState(e, &step); err != nil {
+		return nil, err
+	}
 	left := step.Played
 	if step.Edited != nil {
 		r.effects.Accept(carry.Pair{Before: step.Played, After: step.Edited}, true)
 		left = step.Edited
 	}
-	if paths := r.effects.Judge(carry.Pair{Before: left, After: redacted}); len(paths) > 0 {
-		return errSideEffects(paths, "to keep them as they were played, set RedactOptions.AsPlayed or pass -as-played; "+
-			"if they are made of it, as a hash is, edit them with RedactOptions.State (see Store.RedactWith)")
+	paths := r.effects.Judge(carry.Pair{Before: left, After: redacted})
+	if len(paths) == 0 {
+		return redacted, nil
 	}
-	return nil
+	if r.AsPlayed {
+		return nil, errSideEffects(paths, "edit them with RedactOptions.State (see Store.RedactWith)")
+	}
+	r.AsPlayed = true
+	r.kept = paths
+	r.refusedAt = e.Seq
+	return r.redactStep(e, step)
+}
+
+// refuseSideEffects returns the error for r.refusedAt. failure is what has ended the replay, or nil.
+func (r *redactor) refuseSideEffects(failure error) error {
+	if failure != nil {
+		return fmt.Errorf("record %d: %w; the attempt to keep them has failed: %w", r.refusedAt,
+			errSideEffects(r.kept, "resolve the failure below, which may hide further paths"), failure)
+	}
+	return fmt.Errorf("record %d: %w", r.refusedAt,
+		errSideEffects(r.kept, "to keep them as they were played, set RedactOptions.AsPlayed or pass -as-played; "+
+			"if they are made of it, as a hash is, edit them with RedactOptions.State (see Store.RedactWith)"))
 }
 
 func errSideEffects(paths []string, remedy string) error {

@@ -118,15 +118,8 @@ func (r *redactedReplay) redactRecorded(e *redactedRecord, previous carry.Pair) 
 	if err != nil {
 		return err
 	}
-	step := carry.Step{Played: played, Previous: previous}
-	if step.Runs, err = r.withoutSideEffects(runs); err != nil {
-		return err
-	}
-	redacted, err := r.redactState(e, &step)
+	redacted, err := r.redactStep(e, carry.Step{Played: played, Previous: previous, Runs: runs})
 	if err != nil {
-		return err
-	}
-	if err := r.checkRecordedEffects(step, redacted); err != nil {
 		return err
 	}
 	if r.hasOptions() {

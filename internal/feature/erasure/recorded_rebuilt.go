@@ -76,15 +76,9 @@ func (r *redactedReplay) followRebuilt(e *redactedRecord, source carry.Pair) err
 	} else if run, ok := r.rebuilt.sourceOf(e); ok {
 		step.Runs = []carry.Pair{run}
 	}
-	if step.Runs, err = r.withoutSideEffects(step.Runs); err != nil {
-		return err
-	}
 	r.history.Next(carry.Pair{}) // played already has the changes of the callback.
-	redacted, err := r.redactState(e, &step)
+	redacted, err := r.redactStep(e, step)
 	if err != nil {
-		return err
-	}
-	if err := r.checkRecordedEffects(step, redacted); err != nil {
 		return err
 	}
 	stored := storedState{storedPlace{"record", e.Seq}, e.now.Version, e.now.State.Shape, e.now.Payload}

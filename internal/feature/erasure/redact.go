@@ -46,8 +46,8 @@ func (r *Redaction) named(seq uint64) bool {
 }
 
 // Redact implements Store.Redact: it rewrites a machine's records and the states derived from them,
-// and removes the old data from the archive and the mirrors. unchecked is as in [repair.Result].
-func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Redaction) (unchecked bool, err error) {
+// and removes the old data from the archive and the mirrors. It sets Unchecked and Kept.
+func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Redaction) (result repair.Result, err error) {
 	what.Seqs = slices.Compact(slices.Sorted(slices.Values(what.Seqs)))
 	proof := OwnershipProofOf(ctx, db, k, id)
 	var r redactor
@@ -80,9 +80,9 @@ func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Reda
 		err = VacuumPurged(ctx, db)
 	}
 	if err != nil {
-		return false, savepoint.Outwardf("redact %s %.60q: %w", k.Name, id, err)
+		return result, savepoint.Outwardf("redact %s %.60q: %w", k.Name, id, err)
 	}
-	return r.unchecked, nil
+	return repair.Result{Unchecked: r.unchecked, Kept: r.kept}, nil
 }
 
 // reasonRedacted is the reason of an event that Redact has changed.
@@ -118,6 +118,8 @@ type redactor struct {
 	changes      carry.Changes
 	actors       []string // that were cleared
 	unredactable []string // the copies that cannot be redacted
+	kept         []string // the paths that AsPlayed keeps
+	refusedAt    uint64   // the first record with such paths, if the caller has not set AsPlayed
 
 	olderSumsFrom uint64   // the first seq that was passed to dropOlderSums, or 0
 	lostMetadata  []string // what the callback has removed from the metadata of the named records
@@ -200,7 +202,7 @@ func (r *redactor) run(ctx context.Context) error {
 	if err := WithLogLock(ctx, db, k, r.ID, rewrite); err != nil {
 		return err
 	}
-	db.Log.Info("records were redacted", "kind", k.Name, "id", r.ID, "from", r.first, "records", r.Seqs)
+	db.Log.Info("records were redacted", "kind", k.Name, "id", r.ID, "from", r.first, "records", r.Seqs, "kept", r.kept)
 	if r.unchecked {
 		db.Log.Warn(repair.UncheckedForms, "kind", k.Name, "id", r.ID)
 	}
@@ -292,13 +294,17 @@ func (r *redactedReplay) commit(ctx context.Context, m *core.Machine, started ti
 	return db.PushHead(m, r.head, w, core.NewAck(core.OpCompact, started)), nil
 }
 
-// refusal returns the error for the copies that cannot be redacted, or err if there are none.
+// refusal returns the error for side effects and for the copies that cannot be redacted, or err if
+// there are none.
 func (r *redactor) refusal(err error) error {
-	if len(r.unredactable) == 0 {
-		return err
+	if len(r.unredactable) > 0 {
+		err = fmt.Errorf("%w: nothing was changed, because the data would remain in %s: %sreplace entire strings and change nothing else, or Purge the machine; see Store.Redact",
+			savepoint.ErrUnsupported, strings.Join(r.unredactable, ", "), r.furtherAdvice(err))
 	}
-	return fmt.Errorf("%w: nothing was changed, because the data would remain in %s: %sreplace entire strings and change nothing else, or Purge the machine; see Store.Redact",
-		savepoint.ErrUnsupported, strings.Join(r.unredactable, ", "), r.furtherAdvice(err))
+	if r.refusedAt != 0 {
+		return r.refuseSideEffects(err)
+	}
+	return err
 }
 
 // buildWrite returns the engine write that stores the redaction. It updates r.head to the head that

@@ -13,7 +13,7 @@ const RedactEverywhere Op = "redact -everywhere"
 // RedactAsPlayed is Redact with savepoint.RedactOptions.AsPlayed, and an Op for the same reason.
 const RedactAsPlayed Op = "redact -as-played"
 
-// PreviewRedact changes nothing, and sets Result.Previewed and Result.Paths.
+// PreviewRedact changes nothing, and sets Result.Previewed, Result.Paths and Result.Kept.
 const PreviewRedact Op = "preview redact"
 
 // UncheckedForms is the warning for Result.Unchecked.

@@ -122,6 +122,7 @@ type Result struct {
 
 	Previewed bool     // the server knows PreviewRedact, so an error is about the redaction
 	Paths     []string // of the state's fields that the redaction would change
+	Kept      []string // those that it keeps as they were played
 
 	Unarchived *report.Compact
 	Segment    *archive.Segment
