@@ -72,8 +72,7 @@ type draftRecords struct {
 	size    int64          // size of the step so far, including snapshots
 	step    *step          // owns the memory of records, events and the head
 
-	summed    []byte // see Draft.SumInstead
-	firstSize int64  // size of the step of Draft.first
+	firstSize int64 // size of the step of Draft.first
 }
 
 // has reports whether fn returns true for the engine.Terms of any of the step's records.

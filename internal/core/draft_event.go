@@ -111,7 +111,7 @@ func (d *Draft) record(mv *move) error {
 		}
 		d.noteDelta(&mv.env)
 	}
-	if err := d.AddRecord(&mv.env, true); err != nil {
+	if err := d.AddRecord(&mv.env, nil, true); err != nil {
 		return err
 	}
 	d.state.appended = d.state.appended || (!recorded && !mv.env.Unwalked)

@@ -142,7 +142,7 @@ func (d *Draft) AppendPast(t *EventType, ev any, env *record.Envelope, accepted 
 			return err
 		}
 	}
-	if err := d.AddRecord(env, false); err != nil {
+	if err := d.AddRecord(env, nil, false); err != nil {
 		return err
 	}
 	return d.checkGrowth()

@@ -72,13 +72,13 @@ func (d *Draft) recordState(env *record.Envelope) error {
 
 // AddRecord validates the live state, to which the record env has already been applied. It then
 // encodes the record and adds it to the write. If legal is set, it also checks the phase transition
-// against Kind.Legal.
-func (d *Draft) AddRecord(env *record.Envelope, legal bool) error {
+// against Kind.Legal. enc is as in [Draft.SumRecord].
+func (d *Draft) AddRecord(env *record.Envelope, enc []byte, legal bool) error {
 	k := d.Machine.Kind
 	if d.badNow != nil {
 		return d.badNow
 	}
-	if err := d.SumRecord(env); err != nil {
+	if err := d.SumRecord(env, enc); err != nil {
 		return err
 	}
 	var phase string
@@ -108,21 +108,13 @@ func (d *Draft) AddRecord(env *record.Envelope, legal bool) error {
 	return d.EncodeRecord(env)
 }
 
-// SumInstead makes SumRecord use enc for a full state whose payload lacks some of the kind's fields,
-// until it is called with nil.
-func (d *Draft) SumInstead(enc []byte) { d.made.summed = enc }
-
 // SumRecord adds the digest of the resulting state to env, the draft's next record, if that record
-// should have one.
-func (d *Draft) SumRecord(env *record.Envelope) (err error) {
+// should have one. If env holds a full state, the digest is of enc; otherwise enc is ignored.
+func (d *Draft) SumRecord(env *record.Envelope, enc []byte) (err error) {
 	k := d.Machine.Kind
 	seq := d.Seq + 1
 	if !savepoint.KeepsEvents(k.Strategy) || env.Version != k.PackedVersion {
 		return nil
-	}
-	enc := env.Payload
-	if d.made.summed != nil {
-		enc = d.made.summed
 	}
 	if env.Name != record.Replaced {
 		interval := sampling.DigestInterval(d.stateSize()) // a power of two

@@ -69,7 +69,7 @@ func (d *Draft) AddState(env *record.Envelope, st any, enc []byte, legal bool) e
 	d.SetLive(st)
 	d.noteFullState(len(enc))
 	d.Head.FollowLife(env)
-	if err := d.AddRecord(env, legal); err != nil {
+	if err := d.AddRecord(env, env.Payload, legal); err != nil {
 		return err
 	}
 	d.SetEncoded(enc)
@@ -126,7 +126,7 @@ func (d *Draft) Tombstone(version uint64, newer *record.Newer) error {
 	env.Version = version
 	env.Newer = newer
 	d.Head.FollowLife(&env)
-	return d.AddRecord(&env, false)
+	return d.AddRecord(&env, nil, false)
 }
 
 // Mark adds the record of a Store.Mark call, which marks record seq as an error.
@@ -138,7 +138,7 @@ func (d *Draft) Mark(seq uint64, problem string) error {
 	env.Mark = seq
 	env.Error = problem
 	d.SetErrorMark(seq)
-	return d.AddRecord(&env, false)
+	return d.AddRecord(&env, nil, false)
 }
 
 // SetErrorMark makes record seq the one that the point BeforeError refers to.

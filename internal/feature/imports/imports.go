@@ -216,7 +216,7 @@ func (d importer) importRecord(env *record.Envelope) error {
 	case r.Unknown != nil && !d.verbatim(env.Version):
 		return r.Unknown
 	case r.Name == record.Deleted, r.Name == record.Marked:
-		return d.add(env)
+		return d.add(env, nil)
 	case d.verbatim(env.Version), k.Untyped() && d.r.History && k.Upcasts(d.Head.Version):
 		// A minor version may have no migration.
 		return d.importOther(env)
@@ -229,8 +229,8 @@ func (d importer) importRecord(env *record.Envelope) error {
 
 // add adds any imported record except an event of the current version, for which see importEvent.
 // Normally the record's phase is computed from the state. If the current version may have a
-// different name for the phase, add keeps the imported name.
-func (d importer) add(env *record.Envelope) error {
+// different name for the phase, add keeps the imported name. enc is as in Draft.SumRecord.
+func (d importer) add(env *record.Envelope, enc []byte) error {
 	r := d.r
 	d.Follow(env)
 	hasPhase := r.History || r.To != ""
@@ -240,10 +240,10 @@ func (d importer) add(env *record.Envelope) error {
 	}
 	tail := record.IsStateTail(env.Payload)
 	if !asWritten && !tail {
-		return d.AddRecord(env, false)
+		return d.AddRecord(env, enc, false)
 	}
 	if !tail && !d.detached() {
-		if err := d.SumRecord(env); err != nil {
+		if err := d.SumRecord(env, enc); err != nil {
 			return err
 		}
 	}
@@ -364,5 +364,5 @@ func (d importer) importOther(env *record.Envelope) error {
 			return err
 		}
 	}
-	return d.add(env)
+	return d.add(env, nil)
 }

@@ -34,18 +34,13 @@ func (d importer) importState(env *record.Envelope) error {
 		d.KeepOlder() // does nothing if the export had that snapshot
 	}
 	stored := env.Payload
-	switch {
-	case d.verbatim(env.Version) || record.IsStateTail(stored):
-	case d.copiesFewerFields(env, enc):
-		d.SumInstead(enc)
-		defer d.SumInstead(nil)
-	default:
+	if !d.verbatim(env.Version) && !record.IsStateTail(stored) && !d.copiesFewerFields(env, enc) {
 		env.Payload, env.Assigned = enc, edit.Surviving(env.Assigned, stored, enc)
 	}
 	env.Revision, env.RevisionName = r.Revision, r.RevisionName
 	gap := len(d.Head.Gaps) > 0 && d.Head.Gaps[len(d.Head.Gaps)-1].To == d.Seq
 	d.SetLive(st)
-	if err := d.add(env); err != nil {
+	if err := d.add(env, enc); err != nil {
 		return err
 	}
 	d.SetEncoded(enc)
