@@ -28,6 +28,20 @@ type (
 	awarded[A any] struct{ To string }
 )
 
+// A laterShelf is a shelf of a release with another field.
+type laterShelf struct {
+	Owner string
+	Award newAward
+	Added int
+}
+
+type awardedLater struct{ To string }
+
+func (e awardedLater) Apply(s *laterShelf, _ sp.Meta) error {
+	s.Owner, s.Award = e.To, goblet{1}
+	return nil
+}
+
 func (rosette) isOld() {}
 func (rosette) isNew() {}
 func (goblet) isNew()  {}
@@ -113,6 +127,20 @@ func TestPrevious_ImportOfACopyThatLacksAType(t *testing.T) {
 	st, err := readImported(export)
 	require.NoError(t, err)
 	require.Equal(t, goblet{1}, st.Value.Award)
+
+	to := shortPath(t)
+	run(export, "import", to, "-")
+	later := sp.Kind[laterShelf]{Name: "shelf", Events: sp.Events[laterShelf]{"awarded": awardedLater{}}, Strategy: sp.EventSourced}
+	games := open(t, to, later)
+	_, err = games.At(ctx, "g", sp.AtSeq(2))
+	require.NoError(t, err, "after a change of the schema")
+	require.NoError(t, games.Redact(ctx, "g", []uint64{2}, func(r *sp.Record[laterShelf]) error {
+		r.Event = awardedLater{"erased"}
+		return nil
+	}))
+	past, err := games.At(ctx, "g", sp.AtSeq(2))
+	require.NoError(t, err, "after a redaction")
+	require.Equal(t, laterShelf{Owner: "erased", Award: goblet{1}}, past.Value)
 
 	_, err = readImported(strings.Replace(export, `null,"Owner":"Zebulon"`, `null,"Owner":"Mirabel"`, 1))
 	require.ErrorIs(t, err, sp.ErrNoPoint, "another field differs")

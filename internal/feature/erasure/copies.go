@@ -442,11 +442,14 @@ func (r *redactedReplay) carryInto(part string, seq uint64, env record.Envelope,
 			after, err = k.Encode(k.Value(st))
 		}
 	}
+	// Only its payload shows that an imported copy was made by a release with fewer fields.
+	_, _, copied := history.CopiedFrom(seq, &env)
+	staysShort := copied && history.LacksFields(env.Payload, stored) && !carry.Loses(env.Payload, stored)
 	switch {
 	case err != nil:
 		r.listUnredactable(part, seq, err)
 		return env.Payload
-	case env.Version != k.PackedVersion:
+	case env.Version != k.PackedVersion || staysShort:
 		return r.inOwnVersion(part, seq, env, stored, after)
 	}
 	return after

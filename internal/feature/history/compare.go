@@ -26,7 +26,7 @@ func sameInStoredFields(k *core.Kind, payload []byte, decoded, replayed any) boo
 	stored, errStored := codec.Document(payload)
 	full, errFull := codec.Document(k.EncodeOrNil(decoded))
 	other, errOther := codec.Document(k.EncodeOrNil(replayed))
-	return errors.Join(errStored, errFull, errOther) == nil && DropLacked(stored, full, other) && codec.Equal(full, other)
+	return errors.Join(errStored, errFull, errOther) == nil && dropLacked(stored, full, other) && codec.Equal(full, other)
 }
 
 // lacksOnlyTypes is like sameInStoredFields, for a payload that has nil in place of some values of
@@ -38,7 +38,7 @@ func lacksOnlyTypes(k *core.Kind, payload []byte, decoded, replayed any) bool {
 	if errors.Join(errStored, errFull, errOther) != nil {
 		return false
 	}
-	DropLacked(stored, full, other)
+	dropLacked(stored, full, other)
 	return !codec.Equal(full, other) && codec.Equal(full, dropTypes(full, other))
 }
 
@@ -81,28 +81,24 @@ func SameAsImported(k *core.Kind, r *core.Replay, e *record.Envelope, replayed a
 	return e.RecordedShape == 0 && sameInStoredFields(k, r.Recorded(), r.State, replayed)
 }
 
-// DropLacked removes the fields that stored lacks from the documents full and other, and reports
+// LacksFields reports whether payload lacks fields of enc, its state after it was encoded again.
+func LacksFields(payload, enc []byte) bool {
+	stored, errStored := codec.Document(payload)
+	full, errFull := codec.Document(enc)
+	return errStored == nil && errFull == nil && dropLacked(stored, full, nil)
+}
+
+// dropLacked removes the fields that stored lacks from the documents full and other, and reports
 // whether there were any. full is stored after it was decoded and encoded again, so it has gained
 // only the fields of structs, and no entries of maps.
-func DropLacked(stored, full, other any) (dropped bool) {
+func dropLacked(stored, full, other any) (dropped bool) {
 	switch full := full.(type) {
 	case map[string]any:
-		stored, isMap := stored.(map[string]any)
-		other, _ := other.(map[string]any)
-		onlyAdds := isMap // Otherwise a field that seems to be lacking may have been renamed.
-		for name := range stored {
-			_, kept := full[name]
-			onlyAdds = onlyAdds && kept
-		}
-		for name, value := range full {
-			if was, has := stored[name]; has {
-				dropped = DropLacked(was, value, other[name]) || dropped
-			} else if onlyAdds {
-				delete(full, name)
-				delete(other, name)
-				dropped = true
-			}
-		}
+		return dropLackedInMap(stored, full, other)
+	case map[int64]any:
+		return dropLackedInMap(stored, full, other)
+	case map[uint64]any:
+		return dropLackedInMap(stored, full, other)
 	case []any:
 		stored, _ := stored.([]any)
 		other, _ := other.([]any)
@@ -111,7 +107,27 @@ func DropLacked(stored, full, other any) (dropped bool) {
 			if i < len(other) {
 				element = other[i]
 			}
-			dropped = DropLacked(stored[i], full[i], element) || dropped
+			dropped = dropLacked(stored[i], full[i], element) || dropped
+		}
+	}
+	return dropped
+}
+
+func dropLackedInMap[K comparable](storedDoc any, full map[K]any, otherDoc any) (dropped bool) {
+	stored, isMap := storedDoc.(map[K]any)
+	other, _ := otherDoc.(map[K]any)
+	onlyAdds := isMap // Otherwise a field that seems to be lacking may have been renamed.
+	for name := range stored {
+		_, kept := full[name]
+		onlyAdds = onlyAdds && kept
+	}
+	for name, value := range full {
+		if was, has := stored[name]; has {
+			dropped = dropLacked(was, value, other[name]) || dropped
+		} else if onlyAdds {
+			delete(full, name)
+			delete(other, name)
+			dropped = true
 		}
 	}
 	return dropped

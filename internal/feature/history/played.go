@@ -315,12 +315,14 @@ func (c *playedCheck) compareRecord(ctx context.Context, e *machinelog.Entry) {
 		if err == nil && k.Resume != nil && paused > 0 {
 			err = k.Resume(k.Value(st), paused)
 		}
+		// An import gives all states its own shape, which then says nothing about a copy's writer.
+		otherWriter := k.ReadsShape(env.State.Shape) && env.State.Shape != c.from.Shape
 		switch {
 		case err != nil || (paused > 0 && k.Resume == nil):
-		case !k.ReadsShape(env.State.Shape) && sameInStoredFields(k, env.Payload, r.State, st):
+		case sameInStoredFields(k, env.Payload, r.State, st):
 			// See copiesFewerFields in package imports.
 			c.note(source, core.SumEqual)
-		case source < c.handedBack && !k.ReadsShape(env.State.Shape) && lacksOnlyTypes(k, env.Payload, r.State, st):
+		case source < c.handedBack && !otherWriter && lacksOnlyTypes(k, env.Payload, r.State, st):
 			// An export does not say which types the previous release had, so this is no evidence.
 		default:
 			c.compareStates(source, st, r.State, env.State.Shape)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -107,10 +106,6 @@ func (d importer) dropComputedSnapshots(ctx context.Context, version uint64) err
 // with fewer fields. enc is its state with all fields. Such a record keeps its payload, because an
 // export has no shapes, and so nothing else shows that the copy may differ in those fields.
 func (d importer) copiesFewerFields(env *record.Envelope, enc []byte) bool {
-	if _, _, copied := history.CopiedFrom(d.Seq+1, env); !copied || !d.rulesMayDiffer() {
-		return false
-	}
-	stored, errStored := codec.Document(env.Payload)
-	full, errFull := codec.Document(enc)
-	return errStored == nil && errFull == nil && history.DropLacked(stored, full, nil)
+	_, _, copied := history.CopiedFrom(d.Seq+1, env)
+	return copied && d.rulesMayDiffer() && history.LacksFields(env.Payload, enc)
 }

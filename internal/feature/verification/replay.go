@@ -8,6 +8,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/core/compare"
+	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -277,12 +278,9 @@ func (v *Verifier) compareRecord(ctx context.Context, seq uint64, e *record.Enve
 	if err := v.compareLive(ctx); err != nil {
 		return err
 	}
-	if e.Name == record.Replaced && v.Kind.SelfCoded() {
-		// The digest is of the stored bytes, which encoding the state again may not reproduce.
-		if sum, err := core.SumState(v.Kind, e.Payload); err == nil && sum.Sum == e.State.Sum {
-			v.Report.States++
-			return nil
-		}
+	if e.Name == record.Replaced && v.standsForItself(seq, e) {
+		v.Report.States++
+		return nil
 	}
 	if seq == v.Head.StateSeq {
 		return v.compareSum(ctx, seq, e.Version, v.Head.State)
@@ -327,6 +325,21 @@ func (v *Verifier) forgetIfRebuilt(e *record.Envelope) {
 	if v.Trial != nil {
 		v.Trial.Differences, v.Trial.Change = nil, nil
 	}
+}
+
+// standsForItself reports whether the full state in e counts as compared, although encoding it again
+// may not reproduce its digest. For a copy that lacks fields, the digest is of the payload or of the
+// importing process's encoding. For a type that encodes itself, it is of the stored bytes.
+func (v *Verifier) standsForItself(seq uint64, e *record.Envelope) bool {
+	k := v.Kind
+	if _, _, copied := history.CopiedFrom(seq, e); copied && history.LacksFields(e.Payload, k.EncodeOrNil(v.replay.State)) {
+		return true
+	}
+	if !k.SelfCoded() {
+		return false
+	}
+	sum, err := core.SumState(k, e.Payload)
+	return err == nil && sum.Sum == e.State.Sum
 }
 
 // compareSum compares the replayed state after record seq with the state digest that was stored
