@@ -17,7 +17,7 @@ type Report struct {
 	Kind, ID string // ID is empty in a report from All
 	Machines int    // machines with records in the time range
 	Records  int
-	Lost     int // records skipped because they are corrupt or a recovery discarded them
+	Lost     int // records skipped because they are corrupt, or a recovery or a concurrent compaction removed them
 
 	First, Last time.Time  // times of the earliest and the latest record
 	PerDay      float64    // records per day from First to Last; a partial day counts as a full one

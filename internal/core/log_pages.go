@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -23,7 +22,7 @@ var (
 
 // LogPages reads a machine's records for iterators such as Store.Events, page by page, forward or
 // backward. It accounts for every seq after the base of the log, either as a record or as part of a
-// gap.
+// gap. If a compaction removes records that it has yet to read, it ends with ErrCompacted.
 type LogPages struct {
 	StoredLog
 	db       *DB
@@ -34,6 +33,7 @@ type LogPages struct {
 	// it returns an error, reading stops.
 	Check func(error) error
 
+	started    bool        // a page has been delivered
 	boundsSet  bool        // the fields below are set
 	Version    LogVersion  // the log's version when the latest page was read
 	ParsedHead record.Head // its base is raised when a compaction is seen
@@ -89,6 +89,7 @@ func (p *LogPages) Each(ctx context.Context, fn func(*LogEntry) error) error {
 		if err != nil || !more {
 			return WrapEngineError(p.Kind, p.ID, err)
 		}
+		p.started = true
 	}
 }
 
@@ -115,9 +116,11 @@ func (p *LogPages) page(ctx context.Context) (out []LogEntry, more bool, err err
 	var n, size int // of the records on this page
 	predecessorUnread := p.Previous == nil
 	// The position is restored if the page has to be read again.
-	next := p.next
-	previous := p.Previous
-	returned := p.returned
+	next, previous, returned := p.next, p.Previous, p.returned
+	rewind := func() error {
+		p.next, p.Previous, p.returned = next, previous, returned
+		return ErrRewritten
+	}
 	want = want.Limit(eventsPage + 1).Complete().DespiteHead()
 	head, err := p.Walk(ctx, want, func(e *machinelog.Entry) error {
 		if n >= eventsPage || size >= eventsBytes || p.full() {
@@ -135,22 +138,24 @@ func (p *LogPages) page(ctx context.Context) (out []LogEntry, more bool, err err
 	switch {
 	case errors.Is(err, engine.ErrChanged):
 		// Without a head, nothing tells which log the entries are from.
-		p.next = next
-		p.Previous = previous
-		p.returned = returned
-		return nil, false, ErrRewritten
+		return nil, false, rewind()
 	case err != nil || head.Err != nil || p.damage != nil:
 	case head.Number != p.Version.Number:
 		return nil, false, ErrPurged
 	case h.Parse(head.Bytes, p.Key) == nil:
 		p.Version = LogVersionOf(&head, &h)
-		out = p.dropCompacted(h.Base, out)
+		p.ParsedHead.Base = max(p.ParsedHead.Base, h.Base)
+		out, err = cutCompacted(out, h.Base)
+		if err != nil && !p.started { // The reading can still begin at the new base.
+			p.boundsSet = false
+			return nil, false, rewind()
+		}
 	}
 	if err == nil && !more && !p.full() {
 		err = p.damage
 	}
 	oldestLacksPredecessor := predecessorUnread || p.want.Newest
-	if err == nil && len(out) > 0 && oldestLacksPredecessor {
+	if (err == nil || errors.Is(err, savepoint.ErrCompacted)) && len(out) > 0 && oldestLacksPredecessor {
 		p.setOldestInterval(ctx, out)
 	}
 	return out, more, err
@@ -262,25 +267,21 @@ func (p *LogPages) addGap(out []LogEntry, from, to uint64, why error) []LogEntry
 	return append(out, LogEntry{Seq: from, Gap: &savepoint.GapError{From: from, To: to, Why: why}})
 }
 
-// isMissing reports whether an entry is a gap of records that should exist but do not.
-func isMissing(e LogEntry) bool { return e.Gap != nil && e.Gap.Why == machinelog.ErrMissing }
-
-// dropCompacted corrects a page that was read during a compaction. Records that were compacted
-// since the reading began look as if they were missing, so it removes them from the page's gaps.
-// base is the base of the log at the time the page was read.
-func (p *LogPages) dropCompacted(base uint64, out []LogEntry) []LogEntry {
-	if base <= p.ParsedHead.Base {
-		return out
-	}
-	p.ParsedHead.Base = base
-	p.low = max(p.low, base)
-	return slices.DeleteFunc(out, func(e LogEntry) bool {
-		if !isMissing(e) || e.Gap.From > base {
-			return false
+// cutCompacted ends a page at the first record that a compaction has removed since the reading
+// began, which looks as if it were missing. base is the base of the log when the page was read.
+func cutCompacted(page []LogEntry, base uint64) ([]LogEntry, error) {
+	for i, e := range page {
+		if e.Gap != nil && e.Gap.Why != nil && e.Gap.From <= base {
+			return page[:i], OvertakenError(base)
 		}
-		e.Gap.From = base + 1 // This updates the entry, as Gap is a pointer.
-		return e.Gap.From > e.Gap.To
-	})
+	}
+	return page, nil
+}
+
+// OvertakenError is the error for a reader that a compaction up to base has overtaken.
+func OvertakenError(base uint64) error {
+	return fmt.Errorf("%w: the records up to %d were removed while the log was being read",
+		savepoint.ErrCompacted, base)
 }
 
 // setOldestInterval sets sincePrevious for the oldest record of a page, whose predecessor is

@@ -1,6 +1,7 @@
 package feed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -220,8 +221,9 @@ func (c *pageCollector) readMachine(ctx context.Context) error {
 	if c.after.pos > 0 && c.after.number == c.last.number {
 		passed(c.after.seq, c.after.seq)
 	}
+	number := cmp.Or(c.after.number, c.last.number) // of the machine that the query has been reading
 	for limit := q.Limit; ; limit = min(4*limit, maxQueryBatch) {
-		n := 0
+		n, from := 0, after
 		batch := machinelog.Records(after, to).Backward(q.Newest).Limit(limit).Raw().DespiteHead()
 		head, err := log.Walk(ctx, batch, func(e *machinelog.Entry) error {
 			n++
@@ -231,6 +233,14 @@ func (c *pageCollector) readMachine(ctx context.Context) error {
 			}
 			return c.add(engine.Record{Machine: key, Seq: e.Seq, Pos: e.Pos, Bytes: e.Bytes, Err: e.Err})
 		})
+		if err == nil && head.Err == nil {
+			if number != 0 && head.Number != number {
+				c.addDamaged(key, core.ErrPurged)
+			} else if from > 0 {
+				c.noteCompacted(ctx, log, &head, from)
+			}
+			number = head.Number
+		}
 		switch {
 		case err != nil:
 			return err
@@ -240,6 +250,18 @@ func (c *pageCollector) readMachine(ctx context.Context) error {
 			c.addDamaged(key, head.Err)
 		}
 		return nil
+	}
+}
+
+// noteCompacted reports in Page.Damaged if a compaction has overtaken a query that had read a log
+// up to record seq.
+func (c *pageCollector) noteCompacted(ctx context.Context, log machinelog.Log, head *engine.Head, seq uint64) {
+	var h record.Head
+	if h.Parse(head.Bytes, log.Key) != nil || h.Base <= seq {
+		return
+	}
+	if _, pos, _ := log.Record(ctx, seq); pos == 0 { // SnapshotOnly moves the base, but keeps the records.
+		c.addDamaged(log.Key, core.OvertakenError(h.Base))
 	}
 }
 

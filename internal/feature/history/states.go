@@ -126,7 +126,7 @@ func StatesFrom(
 		return err
 	}
 	number := from.Stored.Number
-	return core.RetryRewritten(ctx, func() (err error) {
+	return resumeRewritten(ctx, &head, func() (err error) {
 		if from == nil {
 			again, err := db.ReadState(ctx, Query(db, k.At(head.ID), AtSeq(head.Seq), AsCorrected).Show())
 			if err != nil {
@@ -143,6 +143,41 @@ func StatesFrom(
 	})
 }
 
+// resumeRewritten is like [core.RetryRewritten] for a read that advances head. A round that has made
+// progress does not count, so that a loop can compact what it has read any number of times.
+func resumeRewritten(ctx context.Context, head *savepoint.Head, read func() error) (err error) {
+	for again := true; again; {
+		err = core.RetryRewritten(ctx, func() error {
+			from := head.Seq
+			err := read()
+			again = head.Seq > from && errors.Is(err, core.ErrRewritten)
+			if again {
+				return nil
+			}
+			return err
+		})
+	}
+	return err
+}
+
+// checkSameLog returns a [core.LogPages.Check] for a reader of states that has reached head in
+// version seen of the log.
+func checkSameLog(ctx context.Context, log *core.LogPages, seen core.LogVersion, head *savepoint.Head) func(error) error {
+	return func(err error) error {
+		switch {
+		case err != nil && !errors.Is(err, savepoint.ErrCompacted):
+			return core.WrapEngineError(log.Kind, log.ID, err)
+		case log.Version.Number != seen.Number:
+			return core.ErrPurged
+		case log.ParsedHead.Base > head.Seq:
+			return archiving.CompactedError(ctx, log.StoredLog, log.ParsedHead.Base)
+		case log.Version != seen:
+			return core.ErrRewritten
+		}
+		return nil
+	}
+}
+
 // statesAfter replays the records that follow the state from. After each record, it updates *head
 // and calls give with the new state.
 func statesAfter(
@@ -154,19 +189,7 @@ func statesAfter(
 	var checked PlayedSpan
 	corrected := correctedPast{log: db.LogOf(k, head.ID), seen: from.LogVersion()}
 	log := db.PagesOf(k, head.ID, core.EventRange{After: head.Seq})
-	log.Check = func(err error) error {
-		switch {
-		case err != nil:
-			return core.WrapEngineError(k, head.ID, err)
-		case log.Version.Number != from.Stored.Number:
-			return core.ErrPurged
-		case log.ParsedHead.Base > head.Seq:
-			return archiving.CompactedError(ctx, log.StoredLog, log.ParsedHead.Base)
-		case log.Version != from.LogVersion():
-			return core.ErrRewritten
-		}
-		return nil
-	}
+	log.Check = checkSameLog(ctx, log, from.LogVersion(), head)
 	return log.Each(ctx, func(e *core.LogEntry) (err error) {
 		if e.Gap != nil {
 			return e.Gap

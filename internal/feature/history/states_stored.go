@@ -23,28 +23,59 @@ func storedStates(
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
 		return savepoint.Head{}, err
 	}
-	point := &pointReader{db: db, StoredLog: db.LogOf(k, id), point: p}
-	to, err := point.resolve(ctx)
-	if err != nil {
-		return savepoint.Head{}, err
+	r := storedReader{db: db, kind: k, id: id}
+	r.give = func(head *savepoint.Head, enc []byte) error {
+		if r.last.Kind != "" && head.Seq <= r.last.Seq { // The reading has resumed at this state.
+			return nil
+		}
+		r.last = *head
+		return give(head, enc)
 	}
-	r := storedReader{db: db, kind: k, id: id, to: to, give: give}
-	r.head, r.enc, r.lost = storedUpTo(ctx, db, k, id, to)
+	err := resumeRewritten(ctx, &r.last, func() error { return r.read(ctx, p) })
+	return r.head, err
+}
+
+// read gives the states from p on, or resumes after r.last.
+func (r *storedReader) read(ctx context.Context, p Point) (err error) {
+	db, k, id := r.db, r.kind, r.id
+	point := &pointReader{db: db, StoredLog: db.LogOf(k, id), point: p}
+	resumes := r.last.Kind != ""
+	if resumes {
+		point.point = AtSeq(r.last.Seq)
+	}
+	r.to, err = point.resolve(ctx)
 	switch {
-	case errors.Is(r.lost, savepoint.ErrNoPoint) && to < point.head.Base:
-		return savepoint.Head{}, archiving.CompactedError(ctx, point.StoredLog, point.head.Base)
+	case resumes && point.version.Number != 0 && point.version.Number != r.number:
+		return core.ErrPurged
+	case err != nil:
+		return point.Explain(ctx, point.version, err)
+	case resumes && point.head.Base > max(r.base, r.last.Seq):
+		return archiving.CompactedError(ctx, point.StoredLog, point.head.Base)
+	}
+	r.number, r.base = point.version.Number, point.head.Base
+	r.given, r.later, r.recorded = false, nil, nil
+	r.head, r.enc, r.lost = storedUpTo(ctx, db, k, id, r.to)
+	switch {
+	case errors.Is(r.lost, savepoint.ErrNoPoint) && r.to < point.head.Base:
+		return archiving.CompactedError(ctx, point.StoredLog, point.head.Base)
 	case r.lost != nil && !errors.Is(r.lost, savepoint.ErrCorrupt) && !errors.Is(r.lost, savepoint.ErrNoPoint):
-		return savepoint.Head{}, r.lost
+		return r.lost
 	}
 	if _, err := point.Walk(ctx, machinelog.Snapshots(engine.All).Raw(), func(e *machinelog.Entry) error {
-		if e.Seq > to {
+		if e.Seq > r.to {
 			r.later = append(r.later, e.Seq)
 		}
 		return nil
 	}); err != nil {
-		return savepoint.Head{}, core.WrapEngineError(k, id, err)
+		return core.WrapEngineError(k, id, err)
 	}
 	pages := db.PagesOf(k, id, core.EventRange{After: r.head.Seq})
+	pages.Check = func(err error) error {
+		if (err == nil || errors.Is(err, savepoint.ErrCompacted)) && pages.Version != point.version {
+			return core.ErrRewritten
+		}
+		return nil
+	}
 	err = pages.Each(ctx, func(e *core.LogEntry) error { return r.next(ctx, e) })
 	if err == nil && !r.given {
 		err = r.first()
@@ -52,7 +83,7 @@ func storedStates(
 	if err == nil {
 		err = r.snapshots(ctx, engine.All)
 	}
-	return r.head, err
+	return err
 }
 
 // storedReader finds the stored states of a machine in its log and among its snapshots.
@@ -62,6 +93,9 @@ type storedReader struct {
 	id   string
 	to   uint64 // the point
 	give func(*savepoint.Head, []byte) error
+
+	last         savepoint.Head // of the latest state that the caller has received; Kind is empty if none
+	number, base uint64         // of the machine when the reading began or resumed
 
 	head  savepoint.Head // of the latest stored state so far
 	enc   []byte
