@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/jsonl"
@@ -40,7 +39,8 @@ Values that JSON cannot represent are tagged, as in {"$time": "..."}.
 The output is never encrypted. An export of a running server omits the records
 written after it started, so it has all or none of a transaction. Machines under
 SnapshotOnly have no records, and are exported with the state that they have
-when they are read.
+when they are read. The export fails if the server compacts a machine past the
+export's start before it is read, or rewrites a long log while it is printed.
 
 If a log does not begin with record 1, the states kept from before its start are
 printed as _replaced events with the reason "base". Later snapshots are printed
@@ -77,20 +77,20 @@ that "import" can detect a truncated export.`,
 				}
 				err := e.run(ctx)
 				stop()
-				slices.Sort(e.gaps)
-				for _, gap := range e.gaps {
+				slices.Sort(e.total.gaps)
+				for _, gap := range e.total.gaps {
 					c.note("%s", gap)
 				}
-				if n := e.compacted.Load(); err == nil && n > 0 {
+				if n := e.total.compacted; err == nil && n > 0 {
 					c.note("the first records of %s are no longer in the database, and were not exported: %s", term.Count(n, "machine"), archivedHelp)
 				}
-				if n := e.rolledBack.Load(); err == nil && n > 0 {
+				if n := e.total.rolledBack; err == nil && n > 0 {
 					c.note(`the export lacks the values that a rollback has dropped from %s: to keep them, run "migrate" with the newer release, and export again`, term.Count(n, "machine"))
 				}
 				if err == nil {
 					e.noteReaders(ctx)
 				}
-				if lost := e.lost.Load(); err == nil && lost > 0 {
+				if lost := e.total.lost; err == nil && lost > 0 {
 					err = problemsf("omitted %s that could not be read", term.Count(lost, "record"))
 				}
 				return err
@@ -100,25 +100,45 @@ that "import" can detect a truncated export.`,
 
 // An exporter prints machines. It reads several concurrently, and prints them in order.
 type exporter struct {
-	c         *call
-	d         *database
-	kind      string
-	changes   bool
-	records   term.Progress
-	lost      atomic.Int64
-	compacted atomic.Int64 // machines whose first records have been removed
+	c       *call
+	d       *database
+	kind    string
+	changes bool
+	records term.Progress
 
-	// These count the machines with values that a rollback has dropped; see countNewer.
-	unmigrated atomic.Int64 // the importing release has their fields
-	rolledBack atomic.Int64 // it lacks them
-
-	mu   sync.Mutex
-	gaps []string // what is missing from the logs, as notes for the user
+	mu    sync.Mutex
+	total exportTally
 
 	last     uint64            // the last position to print
 	versions map[string]uint64 // by kind: the version that is likely to import its machines
 	fixed    map[string]bool   // the kinds whose rules cannot change; see hasFixedRules
 	renamed  map[string]string // the application's names for kinds whose stored names it no longer lists
+}
+
+// An exportTally is what an export has noticed in one machine, or in all of them.
+type exportTally struct {
+	lost      int64
+	compacted int64    // machines whose first records have been removed
+	gaps      []string // what is missing from the logs, as notes for the user
+
+	// These count the machines with values that a rollback has dropped; see countNewer.
+	unmigrated int64 // the importing release has their fields
+	rolledBack int64 // it lacks them
+
+	doubtful []string // the keys of the machines whose base may be later than exporter.last
+}
+
+// add adds f to the total.
+func (e *exporter) add(f exportTally) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	t := &e.total
+	t.lost += f.lost
+	t.compacted += f.compacted
+	t.gaps = append(t.gaps, f.gaps...)
+	t.unmigrated += f.unmigrated
+	t.rolledBack += f.rolledBack
+	t.doubtful = append(t.doubtful, f.doubtful...)
 }
 
 // begin prepares the export. It fixes the last position to export, so that a transaction that a
@@ -160,10 +180,8 @@ func (e *exporter) begin(ctx context.Context) (err error) {
 }
 
 // noteGap adds a note about a machine's missing records.
-func (e *exporter) noteGap(h *savepoint.Head, format string, args ...any) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.gaps = append(e.gaps, term.Printable(h.Kind+"/"+h.ID)+": "+fmt.Sprintf(format, args...))
+func (f *exportTally) noteGap(h *savepoint.Head, format string, args ...any) {
+	f.gaps = append(f.gaps, term.Printable(h.Kind+"/"+h.ID)+": "+fmt.Sprintf(format, args...))
 }
 
 // noteReaders prints a warning for each feed reader that has saved its position in the database. An
@@ -226,10 +244,36 @@ func (e *exporter) run(ctx context.Context) error {
 	if err := <-listed; failed == nil {
 		failed = err
 	}
-	if n := e.unmigrated.Load(); failed == nil && n > 0 {
+	if failed == nil {
+		failed = e.checkBases(ctx)
+	}
+	if n := e.total.unmigrated; failed == nil && n > 0 {
 		failed = problemsf(`the export is incomplete, because it lacks the values that a rollback has set aside in %s: run "migrate" and export again, or export with the older release to drop them`, term.Count(n, "machine"))
 	}
-	return cmp.Or(failed, out.End(failed == nil, e.lost.Load()))
+	return cmp.Or(failed, out.End(failed == nil, e.total.lost))
+}
+
+// checkBases fails if a machine was exported from a base that includes records after e.last. The
+// positions of those records are left only in the feed, which marks them as removed.
+func (e *exporter) checkBases(ctx context.Context) error {
+	feed, ok := contract.As[engine.Feeder](e.d.engine)
+	doubtful := e.total.doubtful
+	if !ok || len(doubtful) == 0 {
+		return nil
+	}
+	slices.Sort(doubtful)
+	_, err := feed.Feed(ctx, e.last, 0, func(r engine.Record) error {
+		if _, found := slices.BinarySearch(doubtful, r.Machine); found && errors.Is(r.Err, engine.ErrTrimmed) {
+			kind, id, _ := record.SplitMachineKey(r.Machine)
+			return overtakenError(kind, id)
+		}
+		return nil
+	})
+	return err
+}
+
+func overtakenError(kind, id string) error {
+	return fmt.Errorf("the export is incomplete, because the server has compacted, redacted or purged %s in the meantime: export again, or export a backup", term.Printable(kind+"/"+id))
 }
 
 // list splits the machines into batches, reads each batch in its own goroutine, and queues their
@@ -251,7 +295,7 @@ func (e *exporter) list(ctx context.Context, queue chan<- *exported) error {
 	}
 	add := func(h savepoint.Head, err error) error {
 		if err != nil {
-			e.lost.Add(1)
+			e.add(exportTally{lost: 1})
 			return ctx.Err()
 		}
 		heads, records = append(heads, h), records+h.Seq
@@ -280,15 +324,34 @@ func (e *exporter) list(ctx context.Context, queue chan<- *exported) error {
 func (e *exporter) batch(ctx context.Context, heads []savepoint.Head, pieces chan<- []byte) error {
 	p := printer{exporter: e, ctx: ctx, pieces: pieces}
 	for i := range heads {
-		start, sent := len(p.lines), p.sent
-		err := p.machine(&heads[i])
-		if e.d.mayChange() && errors.Is(err, savepoint.ErrNotFound) && p.sent == sent {
-			p.lines = p.lines[:start] // It was purged since it was listed.
-		} else if err != nil {
+		if err := p.consistently(&heads[i]); err != nil {
 			return err
 		}
+		e.add(p.exportTally)
 	}
 	return p.send()
+}
+
+// consistently prints a machine. If a server rewrites its log in the meantime, it starts again,
+// unless some of the lines have been sent.
+func (p *printer) consistently(h *savepoint.Head) error {
+	start, sent := len(p.lines), p.sent
+	try := func() error {
+		if p.sent != sent {
+			return overtakenError(h.Kind, h.ID)
+		}
+		p.lines, p.exportTally = p.lines[:start], exportTally{}
+		return p.machine(h)
+	}
+	if !p.d.mayChange() {
+		return try()
+	}
+	err := bridge.Of(p.d.DB).ReadConsistently(p.ctx, h.Kind, h.ID, try)
+	if errors.Is(err, savepoint.ErrNotFound) && p.sent == sent {
+		p.lines = p.lines[:start] // It was purged since it was listed.
+		return nil
+	}
+	return err
 }
 
 // printer prints the machines of a batch.
@@ -299,7 +362,8 @@ type printer struct {
 	lines  []byte // output that has not been sent yet
 	sent   int    // counts the pieces
 
-	states jsonl.ChangeEncoder // follows the states of the current machine
+	states      jsonl.ChangeEncoder // follows the states of the current machine
+	exportTally                     // in the current machine
 }
 
 func (p *printer) send() error {
@@ -359,7 +423,11 @@ func (p *printer) machine(h *savepoint.Head) error {
 		return s.Seq == head.Base && readable && !s.FollowsRemoved()
 	}
 	if head.Base > 0 && !slices.ContainsFunc(snaps, neverLogged) {
-		p.compacted.Add(1)
+		p.compacted++
+		listedInTime := h.Pos <= p.last && h.Seq >= head.Base && h.Created.Equal(timeOf(head.Created))
+		if !listedInTime {
+			p.doubtful = []string{p.logOf(h).Key} // until a record up to p.last follows the base
+		}
 	}
 	var first []lineField
 	var initial map[string]any
@@ -370,7 +438,7 @@ func (p *printer) machine(h *savepoint.Head) error {
 		if s := snaps[0]; s.Seq > 0 {
 			err, initial = p.state(h, s, initial), nil
 		} else if doc, unread := codec.Document(s.State); unread != nil {
-			p.lost.Add(1)
+			p.lost++
 		} else if head.Base > 0 { // the initial state was kept as the last snapshot of its version
 			initial = map[string]any{"version": versionText(s.Version), "to": s.Phase, "data": doc}
 		} else if !codec.Equal(doc, map[string]any{}) || s.Version != p.versions[h.Kind] {
@@ -429,7 +497,7 @@ func (p *printer) state(h *savepoint.Head, s *record.Snapshot, initial map[strin
 	if err != nil {
 		return err
 	} else if doc == nil {
-		p.lost.Add(1)
+		p.lost++
 		return nil
 	}
 	more := map[string]any{"taken": timeText(s.Time), "created": timeText(s.Created), "reason": s.Reason}

@@ -59,7 +59,7 @@ func (p *logPrinter) omitRecorded() {
 	p.states.Reset(nil)
 	p.stateless = append(p.stateless, p.held.Seq)
 	if !p.detached { // Otherwise the cause has been counted.
-		p.lost.Add(1)
+		p.lost++
 		p.detached = true
 		p.fields = append(p.fields, lineField{jsonl.AfterGapField, true})
 	}

@@ -65,16 +65,12 @@ a running server or your kind's Go types. "query -field" covers all machines.`,
 						}
 					}
 				}
-				_, base, baseErr := headOf(ctx, d.DB, head.Kind, head.ID)
-				gone := fmt.Sprintf("the records up to %s are no longer in the database: %s", term.Thousands(base), archivedHelp)
-				if base > 0 && d.neverLogged(ctx, head, base) {
-					gone = fmt.Sprintf("the log starts after record %s, because the machine was forked or imported there, or its kind keeps no records", term.Thousands(base))
-				}
+				_, base, _ := headOf(ctx, d.DB, head.Kind, head.ID) // Its error is reported after the records.
 				switch {
 				case !byField:
 					err = p.printRecords(ctx, records, most)
 				case base > r.After && (base >= head.Seq || (r.To > 0 && base >= r.To)):
-					err = errors.New("-field has no states to compare: " + gone)
+					err = errors.New("-field has no states to compare: " + d.whyLogStartsAt(ctx, head, base))
 				default:
 					f := newFieldPrinter(p.recordPrinter, d, &field, most)
 					err = f.printField(ctx, records)
@@ -83,12 +79,21 @@ a running server or your kind's Go types. "query -field" covers all machines.`,
 				if cutShort := r.Newest && most > 0 && p.printed >= most; err != nil || cutShort {
 					return err
 				}
+				_, base, err = headOf(ctx, d.DB, head.Kind, head.ID) // A server may have compacted it since.
 				if base > r.After && d.mayHaveRemovedSince(ctx, head, base, since.Time) {
-					c.note("%s", gone)
+					c.note("%s", d.whyLogStartsAt(ctx, head, base))
 				}
-				return baseErr
+				return err
 			})
 		}}
+}
+
+// whyLogStartsAt explains why a machine has no records up to base.
+func (d *database) whyLogStartsAt(ctx context.Context, h savepoint.Head, base uint64) string {
+	if d.neverLogged(ctx, h, base) {
+		return fmt.Sprintf("the log starts after record %s, because the machine was forked or imported there, or its kind keeps no records", term.Thousands(base))
+	}
+	return fmt.Sprintf("the records up to %s are no longer in the database: %s", term.Thousands(base), archivedHelp)
 }
 
 // mayHaveRemovedSince reports whether a record up to base, where the log starts, may have been

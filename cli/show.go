@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/term"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/display"
 )
 
@@ -41,18 +42,24 @@ For data that a program must decode, use "export".`,
 				if err != nil {
 					return err
 				}
-				s, err := d.stateAt(ctx, head, &at)
+				var s, before *shown
+				var reasons []string
+				err = bridge.Of(d.DB).ReadConsistently(ctx, head.Kind, head.ID, func() (err error) {
+					if s, err = d.stateAt(ctx, head, &at); err != nil || from.text == "" {
+						return err
+					}
+					if before, err = d.stateAt(ctx, head, &from); err == nil && !c.json {
+						reasons = reasonsBetween(ctx, d, before, s)
+					}
+					return err
+				})
 				if err != nil {
 					return err
 				}
-				if from.text == "" {
+				if before == nil {
 					return printState(c, s)
 				}
-				before, err := d.stateAt(ctx, head, &from)
-				if err != nil {
-					return err
-				}
-				return printDifferences(ctx, c, d, before, s)
+				return printDifferences(ctx, c, d, before, s, reasons)
 			})
 		}}
 }
@@ -125,8 +132,8 @@ func printStateJSON(c *call, s *shown) {
 // maxDifferences is the maximum number of differences printed.
 const maxDifferences = 1000
 
-// printDifferences prints the differences between states a and b.
-func printDifferences(ctx context.Context, c *call, d *database, a, b *shown) error {
+// printDifferences prints the differences between states a and b, and then the reasons.
+func printDifferences(ctx context.Context, c *call, d *database, a, b *shown, reasons []string) error {
 	for _, s := range []*shown{a, b} {
 		if err := s.notExact(); err != nil {
 			return err
@@ -151,10 +158,11 @@ func printDifferences(ctx context.Context, c *call, d *database, a, b *shown) er
 	if len(lines) > len(shown) {
 		fmt.Fprintf(c.out, "  and %s more\n", term.Thousands(len(lines)-len(shown)))
 	}
+	for _, line := range reasons {
+		fmt.Fprintln(c.out, term.Printable(line))
+	}
 	if a.Seq != b.Seq {
-		between := savepoint.EventRange{After: min(a.Seq, b.Seq), To: max(a.Seq, b.Seq)}
-		printReasons(ctx, c, d, &b.Head, between)
-		c.noteArchivedOf(ctx, d, b.Head, between.After, "searched for reasons")
+		c.noteArchivedOf(ctx, d, b.Head, min(a.Seq, b.Seq), "searched for reasons")
 	}
 	return nil
 }
@@ -162,17 +170,18 @@ func printDifferences(ctx context.Context, c *call, d *database, a, b *shown) er
 // maxReasons is the maximum number of reasons printed after the differences.
 const maxReasons = 10
 
-// printReasons prints the records in a range that have a reason or start a new game.
-func printReasons(ctx context.Context, c *call, d *database, h *savepoint.Head, between savepoint.EventRange) {
-	printed := 0
-	for r, err := range d.Events(ctx, h.Kind, h.ID, between) {
+// reasonsBetween describes the records between two states that have a reason or start a new game.
+func reasonsBetween(ctx context.Context, d *database, a, b *shown) (lines []string) {
+	if a.Seq == b.Seq {
+		return nil
+	}
+	between := savepoint.EventRange{After: min(a.Seq, b.Seq), To: max(a.Seq, b.Seq)}
+	for r, err := range d.Events(ctx, b.Kind, b.ID, between) {
 		if err != nil || (r.Because == "" && !display.IsNewGame(&r.Meta)) { // Both states are exact anyway.
 			continue
 		}
-		printed++
-		if printed > maxReasons {
-			fmt.Fprintf(c.out, "for more reasons, use log -after %d -to %d\n", r.Seq-1, between.To)
-			return
+		if len(lines) == maxReasons {
+			return append(lines, fmt.Sprintf("for more reasons, use log -after %d -to %d", r.Seq-1, between.To))
 		}
 		line := fmt.Sprintf("record %d %s", r.Seq, display.EventName(&r.Meta))
 		if r.Actor != "" {
@@ -181,6 +190,7 @@ func printReasons(ctx context.Context, c *call, d *database, h *savepoint.Head, 
 		if r.Because != "" {
 			line += ": " + strconv.Quote(r.Because)
 		}
-		fmt.Fprintln(c.out, term.Printable(line))
+		lines = append(lines, line)
 	}
+	return lines
 }

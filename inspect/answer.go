@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 //go:embed page
@@ -76,6 +77,30 @@ func writeBytes(w http.ResponseWriter, b []byte) error {
 	_, _ = w.Write(append(b, '\n')) // the client may have disconnected
 	return nil
 }
+
+// consistently wraps an endpoint that reads one machine in several steps. If the machine's log is
+// rewritten in between, the response is computed again.
+func (h *handler) consistently(serve func(http.ResponseWriter, *http.Request) error) func(http.ResponseWriter, *http.Request) error {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		q, held := r.URL.Query(), heldResponse{ResponseWriter: w}
+		err := bridge.Of(h.db).ReadConsistently(r.Context(), q.Get("kind"), q.Get("id"), func() error {
+			held.body.Reset()
+			return serve(&held, r)
+		})
+		if err == nil {
+			_, _ = held.body.WriteTo(w) // the client may have disconnected
+		}
+		return err
+	}
+}
+
+// A heldResponse collects the body of a response without sending it.
+type heldResponse struct {
+	http.ResponseWriter
+	body bytes.Buffer
+}
+
+func (w *heldResponse) Write(b []byte) (int, error) { return w.body.Write(b) }
 
 // A requestError is an error in the request, with the HTTP status to respond with.
 type requestError struct {

@@ -57,6 +57,9 @@ func (h *handler) find(w http.ResponseWriter, r *http.Request) error {
 	if f.head, ok = h.head(ctx, q.Get("kind"), q.Get("id")); !ok {
 		return h.missing(ctx, q.Get("kind"), q.Get("id"))
 	}
+	if base := h.base(ctx, &f.head); f.To > 0 && f.To < base { // A compaction has overtaken the search.
+		f.Unread, f.To = base-f.To, base
+	}
 	if conditions == nil {
 		err = h.findRecords(ctx, &f)
 	} else {

@@ -2,10 +2,12 @@ package inspect
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/text/sse"
 )
 
@@ -16,9 +18,9 @@ func (h *handler) followEvery() time.Duration {
 }
 
 // follow streams the timeline of a machine, starting after the seq in the parameter "after", and
-// then each new record. A client may be more than mostRecords records behind, or may have records
-// that no longer exist. Such a client gets the event "reset" with the latest seq, and the stream
-// continues from that seq.
+// then each new record. A client may be more than mostRecords records behind, may have records
+// that no longer exist, or may lack some that were compacted. Such a client gets the event "reset"
+// with the latest seq, and the stream continues from that seq.
 func (h *handler) follow(w http.ResponseWriter, r *http.Request) error {
 	ctx, q := r.Context(), r.URL.Query()
 	kind, id := q.Get("kind"), q.Get("id")
@@ -58,7 +60,13 @@ func (h *handler) news(ctx context.Context, head *savepoint.Head, after uint64) 
 		return []event{newEvent("reset", head.Seq)}, nil
 	}
 	t := newTimeline(head)
-	if err := h.fill(ctx, t, head, after); err != nil {
+	err := h.fill(ctx, t, head, after)
+	now, base, gone := bridge.Of(h.db).DurableHead(ctx, head.Kind, head.ID)
+	purged := errors.Is(gone, savepoint.ErrNotFound) || (gone == nil && !now.(savepoint.Head).Created.Equal(head.Created))
+	if purged || (base > after && !t.logless) {
+		return []event{newEvent("reset", head.Seq)}, nil
+	}
+	if err != nil {
 		return nil, err
 	}
 	return []event{newEvent("records", t)}, nil

@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"mime"
 	"net/http"
@@ -126,31 +127,23 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 	if q.Get("as") != "" {
 		return wrongf("a download contains data that players may not see: omit the parameter as, or use the machine endpoint")
 	}
-	b := []byte("{")
+	var b []byte
+	var latest savepoint.Page[savepoint.AnyRecord]
 	damaged := []any{}
 	texts := display.NewReader(h.db)
-	if query.ID != "" {
-		at, err := parsePoint(q.Get("at"))
-		if err != nil {
+	err = bridge.Of(h.db).ReadConsistently(ctx, query.Kind, query.ID, func() (err error) {
+		if b, err = h.beginDownload(ctx, texts, q, &query); err != nil {
 			return err
 		}
-		if _, ok := h.head(ctx, query.Kind, query.ID); !ok {
-			return h.missing(ctx, query.Kind, query.ID)
-		}
-		b = append(b, `"machine":`...)
-		if st, err := h.stateAt(ctx, texts, q, at); err == nil {
-			b = h.appendPoint(ctx, texts, b, &st)
-		} else {
-			b = display.AppendHead(b, &savepoint.Head{Kind: query.Kind, ID: query.ID}, err)
-		}
-		b = append(b, ",\n"...)
-	}
-	last := query // stop at the record that is latest now, however fast new ones are written
-	last.Newest, last.Limit = true, 1
-	latest, err := h.db.Query(ctx, last)
+		last := query // stop at the record that is latest now, however fast new ones are written
+		last.Newest, last.Limit = true, 1
+		latest, err = h.db.Query(ctx, last)
+		return err
+	})
 	if err != nil {
 		return err
 	}
+	complete := len(latest.Records) == 0
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": fileName(cmp.Or(query.ID, "records"))}))
 	b, query.Limit = append(b, `"records":[`...), 256
@@ -164,6 +157,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 				more = false
 				break
 			}
+			complete = complete || rec.Pos == latest.Records[0].Pos
 			showEvent(ctx, texts, rec, nil)
 			b = display.JSON{}.Record(append(display.JSON{}.Comma(b, n), '\n'), rec)
 			n++
@@ -175,7 +169,31 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 			panic(http.ErrAbortHandler) // so that the client does not mistake a partial file for a complete one
 		}
 	}
+	if !complete {
+		damaged = append(damaged, "the latest records were removed during the download")
+	}
 	return writeBytes(w, append(display.JSON{}.Append([]byte("\n],\"damaged\":"), damaged), '}'))
+}
+
+// beginDownload returns the start of a download, which has the state if query names a machine.
+func (h *handler) beginDownload(ctx context.Context, texts *display.Reader, q url.Values, query *savepoint.Query) ([]byte, error) {
+	if query.ID == "" {
+		return []byte("{"), nil
+	}
+	at, err := parsePoint(q.Get("at"))
+	if err != nil {
+		return nil, err
+	}
+	if _, ok := h.head(ctx, query.Kind, query.ID); !ok {
+		return nil, h.missing(ctx, query.Kind, query.ID)
+	}
+	b := []byte(`{"machine":`)
+	if st, err := h.stateAt(ctx, texts, q, at); err == nil {
+		b = h.appendPoint(ctx, texts, b, &st)
+	} else {
+		b = display.AppendHead(b, &savepoint.Head{Kind: query.Kind, ID: query.ID}, err)
+	}
+	return append(b, ",\n"...), nil
 }
 
 func fileName(id string) string {

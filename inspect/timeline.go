@@ -47,8 +47,9 @@ type timeline struct {
 	Fields    []string          `json:"fields,omitempty"`  // the keys that paths show as fields
 	Problem   string            `json:"problem,omitempty"` // an error with the machine itself; there may be more records
 
-	names map[string]map[string]int
-	last  int64
+	names   map[string]map[string]int
+	last    int64
+	logless bool // the kind stores no records
 }
 
 // An errorMark describes a record that Store.Mark has added. The record at Seq marks the record at
@@ -150,6 +151,7 @@ func (h *handler) fill(ctx context.Context, t *timeline, head *savepoint.Head, a
 		case isGap:
 			t.Gaps = append(t.Gaps, gap{g.From, g.To, plain(err)})
 		case errors.Is(err, savepoint.ErrUnsupported): // only snapshots are kept
+			t.logless = true
 		case errors.Is(err, savepoint.ErrCorrupt) && rec.Seq == 0: // the head is corrupt; show the records that can be found
 			t.Problem = plain(err)
 		case err != nil && rec.Seq == 0:

@@ -98,6 +98,10 @@ func (b Bridge) DurableHead(ctx context.Context, kind, id string) (any, uint64, 
 	return b.DB.DurableHead(ctx, b.DB.Kinds.FindOrStub(kind), id)
 }
 
+func (b Bridge) ReadConsistently(ctx context.Context, kind, id string, read func() error) error {
+	return b.DB.LogOf(b.DB.Kinds.FindOrStub(kind), id).ReadConsistently(ctx, read)
+}
+
 func (b Bridge) Records(ctx context.Context, kind, id string, from uint64, fn func(uint64, *record.Envelope) bool) error {
 	log := b.DB.LogOf(b.DB.Kinds.FindOrStub(kind), id)
 	_, err := log.Walk(ctx, machinelog.Records(from-1, engine.All), func(e *machinelog.Entry) error {

@@ -116,6 +116,25 @@ func retryRewritten(ctx context.Context, n int, err error) (again bool, _ error)
 	return true, nil
 }
 
+// ReadConsistently calls read, which may read the log in any number of steps. If the log was
+// rewritten in the meantime, it discards the result and calls read again.
+func (l StoredLog) ReadConsistently(ctx context.Context, read func() error) error {
+	if CheckID(l.ID) != nil { // There is no such log.
+		return read()
+	}
+	version := func() LogVersion {
+		head, h, _ := l.ReadHead(ctx) // It is for read to report a missing or corrupt head.
+		return LogVersionOf(&head, &h)
+	}
+	return RetryRewritten(ctx, func() error {
+		seen := version()
+		if err := read(); ctx.Err() != nil || version() == seen {
+			return err
+		}
+		return ErrRewritten
+	})
+}
+
 // RetryPruned calls read, and calls it again if snapshots were pruned while it ran. That can happen
 // because an engine reads large snapshots in several transactions.
 func (l StoredLog) RetryPruned(ctx context.Context, read func() error) error {

@@ -99,6 +99,9 @@ func (f *Field) replayedChanges(ctx context.Context, r *savepoint.AnyRecord) (_ 
 	if err != nil {
 		return nil, err
 	}
+	if h.head.Pos != 0 && h.head.Pos != r.Pos {
+		return nil, errReplaced
+	}
 	return f.compare(before, after), nil
 }
 

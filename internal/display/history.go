@@ -92,7 +92,7 @@ func (h *History) applyPatch(r *savepoint.AnyRecord) bool {
 	doc, ok := patch.ApplyDecoded(h.state.Stored, edit)
 	if ok {
 		h.Release()
-		head.Seq++
+		head.Seq, head.Pos = r.Seq, r.Pos
 		h.head, h.state = head, Document{doc, doc}
 	}
 	return ok
