@@ -37,6 +37,9 @@
 // model's current state (watch.go). With "leaderboard", a run ends by counting the wins in all that
 // has happened, and playing on (leaderboard.go).
 //
+// With "overtake", a game is compacted, unarchived, redacted or purged in the middle of a loop over
+// its records or states (overtake.go). The loop must skip nothing, or end with an error that is true.
+//
 // # Releases and rollbacks
 //
 // The application has three major versions (program.go). With "rollback", Store.Migrate returns to

@@ -110,6 +110,7 @@ var features = []feature{
 	{"everywhere", 60, []string{"redact"}, anywhere},
 	{"live", 40, nil, served},
 	{"compact", 50, nil, anywhere},
+	{"overtake", 70, []string{"compact"}, anywhere},
 	{"archive", 50, nil, anywhere},
 	{"retention", 35, nil, anywhere},
 	{"background", 45, []string{"retention"}, anywhere},

@@ -56,6 +56,7 @@ func init() {
 		{"redact", "redact", 4, true, (*world).opRedact},
 		{"repair", "live", 8, true, (*world).opRepair},
 		{"compact", "compact", 4, true, (*world).opCompact},
+		{"overtake", "overtake", 5, true, (*world).opOvertake},
 		{"unarchive", "archive", 3, true, (*world).opUnarchive},
 		{"retain", "retention", 2, true, (*world).opRetain},
 		{"wait", "timers", 4, true, (*world).opWait},
