@@ -87,7 +87,7 @@ func (r *indexRepair) repairAt(at, last uint64) (covered indexPageKey, err error
 // returns the positions that it has covered, which may be only the start of the range.
 func (r *indexRepair) storePage(unindexed indexPageKey) (indexPageKey, error) {
 	if !r.numbers {
-		r.e.opt.logger.Info("an index page is missing; rebuilding the position index, which the feed and queries use, from the stored records", "file", r.e.path, "from", unindexed.first, "to", unindexed.last)
+		r.e.opt.logger.Info("an index page is missing; rebuilding the position index, which the feed and queries use, from the stored records; the feed will not report the compacted records in this range", "file", r.e.path, "from", unindexed.first, "to", unindexed.last)
 		if err := r.storeNumbers(); err != nil {
 			return unindexed, err
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -403,4 +404,42 @@ func TestSweep_SalvageAfterRestore(t *testing.T) {
 	got := fed(t, openAt(t, to, config{}), 0)
 	require.Equal(t, len(want), len(got))
 	require.Equal(t, want, got)
+}
+
+// A salvage keeps the markers although the latest root is uncertain, unless its index lacks events.
+func TestSweep_SalvageWithoutMetas(t *testing.T) {
+	for _, lacksEvents := range []bool{false, true} {
+		path := filepath.Join(t.TempDir(), "test.db")
+		e := openAt(t, path, config{})
+		commitBolt(t, e, writeOf("a", 0, 5))
+		commitBolt(t, e, writeOf("b", 0, 5))
+		commitBolt(t, e, trimOf("a", 5, 3))
+		require.NoError(t, sweepIndex(t.Context(), e))
+		want, wantMarkers := fed(t, e, 0), markers(t, e)
+		require.NotEmpty(t, wantMarkers)
+		if lacksEvents { // like the index from before a restore
+			r := indexRepair{e: e}
+			require.NoError(t, r.update(func(tx *txn, b *batch) error {
+				return errors.Join(b.index.removePages(&tx.positions, indexPageKey{first: 1, last: 10}), b.index.putPages(1, 10, nil))
+			}))
+			clear(wantMarkers)
+		}
+		require.NoError(t, e.Close())
+
+		file, err := os.ReadFile(path)
+		require.NoError(t, err)
+		clear(file[:2*os.Getpagesize()])
+		path = filepath.Join(t.TempDir(), "corrupt.db")
+		require.NoError(t, os.WriteFile(path, file, 0o600))
+		to := filepath.Join(t.TempDir(), "new.db")
+		var log bytes.Buffer
+		rep, err := Salvage(t.Context(), path, to, SalvageOptions{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		require.NoError(t, err)
+		require.False(t, rep.Tree)
+
+		e = openAt(t, to, config{})
+		require.Equal(t, want, fed(t, e, 0))
+		require.Equal(t, wantMarkers, markers(t, e))
+		require.Equal(t, lacksEvents, bytes.Contains(log.Bytes(), []byte("ErrCompacted")), log.String())
+	}
 }

@@ -104,6 +104,8 @@ type salvage struct {
 	named  sorter.Sorter // notes, dictionaries and eras
 	heads  sorter.Sorter // the heads for the new file
 
+	hasIndex bool // the new file has index pages of the corrupt one, and so their markers
+
 	noted    map[string]bool // the kinds whose latest notes are intact
 	recorded map[string]bool // the other kinds that have recorded states
 
@@ -180,8 +182,11 @@ func (s *salvage) run(ctx context.Context) (err error) {
 	if err := s.write(ctx, temp); err != nil {
 		return err
 	}
-	if err := s.finish(temp); err != nil {
+	if err := s.finish(ctx, temp); err != nil {
 		return err
+	}
+	if s.rootMayBeStale && !s.hasIndex {
+		s.opt.logger.Warn("the position index is lost, so readers of the feed will not get ErrCompacted for records that were compacted before the salvage; rebuild any projection that had not caught up", "file", s.from)
 	}
 	return s.rename(dir, temp)
 }
@@ -240,9 +245,6 @@ func (s *salvage) write(ctx context.Context, temp string) error {
 			err = s.putHeads(ctx)
 		}
 		if err == nil {
-			err = s.putPages()
-		}
-		if err == nil {
 			err = s.putNamed()
 		}
 		if err == nil {
@@ -250,6 +252,9 @@ func (s *salvage) write(ctx context.Context, temp string) error {
 		}
 		if err == nil {
 			err = s.putCounters()
+		}
+		if err == nil {
+			err = s.putPages()
 		}
 		return errors.Join(s.out.end(err), h.close())
 	})
@@ -275,9 +280,9 @@ func (s *salvage) putMachines(ctx context.Context) error {
 
 // finish opens the new file with a full check and closes it again. This verifies the file and
 // completes its index.
-func (s *salvage) finish(temp string) error {
+func (s *salvage) finish(ctx context.Context, temp string) error {
 	c := config{mustExist: true, fullCheckBytes: math.MaxInt64, keys: s.opt.keys}
-	if c.keys == nil && s.encrypted { // without keys it can be checked, but not written
+	if s.lacksKeys() { // it can be checked, but not written
 		c.readOnly = true
 		c.withoutKeys = true
 	}
@@ -286,12 +291,22 @@ func (s *salvage) finish(temp string) error {
 		return fmt.Errorf("the new file cannot be opened: %w", err)
 	}
 	found := e.report
-	err = e.Close()
+	dropped := false
+	if s.rootMayBeStale && s.hasIndex && found.Content.OK() {
+		dropped, err = s.dropStaleIndex(ctx, e)
+	}
+	if err = errors.Join(err, e.Close()); err == nil && dropped {
+		s.hasIndex = false
+		return s.finish(ctx, temp)
+	}
 	if err == nil && !found.Content.OK() {
 		err = fmt.Errorf("%w: the new file's content differs from what was written to it: %s %s corrupt, %v", engine.ErrCorrupt, plural.Count(found.Content.Damaged, "value"), plural.Pick(found.Content.Damaged, "is", "are"), found.Content.Differs)
 	}
 	return err
 }
+
+// lacksKeys reports whether the file is known to be encrypted, and no keys were given.
+func (s *salvage) lacksKeys() bool { return s.opt.keys == nil && s.encrypted }
 
 // rename moves the new file to its final path, unless a file has appeared there in the meantime.
 func (s *salvage) rename(dir, temp string) error {

@@ -106,9 +106,10 @@ func (s *salvage) putHeads(ctx context.Context) error {
 
 // putPages copies the live index pages, with their summaries, to the new file. An older version of a
 // page may lack restored events, and would hide them from the feed and from queries. Opening the new
-// file rebuilds the missing pages from the events.
+// file rebuilds the missing pages from the events, but without the markers of trimmed ones. So the
+// pages of an uncertain root are copied too, provided that dropStaleIndex can check them.
 func (s *salvage) putPages() error {
-	if s.rootMayBeStale {
+	if s.rootMayBeStale && s.lacksKeys() {
 		return nil
 	}
 	next := uint64(1)
@@ -127,8 +128,9 @@ func (s *salvage) putPages() error {
 			if err := s.putVersion(inPositions, page, page.number, last); err != nil {
 				return err
 			}
+			s.hasIndex = true
 			for j := range all {
-				if sum := &all[j]; sum.part == partSummary && sum.complete && sum.seq == page.seq {
+				if sum := &all[j]; sum.part == partSummary && sum.complete && sum.seq == page.seq && !s.rootMayBeStale {
 					return s.putVersion(inIndexes, sum, page.number, last)
 				}
 			}
