@@ -76,20 +76,20 @@ func (e *Engine) update(fn func(tx *txn) error) error {
 		tx.check = e.checks.current
 		tx.noted = noted
 		tx.proof = e.proof
-		if e.journal != nil {
-			err = e.journal.checkNotMoved(tx)
-		}
-		if err == nil {
-			err = proved(tx, func(tx *txn) error {
-				if err := fn(tx); err != nil {
+		err = proved(tx, func(tx *txn) error {
+			if e.journal != nil {
+				if err := e.journal.checkNotMoved(tx); err != nil {
 					return err
 				}
-				if err := e.putSession(tx); err != nil {
-					return err
-				}
-				return tx.seal()
-			})
-		}
+			}
+			if err := fn(tx); err != nil {
+				return err
+			}
+			if err := e.putSession(tx); err != nil {
+				return err
+			}
+			return tx.seal()
+		})
 		if tx.unsound && errors.Is(err, engine.ErrCorrupt) { // later transactions would hit the same corrupt page
 			e.halt(err)
 		}

@@ -29,7 +29,7 @@ func repairKeys(tx *txn) (repairedKeys int, err error) {
 				continue
 			}
 			v := bytes.Clone(t.get(m.from))
-			if err := t.bucket().Delete(m.from); err != nil {
+			if err := t.removeUncounted(m.from); err != nil {
 				return repairedKeys, err
 			}
 			if err := t.bucket().Put(m.to, v); err != nil {

@@ -270,7 +270,7 @@ func TestBuckets_Ends(t *testing.T) {
 
 // Corruption causes an error, never a panic or an endless loop.
 func TestBuckets_Damage(t *testing.T) {
-	path := fixedFile(t, usageWrites(4, 1500))
+	path := fixedFile(t, 4096, usageWrites(4, 1500))
 	e := openAt(t, path, config{readOnly: true})
 	var root, list uint64
 	require.NoError(t, e.view(func(tx *txn) error {

@@ -92,7 +92,7 @@ func changeSummed(t testing.TB, path string, fn func(tx *bbolt.Tx) error) {
 func sampleFile(t testing.TB) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "test.db")
-	e, err := openWith(path, config{})
+	e, err := openWith(path, withFixedLayout(config{}))
 	require.NoError(t, err)
 	require.NoError(t, commitSteps(e, stepOf(writeOf("a", 0, 5, 0, 5)), stepOf(writeOf("b", 0, 3, 0))))
 	more := writeOf("a", 5, 2)

@@ -35,7 +35,7 @@ func machineName(i int) string { return fmt.Sprintf("m%06d", i) }
 // crowdedFile returns the path of a closed file with n machines, each with three events.
 func crowdedFile(t testing.TB, n int, c config) string {
 	t.Helper()
-	e, err := openWith(filepath.Join(t.TempDir(), "test.db"), c)
+	e, err := openWith(filepath.Join(t.TempDir(), "test.db"), withFixedLayout(c))
 	require.NoError(t, err)
 	for from := 0; from < n; from += 5000 {
 		var steps []engine.Step
@@ -58,7 +58,7 @@ func writeAndKill(t *testing.T, path string, c config) {
 	if !defersAfterKill() {
 		t.Skip("on this system a file that was not closed always gets a full check")
 	}
-	e, err := openWith(path, c)
+	e, err := openWith(path, withFixedLayout(c))
 	require.NoError(t, err)
 	for i := range 10 {
 		require.NoError(t, commitSteps(e, stepOf(writeOf(machineName(i), 3, 1))))

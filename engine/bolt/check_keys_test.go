@@ -96,7 +96,7 @@ func TestKeys_Mended(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	bad := t.TempDir() + "/bad.db"
 	repairedKeys := 0
-	for i := 0; i < long.N(t, 30, 3000) || (repairedKeys == 0 && i < 3000); i++ { // the file differs between runs, and few of its bits can be repaired
+	for i := 0; i < long.N(t, 30, 3000) || (repairedKeys == 0 && i < 3000); i++ { // few bits can be repaired
 		b := bits[rng.IntN(len(bits))]
 		changed := bytes.Clone(raw)
 		changed[b.at] ^= b.bit

@@ -35,10 +35,10 @@ type recordedRun struct {
 var notHeld = holdLimits{time: -1}
 
 // recordRun records a run of random commits: files of different ages, in which pages were freed and
-// reused. The page locations differ from run to run.
+// reused.
 func recordRun(t *testing.T, seed uint64, commits int) *recordedRun {
 	t.Helper()
-	e, err := openWith(t.TempDir()+"/test.db", config{dictionaryDue: 8, hold: notHeld})
+	e, err := openWith(t.TempDir()+"/test.db", withFixedLayout(config{dictionaryDue: 8}))
 	require.NoError(t, err)
 	var run recordedRun
 	rng := rand.New(rand.NewPCG(seed, 1))
@@ -79,7 +79,7 @@ func recordRun(t *testing.T, seed uint64, commits int) *recordedRun {
 // for times and random ids.
 func recordMoves(t *testing.T, seed uint64, journalBytes int64) *recordedRun {
 	t.Helper()
-	e, err := openWith(t.TempDir()+"/test.db", config{journalBytes: journalBytes, hold: notHeld, firstFit: true})
+	e, err := openWith(t.TempDir()+"/test.db", withFixedLayout(config{journalBytes: journalBytes}))
 	require.NoError(t, err)
 	run := recordedRun{journal: journalBytes > 0}
 	rng := rand.New(rand.NewPCG(seed, 2))
@@ -244,7 +244,7 @@ func TestMisplaced_Pages(t *testing.T) {
 	}
 }
 
-// kept saves a failing file where it outlives the test, because another run may not reproduce it.
+// kept saves a failing file where it outlives the test.
 func kept(t *testing.T, file []byte) string {
 	f, err := os.CreateTemp("", "misplaced-*.db")
 	require.NoError(t, err)

@@ -2,6 +2,8 @@ package bolt
 
 import (
 	"bytes"
+	"encoding/binary"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -9,28 +11,37 @@ import (
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 )
 
-// proof tracks which pages are known to be valid in a file that was opened without a full check.
-// Given a corrupt leaf page, bbolt may return wrong keys, or it may free pages that are still in
-// use. So each page is checked once, before bbolt first reaches it. The neighbors of a leaf are
-// checked with it, because bbolt reads them when it moves a cursor or merges pages.
+// proof checks the pages of a file as they are reached. Given a corrupt page, bbolt may return wrong
+// keys, or free pages that are still in use. Given a wrong page number, it may recurse until the
+// stack overflows, which ends the process.
+//
+// The content of a page is checked once, unless Open has done so. Its place in the tree is checked
+// each time, because a page can become corrupt while the file is open. A read transaction takes its
+// keys from the leaf that this check ends at, so that it need not search again; see pageCursor. A
+// write transaction must use bbolt, which also reads the neighbors of a page when it moves a cursor
+// or merges pages, so those are checked first.
 type proof struct {
 	file             *openedFile
 	branches, leaves *validPages
 }
 
-// unproven is the value with which proof.around and tree.misplaced panic to report a corrupt page.
+// unproven is the value with which proof.check and tree.misplaced panic to report a corrupt page.
 // The function proved recovers it and returns err.
 type unproven struct{ err error }
 
-func newProof(f *openedFile) *proof {
-	all, _ := f.handle.space()
-	pages := uint64(all / f.handle.pageSize())
+// newProof returns the proof for a file. whole reports whether Open has checked all of its pages.
+func newProof(f *openedFile, whole bool) *proof {
+	var pages uint64
+	if !whole {
+		all, _ := f.handle.space()
+		pages = uint64(all / f.handle.pageSize())
+	}
 	return &proof{file: f, branches: newValidPages(pages), leaves: newValidPages(pages)}
 }
 
 // validPages is a pagecheck.PageSet that is safe for concurrent use.
 type validPages struct {
-	end  uint64          // the number of pages at Open; this process wrote all later ones
+	end  uint64          // Open has checked the pages from here on, or this process wrote them
 	bits []atomic.Uint64 // one for each page before end
 }
 
@@ -46,44 +57,161 @@ func (v *validPages) Has(id uint64) bool {
 // Add records that a page is valid.
 func (v *validPages) Add(id uint64) { v.bits[id/64].Or(1 << (id % 64)) }
 
-// around checks the pages that bbolt may read when it accesses key in the bucket t: the path to the
-// key's leaf, and that leaf's neighbors. It does nothing if key is in the leaf that it checked
-// last. It panics with an *unproven if a page is corrupt.
-func (p *proof) around(t *tree, key []byte) {
-	if l := t.proven; l != nil && bytes.Compare(key, l.Lo) >= 0 {
-		if l.Hi == nil || bytes.Compare(key, l.Hi) < 0 { // key is in the leaf that was checked last
-			return
-		}
+// allValid is the set of all pages.
+var allValid = newValidPages(0)
+
+// check calls fn with a Prover for the pages of tx. It panics with an *unproven if fn fails.
+func (p *proof) check(tx *txn, fn func(*pagecheck.Prover) error) {
+	prover := provers.Get().(*pagecheck.Prover)
+	prover.File = p.file.pages(tx)
+	prover.Map = tx.mapped()
+	prover.Branches = p.branches
+	prover.Leaves = p.leaves
+	prover.Intact = intact
+	err := fn(prover)
+	provers.Put(prover)
+	if err != nil {
+		panic(&unproven{pageError(err)})
+	}
+}
+
+// provenLeaf is a leaf whose path has been checked in the current transaction.
+type provenLeaf struct {
+	pagecheck.Leaf
+	neighbors bool // they have been checked too
+	shrunk    bool // txn.shrunk has one of its keys
+}
+
+// leafOf checks the path to the leaf of key in the bucket t, and that leaf's neighbors if asked to.
+// It does nothing if its last call has done so.
+func (p *proof) leafOf(t *tree, key []byte, neighbors bool) {
+	if l := t.proven; l != nil && l.Covers(key) && (l.neighbors || !neighbors) {
+		return
 	}
 	root := t.root()
 	if root == 0 { // The bucket is inline, in a page that Open has checked.
 		return
 	}
-	prover := provers.Get().(*pagecheck.Prover)
-	defer provers.Put(prover)
-	prover.File = p.file.pages(t.tx)
-	prover.Map = t.tx.mapped()
-	prover.Branches = p.branches
-	prover.Leaves = p.leaves
-	prover.Intact = intact
-	leaf, err := prover.Around(root, key)
-	if err != nil {
-		panic(&unproven{pageError(err)})
-	}
-	if t.proven == nil {
-		t.proven = new(pagecheck.Leaf)
-	}
-	*t.proven = leaf
+	p.check(t.tx, func(prover *pagecheck.Prover) error {
+		at, err := prover.Find(root, key, false)
+		if err == nil && neighbors {
+			err = prover.Neighbors()
+		}
+		if err == nil {
+			t.proven = &provenLeaf{Leaf: at.Leaf, neighbors: neighbors}
+		}
+		return err
+	})
 }
+
+// proveMerges checks the pages that bbolt may merge when it commits the removals of tx.
+func (p *proof) proveMerges(tx *txn) {
+	for t, keys := range tx.shrunk {
+		if t.root() != 0 {
+			slices.SortFunc(keys, bytes.Compare)
+			p.check(tx, func(prover *pagecheck.Prover) error { return prover.Merges(t.root(), keys) })
+		}
+	}
+}
+
+// proveList checks the pointers in the list of buckets, in which bbolt searches for every bucket.
+func (p *proof) proveList(tx *txn) {
+	p.check(tx, func(prover *pagecheck.Prover) error {
+		prover.Leaves = allValid // Open has checked the content of the list.
+		at, err := prover.Find(tx.listRoot(), nil, false)
+		for err == nil && at.Hi != nil {
+			at, err = prover.Find(tx.listRoot(), at.Hi, false)
+		}
+		return err
+	})
+}
+
+// rootOf returns the root page of t, or 0 if the bucket is inline or missing. Unlike bbolt, it
+// allocates nothing, which makes up for the checks of a short transaction.
+func (p *proof) rootOf(t *tree) (root uint64) {
+	p.check(t.tx, func(prover *pagecheck.Prover) error {
+		prover.Leaves = allValid
+		at, err := prover.Find(t.tx.listRoot(), t.name, false)
+		if err != nil {
+			return err
+		}
+		if name, v := at.Entry(at.Index); bytes.Equal(name, t.name) && len(v) >= 8 {
+			root = binary.NativeEndian.Uint64(v)
+		}
+		return nil
+	})
+	return root
+}
+
+// pageCursor moves like a bbolt cursor, in a read transaction. It reaches each leaf from the root,
+// by a key that is beyond the previous leaf, so it cannot go in a circle.
+type pageCursor struct {
+	t  *tree
+	at pagecheck.Place
+}
+
+// find moves to the first key of key's leaf that is not below key, and returns nil if there is none.
+// If below is set, it moves to the last key of the leaf that ends at key.
+func (c *pageCursor) find(key []byte, below bool) (k, v []byte) {
+	if sameLeaf := !below && c.at.ID != 0 && c.at.Covers(key); sameLeaf && c.at.Seek(key) == nil {
+		return c.moveTo(c.at.Index)
+	}
+	c.t.tx.proof.check(c.t.tx, func(prover *pagecheck.Prover) error {
+		at, err := prover.Find(c.t.root(), key, below)
+		if err == nil {
+			c.at = *at
+		}
+		return err
+	})
+	if below {
+		return c.moveTo(max(0, c.at.Count-1))
+	}
+	return c.moveTo(c.at.Index)
+}
+
+func (c *pageCursor) moveTo(i int) (k, v []byte) {
+	c.at.Index = i
+	return c.at.Entry(i)
+}
+
+func (c *pageCursor) Seek(key []byte) (k, v []byte) {
+	k, v = c.find(key, false)
+	for k == nil && c.at.Hi != nil {
+		k, v = c.find(c.at.Hi, false)
+	}
+	return k, v
+}
+
+func (c *pageCursor) Next() (k, v []byte) {
+	switch {
+	case c.at.Index+1 < c.at.Count:
+		return c.moveTo(c.at.Index + 1)
+	case c.at.Hi != nil:
+		return c.Seek(c.at.Hi)
+	}
+	return nil, nil
+}
+
+func (c *pageCursor) Prev() (k, v []byte) {
+	switch {
+	case c.at.Index > 0:
+		return c.moveTo(c.at.Index - 1)
+	case c.at.Lo != nil:
+		return c.find(c.at.Lo, true)
+	}
+	return nil, nil
+}
+
+func (c *pageCursor) Last() (k, v []byte) { return c.find(afterAll, true) }
 
 // proveEnds checks the pages in which a checkpoint will store the next events and snapshots of the
 // machine with the given number. A corrupt page then rejects a write before it is in the journal,
 // where it would make every checkpoint fail.
 func proveEnds(tx *txn, number uint64) {
-	if tx.proof != nil && number != 0 {
+	if tx.proof.leaves.end > 0 && number != 0 {
 		end := appendValueAfter(nil, number, engine.All)
-		tx.events.prove(end)
-		tx.snapshots.prove(end)
+		tx.proof.leafOf(&tx.events, end, true)
+		tx.proof.leafOf(&tx.snapshots, end, true)
 	}
 }
 
@@ -103,5 +231,8 @@ func proved(tx *txn, fn func(tx *txn) error) (err error) {
 			err = u.err
 		}
 	}()
+	if tx.proof != nil {
+		tx.proof.proveList(tx)
+	}
 	return fn(tx)
 }

@@ -71,7 +71,7 @@ func (f *leafFile) try(t *testing.T, checked bool, fn func(b *tree) error) error
 	tx, err := opened.handle.begin(true)
 	require.NoError(t, err)
 	if checked {
-		tx.proof = newProof(opened)
+		tx.proof = newProof(opened, false)
 	}
 	done := make(chan error, 1)
 	go func() {

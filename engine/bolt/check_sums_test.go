@@ -23,7 +23,7 @@ import (
 func grownFile(t *testing.T) (before, after []byte) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "test.db")
-	e, err := openWith(path, config{noCompression: true})
+	e, err := openWith(path, withFixedLayout(config{noCompression: true}))
 	require.NoError(t, err)
 	grow := func(to uint64) []byte {
 		for i := range 40 {

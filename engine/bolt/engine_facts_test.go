@@ -120,11 +120,20 @@ func openReported(r engine.OpenReport) (reported []error) {
 func featuresFile(t testing.TB, o config) (path string, want facts) {
 	t.Helper()
 	o.dictionaryDue = 8
-	e, err := openWith(t.TempDir()+"/test.db", o)
+	e, err := openWith(t.TempDir()+"/test.db", withFixedLayout(o))
 	require.NoError(t, err)
-	playGames(t, e, 1, 6, 1, 12)
+	checkpoint := func() { // before one is due, which would start at an arbitrary moment
+		require.NoError(t, makeCheckpoint(e, func(*txn) error { return nil }))
+	}
+	for seq := range uint64(12) {
+		playGames(t, e, 1, 6, seq+1, seq+1)
+		checkpoint()
+	}
 	for i := range uint64(20) { // more than one index page, one of them with a summary
 		commitBolt(t, e, writeOf("long", i*20, 20))
+		if i%4 == 3 {
+			checkpoint()
+		}
 	}
 	big := writeOf("big", 0, 1, 0, 1)
 	big.Snapshots[1].Bytes = make([]byte, 5000)
@@ -133,6 +142,7 @@ func featuresFile(t testing.TB, o config) (path string, want facts) {
 	cut := writeOf("trimmed", 30, 10)
 	cut.TrimTo = 25
 	commitBolt(t, e, engine.Write{Machine: "gone", Expect: 3, Purge: true}, cut)
+	checkpoint()
 	for i := range 3 {
 		require.NoError(t, e.SetNote(t.Context(), fmt.Sprint("n", i), fmt.Appendf(nil, "note %d", i)))
 	}

@@ -257,7 +257,7 @@ func TestSweep_Corruption(t *testing.T) {
 func TestSweep_CorruptLeaf(t *testing.T) {
 	const events = 4 * format.MaxPageEntries
 	path := filepath.Join(t.TempDir(), "test.db")
-	e, err := openWith(path, config{noCompression: true})
+	e, err := openWith(path, withFixedLayout(config{noCompression: true}))
 	require.NoError(t, err)
 	commitBolt(t, e, writeOf("padding", 0, 2000), writeOf("victim", 0, 2000), writeOf("other", 0, 2000), writeOf("a", 0, 1))
 	commitBolt(t, e, writeOf("gone", 0, events))

@@ -2,7 +2,6 @@ package bolt
 
 import (
 	"bytes"
-	"encoding/binary"
 	"os"
 	"path/filepath"
 	"slices"
@@ -38,7 +37,7 @@ func openRaw(path string, o bbolt.Options) (*bbolt.DB, error) {
 
 // fixedFile returns the path of a closed file without a journal that holds the writes. Its pages are
 // in the same places in every run, as long as it is only opened for reading.
-func fixedFile(t testing.TB, writes []engine.Write) string {
+func fixedFile(t testing.TB, pageSize int, writes []engine.Write) string {
 	t.Helper()
 	e, err := openWith(filepath.Join(t.TempDir(), "test.db"), config{noCompression: true})
 	require.NoError(t, err)
@@ -46,18 +45,18 @@ func fixedFile(t testing.TB, writes []engine.Write) string {
 		commitBolt(t, e, some...)
 	}
 	require.NoError(t, e.Close())
-	fixLayout(t, e.path)
+	fixLayout(t, e.path, pageSize)
 	return e.path
 }
 
 // fixLayout rewrites a closed file without nested buckets, so that the places of its pages depend
 // only on its keys and on the lengths of its values. bbolt writes the buckets of a transaction in
 // random order, so each bucket gets its own transaction.
-func fixLayout(t testing.TB, path string) {
+func fixLayout(t testing.TB, path string, pageSize int) {
 	t.Helper()
 	from, err := openRaw(path, bbolt.Options{ReadOnly: true})
 	require.NoError(t, err)
-	to, err := openRaw(path+".fixed", bbolt.Options{PageSize: 4096, FreelistType: bbolt.FreelistArrayType})
+	to, err := openRaw(path+".fixed", bbolt.Options{PageSize: pageSize, FreelistType: bbolt.FreelistArrayType})
 	require.NoError(t, err)
 	require.NoError(t, from.View(func(tx *bbolt.Tx) error {
 		return tx.ForEach(func(name []byte, old *bbolt.Bucket) error {
@@ -74,20 +73,4 @@ func fixLayout(t testing.TB, path string) {
 	require.NoError(t, from.Close())
 	require.NoError(t, to.Close())
 	require.NoError(t, os.Rename(path+".fixed", path))
-}
-
-func TestFixedFile_SameLayout(t *testing.T) {
-	headers := func() (all []string) {
-		file, err := os.ReadFile(fixedFile(t, usageWrites(4, 500)))
-		require.NoError(t, err)
-		for page := range slices.Chunk(file, 4096) {
-			if binary.NativeEndian.Uint64(page) == uint64(len(all)) {
-				all = append(all, string(page[:32])) // with the first element
-			} else {
-				all = append(all, "")
-			}
-		}
-		return all
-	}
-	require.Equal(t, headers(), headers())
 }

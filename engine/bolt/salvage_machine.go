@@ -267,6 +267,7 @@ func fillGaps(spans []eventSpan, blocks []foundVersion, from, to uint64) (out []
 			cmp.Compare(b.last, a.last), // longest first
 		)
 	})
+	to = min(to, engine.All-1) // so that next cannot wrap around
 	next := from
 	i := 0
 	var best *foundVersion
@@ -305,7 +306,7 @@ func fillGaps(spans []eventSpan, blocks []foundVersion, from, to uint64) (out []
 func (m *salvagedMachine) findLost() {
 	next := m.record.Base + 1
 	add := func(to uint64) {
-		for next <= to {
+		for next <= to && next > 0 { // It wraps around after the highest seq.
 			if g, given := m.record.Gaps.At(next); given {
 				next = g.To + 1
 				continue

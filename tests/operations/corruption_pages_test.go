@@ -19,11 +19,11 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	bolt "go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/ledger"
 )
 
@@ -153,44 +153,40 @@ func usePage(s *savepoint.Store[ledger.State], id string, rep *savepoint.OpenRep
 	return nil
 }
 
-// pageFile returns a file with many pages. If clean is set, the file was closed. Otherwise it is a
-// copy of an open file, with records in its journal.
+// pageFile returns a file with many pages, which are in the same places in every run. If clean is
+// set, the file was closed. Otherwise it is a copy of an open file, with records in its journal.
 func pageFile(t testing.TB, pageSize int, clean bool) []byte {
 	path := filepath.Join(t.TempDir(), "game.db")
-	o := &savepoint.Options{Journal: 64 << 10, NoCompression: true}
-	db, s := ledger.Reopen(t, path, ledger.Kind(7), o)
-	for i := 1; i <= pageEvents; i++ {
-		for _, id := range pageIDs {
-			s.Go(t.Context(), id, ledger.Entry(i))
+	play := func(journal int64, from, to int) *savepoint.DB {
+		db, s := ledger.Reopen(t, path, ledger.Kind(7), &savepoint.Options{Journal: journal, NoCompression: true})
+		for i := from; i <= to; i++ {
+			for _, id := range pageIDs {
+				dbtest.Must(t)(s.Append(t.Context(), id, ledger.Entry(i)))
+			}
 		}
-		if i%5 == 0 {
-			require.NoError(t, db.Flush(t.Context()))
-		}
+		return db
 	}
-	require.NoError(t, db.Flush(t.Context()))
-	if !clean {
-		path = dbfile.Copied(t, path)
-	} else {
+	// The journal gets too few records for a checkpoint, which would start at an arbitrary moment.
+	require.NoError(t, play(-1, 1, pageEvents-1).Close())
+	if db := play(64<<10, pageEvents, pageEvents); clean {
 		require.NoError(t, db.Close())
 	}
-	if pageSize != os.Getpagesize() {
-		to := filepath.Join(t.TempDir(), "compact.db")
-		src, err := bolt.Open(path, 0o600, &bolt.Options{ReadOnly: true})
-		require.NoError(t, err)
-		dst, err := bolt.Open(to, 0o600, &bolt.Options{PageSize: pageSize})
-		require.NoError(t, err)
-		require.NoError(t, bolt.Compact(dst, src, 0))
-		require.NoError(t, src.Close())
-		require.NoError(t, dst.Update(func(tx *bolt.Tx) error { // some pages become free
-			_, err := tx.CreateBucket([]byte("more"))
-			return err
-		}))
-		require.NoError(t, dst.Close())
-		path = to
+	return dbfile.WithFixedLayout(t, dbfile.Copied(t, path), pageSize)
+}
+
+// TestDamage_Pages_SameLayout checks that a seed repeats a failure of TestDamage_Pages.
+func TestDamage_Pages_SameLayout(t *testing.T) {
+	t.Parallel()
+	for size, clean := range map[int]bool{4096: true, 1024: false} {
+		layout := func() (headers []string) {
+			p := takeApart(t, pageFile(t, size, clean), size)
+			for _, id := range append(p.tree, p.free) {
+				headers = append(headers, string(p.at(id)[:16]))
+			}
+			return headers
+		}
+		require.Equal(t, layout(), layout())
 	}
-	b, err := os.ReadFile(path)
-	require.NoError(t, err)
-	return b
 }
 
 // pagesOf holds the contents of a file and its page numbers by bbolt page type.

@@ -7,6 +7,7 @@ package pagecheck
 type packing struct {
 	c     *Check
 	taken bitmap // pages that the packed file uses
+	seen  bitmap // pages that move has reached
 	next  uint64 // page at which the search for free pages starts
 	stay  uint64 // pages below this ID stay in place, unless a descendant has moved
 	end   uint64 // ID after the last page in use
@@ -38,8 +39,11 @@ func NewPacked(c *Check, least, most int64, write func(Part) error) *Shorter {
 		return nil
 	}
 	p.taken.grow(c.pages)
+	p.seen.grow(c.pages)
 	root, ok := p.move(c.meta.Root)
-	if !ok {
+	// Pages that a wrong pointer hides would become free, although a salvage needs them.
+	reachedAll := firstPage+c.rep.Used+p.used == used
+	if !ok || !reachedAll {
 		return nil
 	}
 	length := headerSize + 8 + 8*(p.end-p.used+packedSlack) // the unused pages before the end, plus slack in case the list does not fit among them
@@ -143,14 +147,21 @@ func (p *packing) move(id uint64) (at uint64, ok bool) {
 		return 0, false
 	}
 	h := readHeader(b)
-	if h.id != id || h.overflow >= c.pages-id {
+	inTree := h.flags == flagBranch || h.flags == flagLeaf
+	if !inTree || h.id != id || h.overflow >= c.pages-id {
 		return 0, false
 	}
 	n := 1 + h.overflow
+	for i := id; i < id+n; i++ {
+		if c.free.has(i) || !p.seen.add(i) {
+			return 0, false
+		}
+	}
 	stays := id+h.overflow < p.stay
 	elementsEnd := headerSize + h.count*elementSize
 	needsOverflow := !stays || elementsEnd > len(b)
-	if h.overflow > 0 && needsOverflow {
+	mayCopy := int64(n)*c.page <= p.left
+	if h.overflow > 0 && needsOverflow && mayCopy {
 		b = p.buffer(int64(n) * c.page)
 		if c.read(b, int64(id)*c.page, id) != nil {
 			return 0, false

@@ -143,9 +143,9 @@ func (c *Check) Top(visit Visit, buckets ...string) error {
 }
 
 // Branches is a quick check that skips most leaf pages. It checks the tree of top-level buckets and
-// all branch pages below it, which proves that there are no cycles and that no page is reached
-// twice. For each branch page whose children are leaves, it reads only the header of the first
-// leaf.
+// the branch pages below it, and that none of them leads to a free page or to one that was reached
+// before. If the first child of a branch page is a leaf, it takes all children for leaves, and reads
+// only the header of that one. So it does not replace a [Prover].
 func (c *Check) Branches() error {
 	c.only = nil
 	c.shallow = true

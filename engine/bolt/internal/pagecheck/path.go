@@ -3,16 +3,95 @@ package pagecheck
 import (
 	"bytes"
 	"errors"
-	"sort"
 
 	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
-// Leaf is a leaf page of a tree, with the range [Lo, Hi) of keys that belong in it. A nil bound is
+// Leaf is a page of a tree, with the range [Lo, Hi) of keys that belong in it. A nil bound is
 // open.
 type Leaf struct {
 	ID     uint64
 	Lo, Hi []byte
+}
+
+// Covers reports whether key belongs in the page.
+func (l *Leaf) Covers(key []byte) bool {
+	return (l.Lo == nil || bytes.Compare(key, l.Lo) >= 0) && (l.Hi == nil || bytes.Compare(key, l.Hi) < 0)
+}
+
+// Node is a branch or leaf page in memory. Its methods stay inside the page, whatever it contains.
+type Node struct {
+	Leaf
+	Count  int // of keys
+	branch bool
+	page   []byte
+}
+
+// Entry returns key i of a leaf and its value. It returns nil if i is n.Count.
+func (n *Node) Entry(i int) (key, value []byte) {
+	if i == n.Count {
+		return nil, nil
+	}
+	from, to := n.keyAt(i)
+	end := min(int64(len(n.page)), to+int64(ne.Uint32(n.page[headerSize+i*elementSize+12:])))
+	return n.page[from:to:to], n.page[to:end:end]
+}
+
+// keyAt returns the offsets of key i.
+func (n *Node) keyAt(i int) (from, to int64) {
+	at := headerSize + i*elementSize
+	fields := n.page[at : at+elementSize]
+	if !n.branch {
+		fields = fields[4:]
+	}
+	from = int64(at) + int64(ne.Uint32(fields))
+	to = from + int64(ne.Uint32(fields[4:]))
+	if to > int64(len(n.page)) {
+		return 0, 0
+	}
+	return from, to
+}
+
+func (n *Node) key(i int) []byte {
+	from, to := n.keyAt(i)
+	return n.page[from:to]
+}
+
+// search returns the first index, starting at from, whose key compares with key as least or more.
+// It returns n.Count if there is none.
+func (n *Node) search(from int, key []byte, least int) int {
+	for to := n.Count; from < to; {
+		if i := int(uint(from+to) / 2); bytes.Compare(n.key(i), key) >= least {
+			to = i
+		} else {
+			from = i + 1
+		}
+	}
+	return from
+}
+
+// checkPlace checks that key i is in the range of the page. One key is enough to expose a page from
+// another part of the tree, and more would slow down every read.
+func (n *Node) checkPlace(i int) error {
+	if !n.Covers(n.key(i)) {
+		return damaged(n.ID, "key %d belongs in another page", i)
+	}
+	return nil
+}
+
+// childID returns the page ID of child i of a branch.
+func (n *Node) childID(i int) uint64 { return ne.Uint64(n.page[headerSize+i*elementSize+8:]) }
+
+// child sets l to the page ID and key range of child i of a branch. l may be n.Leaf.
+func (n *Node) child(i int, l *Leaf) {
+	lo, hi := n.Lo, n.Hi
+	if i > 0 {
+		lo = n.key(i)
+	}
+	if i+1 < n.Count {
+		hi = n.key(i + 1)
+	}
+	l.ID, l.Lo, l.Hi = n.childID(i), lo, hi
 }
 
 // PageSet is a set of page numbers.
@@ -21,10 +100,10 @@ type PageSet interface {
 	Add(id uint64)
 }
 
-// Prover checks the pages of a tree on demand, just before bbolt uses them. For a given key, it
-// checks the pages on the path to the key's leaf, and the two neighboring leaves. It reads an
-// unchecked page with ReadAt, and accesses the page through Map only after the check. A Prover is
-// not safe for concurrent use, and may be reused for other files.
+// Prover checks the pages of a tree on demand. It checks the content of a page once, with ReadAt,
+// and accesses the page through Map only after that. A wrong pointer can lead to a valid page, so
+// it checks on every visit that the page fits the range of keys that its parent gives it. A Prover
+// is not safe for concurrent use, and may be reused for other files.
 type Prover struct {
 	File
 	Map              []byte  // the pages of File in memory
@@ -34,116 +113,207 @@ type Prover struct {
 	Intact func(value []byte) bool
 
 	first []byte // the first page of the branch or leaf that is being checked
-	steps [deepest]branchStep
+	steps [deepest + 1]Place
+	depth int // index of the leaf in steps
 }
 
-// branchStep is a branch page on the path to a key, and the child that was taken.
-type branchStep struct {
-	page []byte
-	at   Leaf // the page itself
-	i    int
+// Place is a page on the path to a key, and the index of the child or key that a search has chosen.
+type Place struct {
+	Node
+	Index int
 }
 
-// Around checks the pages on the path from root to key, and the leaves before and after the key's
-// leaf. It returns the leaf that contains the key, or would contain it. The leaf's Lo and Hi are
-// slices of p.Map.
-func (p *Prover) Around(root uint64, key []byte) (Leaf, error) {
-	l := Leaf{ID: root}
-	for level := range p.steps {
-		h, b, err := p.page(l)
-		if err != nil {
-			return l, err
-		}
-		if h.flags != flagBranch {
-			return l, errors.Join(p.neighbor(level, -1), p.neighbor(level, 1))
-		}
-		i := sort.Search(h.count-1, func(i int) bool { return bytes.Compare(branchKey(b, i+1), key) > 0 })
-		p.steps[level] = branchStep{b, l, i}
-		l = childOf(b, h, l, i)
+// Seek moves to the first key of a leaf that is not below key, or to the leaf's end.
+func (s *Place) Seek(key []byte) error {
+	s.Index = s.search(0, key, 0)
+	if s.Count == 0 {
+		return nil
 	}
-	return l, damaged(l.ID, "nested below %d other pages", deepest)
+	return s.checkPlace(min(s.Index, s.Count-1))
 }
 
-// neighbor checks the leaf before (if by is -1) or after (if by is 1) the leaf that Around has
-// reached. level is the depth of that leaf in the tree.
-func (p *Prover) neighbor(level, by int) error {
-	for above := level - 1; above >= 0; above-- {
-		step := &p.steps[above]
-		h := readHeader(step.page)
-		i := step.i + by
-		if i >= 0 && i < h.count {
-			l := childOf(step.page, h, step.at, i)
-			if above == level-1 && l.ID < p.Pages && p.Leaves.Has(l.ID) { // saves a cache miss
-				return nil
-			}
-			return p.edge(l, by)
+// Find checks the pages on the path from root to key. It returns the leaf that contains the key or
+// would contain it, and the index of the first key that is not below key. The leaf's Hi is nil or
+// greater than key. If below is set, it finds the leaf for the keys just below key instead, whose Lo
+// is nil or less than key. The result is valid until the next call.
+func (p *Prover) Find(root uint64, key []byte, below bool) (*Place, error) {
+	least := 1
+	if below {
+		least = 0
+	}
+	p.steps[0].Leaf = Leaf{ID: root}
+	for p.depth = range deepest {
+		s := &p.steps[p.depth]
+		if err := p.load(&s.Node); err != nil {
+			return nil, err
+		}
+		if !s.branch {
+			return s, s.Seek(key)
+		}
+		s.Index = s.search(1, key, least) - 1
+		if err := s.checkPlace(s.Index); err != nil {
+			return nil, err
+		}
+		s.child(s.Index, &p.steps[p.depth+1].Leaf)
+	}
+	return nil, damaged(p.steps[deepest].ID, "nested below %d other pages", deepest)
+}
+
+// Neighbors checks the leaves before and after the leaf that Find has returned.
+func (p *Prover) Neighbors() error { return errors.Join(p.neighbor(-1), p.neighbor(1)) }
+
+// neighbor checks the leaf before (if by is -1) or after (if by is 1) the leaf that Find has
+// reached.
+func (p *Prover) neighbor(by int) error {
+	for level := p.depth - 1; level >= 0; level-- {
+		s := &p.steps[level]
+		if i := s.Index + by; i >= 0 && i < s.Count {
+			var n Node
+			s.child(i, &n.Leaf)
+			return p.edge(&n, by, level+1)
 		}
 	}
 	return nil
 }
 
-// edge checks the path from page l down to its first leaf (if by is 1) or its last leaf (if by is
-// -1).
-func (p *Prover) edge(l Leaf, by int) error {
-	for range deepest {
-		h, b, err := p.page(l)
-		if err != nil || h.flags != flagBranch {
+// edge checks the path from page n, which is at the given level, down to its first leaf (if by is
+// 1) or its last leaf (if by is -1).
+func (p *Prover) edge(n *Node, by, level int) error {
+	for ; ; level++ {
+		if err := p.loadAt(n, level); err != nil {
 			return err
 		}
 		i := 0
 		if by < 0 {
-			i = h.count - 1
+			i = n.Count - 1
 		}
-		l = childOf(b, h, l, i)
+		if err := n.checkPlace(i); err != nil || !n.branch {
+			return err
+		}
+		n.child(i, &n.Leaf)
 	}
-	return damaged(l.ID, "nested below %d other pages", deepest)
 }
 
-// page checks page l unless it is already known to be valid. It returns the page's header, and the
-// part of p.Map that starts with the page.
-func (p *Prover) page(l Leaf) (h header, b []byte, err error) {
-	knownValid := l.ID < p.Pages && (p.Leaves.Has(l.ID) || p.Branches.Has(l.ID))
+// Merges checks the branch pages that bbolt may merge when it commits removals, and that no two of
+// their pointers lead to the same page. bbolt could otherwise make a page its own ancestor. keys
+// holds a key for each leaf that has shrunk, in ascending order. It does not check other leaves.
+func (p *Prover) Merges(root uint64, keys [][]byte) error {
+	if _, err := p.Find(root, keys[0], false); err != nil {
+		return err
+	}
+	var seen bitmap
+	seen.grow(p.Pages)
+	seen.add(root)
+	pages := []Leaf{{ID: root}}
+	for level := range p.depth {
+		var below []Leaf
+		for _, l := range withinReach(pages, keys) {
+			n := Node{Leaf: l}
+			if err := p.loadAt(&n, level); err != nil {
+				return err
+			}
+			for i := range n.Count {
+				if id := n.childID(i); id >= p.Pages || !seen.add(id) {
+					return damaged(l.ID, "its child %d is in use twice, or outside the file", id)
+				}
+				if level+1 < p.depth {
+					below = append(below, Leaf{})
+					n.child(i, &below[len(below)-1])
+				}
+			}
+		}
+		pages = below
+	}
+	return nil
+}
+
+// withinReach returns the pages of a level that removals at the given keys can affect. Each leaf that
+// has shrunk causes at most one merge in each level, so it extends the reach by one page each way.
+func withinReach(pages []Leaf, keys [][]byte) (reached []Leaf) {
+	shrunk := make([]int, len(pages))
+	for i, l := range pages {
+		for ; len(keys) > 0 && (l.Hi == nil || bytes.Compare(keys[0], l.Hi) < 0); keys = keys[1:] {
+			shrunk[i]++
+		}
+	}
+	fromRight := make([]int, len(pages)+1) // the number of pages in reach, from this one on to the left
+	for i := len(pages) - 1; i >= 0; i-- {
+		fromRight[i] = extend(fromRight[i+1], shrunk[i])
+	}
+	fromLeft := 0
+	for i, l := range pages {
+		fromLeft = extend(fromLeft, shrunk[i])
+		if fromLeft > 0 || fromRight[i] > 0 {
+			reached = append(reached, l)
+		}
+	}
+	return reached
+}
+
+// extend returns the reach at a page with the given number of shrunk leaves, from that at the
+// previous page.
+func extend(reach, shrunk int) int {
+	if shrunk == 0 {
+		return max(0, reach-1)
+	}
+	return max(1, reach-1) + shrunk
+}
+
+// loadAt is like load, and checks that the page's type fits its level in the tree that Find has
+// searched.
+func (p *Prover) loadAt(n *Node, level int) error {
+	err := p.load(n)
+	if err == nil && n.branch != (level < p.depth) {
+		return damaged(n.ID, "the leaves of its tree differ in depth")
+	}
+	return err
+}
+
+// load completes n, of which only the Leaf is set. It checks the page's header, and also the rest
+// unless that is known to be valid. Every read calls it for each level, so it avoids parseHeader.
+func (p *Prover) load(n *Node) error {
+	id := n.ID
+	knownValid := id >= firstPage && id < p.Pages && (p.Leaves.Has(id) || p.Branches.Has(id))
 	if !knownValid {
-		if int64(len(p.first)) != p.Page {
-			p.first = make([]byte, p.Page)
+		if err := p.checkContent(n.Leaf); err != nil {
+			return err
 		}
-		if h, err = p.readStart(l.ID, p.first); err != nil {
-			return h, nil, err
-		}
-		valid := p.Leaves
-		if h.flags == flagBranch {
-			valid = p.Branches
-			err = p.checkBranch(h, l.Lo, l.Hi)
-		} else {
-			err = p.checkLeaf(h, l)
-		}
-		if err != nil {
-			return h, nil, err
-		}
+	}
+	b := p.Map[int64(id)*p.Page:]
+	flags := ne.Uint16(b[8:])
+	n.Count = int(ne.Uint16(b[10:]))
+	n.branch = flags == flagBranch
+	length := (1 + int64(ne.Uint32(b[12:]))) * p.Page
+	inTree := n.branch || flags == flagLeaf
+	mayBeEmpty := !n.branch && n.Lo == nil && n.Hi == nil
+	fits := int64(headerSize+n.Count*elementSize) <= length && length <= int64(len(b))
+	if ne.Uint64(b) != id || !inTree || !fits || (n.Count == 0 && !mayBeEmpty) {
+		return damaged(id, "invalid header for a branch or leaf page: %x", b[:headerSize])
+	}
+	n.page = b[:length]
+	return nil
+}
+
+// checkContent checks all of page l, and records that it is valid.
+func (p *Prover) checkContent(l Leaf) error {
+	if int64(len(p.first)) != p.Page {
+		p.first = make([]byte, p.Page)
+	}
+	h, err := p.readStart(l.ID, p.first)
+	if err != nil {
+		return err
+	}
+	valid := p.Leaves
+	if h.flags == flagBranch {
+		valid = p.Branches
+		err = p.checkBranch(h, l.Lo, l.Hi)
+	} else {
+		err = p.checkLeaf(h, l)
+	}
+	if err == nil {
 		valid.Add(l.ID)
 	}
-	b = p.Map[int64(l.ID)*p.Page:]
-	return readHeader(b), b, nil
-}
-
-// branchKey returns the key of child i of a valid branch page.
-func branchKey(b []byte, i int) []byte {
-	at := headerSize + i*elementSize
-	from := at + int(ne.Uint32(b[at:]))
-	return b[from:][:ne.Uint32(b[at+4:])]
-}
-
-// childOf returns the page ID and key range of child i of the valid branch page b. above holds the
-// key range of b itself.
-func childOf(b []byte, h header, above Leaf, i int) Leaf {
-	l := Leaf{ID: ne.Uint64(b[headerSize+i*elementSize+8:]), Lo: above.Lo, Hi: above.Hi}
-	if i > 0 {
-		l.Lo = branchKey(b, i)
-	}
-	if i+1 < h.count {
-		l.Hi = branchKey(b, i+1)
-	}
-	return l
+	return err
 }
 
 // checkBranch checks the elements of a branch page, and that its keys ascend within the bounds.
@@ -155,6 +325,7 @@ func (f File) checkBranch(h header, lo, hi []byte) error {
 	if _, err := readPage(f.R, b, h.at, h.id); err != nil {
 		return err
 	}
+	n := Node{Count: h.count, branch: true, page: b}
 	var end int64
 	for i := range h.count {
 		at := headerSize + i*elementSize
@@ -162,10 +333,10 @@ func (f File) checkBranch(h header, lo, hi []byte) error {
 		if end > h.length {
 			return damaged(h.id, "the key of child %d is outside the page", i)
 		}
-		if err := checkKeyRange(h.id, i, branchKey(b, i), lo, hi); err != nil {
+		if err := checkKeyRange(h.id, i, n.key(i), lo, hi); err != nil {
 			return err
 		}
-		if i > 1 && bytes.Compare(branchKey(b, i-1), branchKey(b, i)) >= 0 {
+		if i > 0 && bytes.Compare(n.key(i-1), n.key(i)) >= 0 {
 			return damaged(h.id, "the key of child %d is not greater than the previous child's key", i)
 		}
 	}
