@@ -32,13 +32,22 @@ func (b *Board) Count(ctx context.Context, game string) error {
 // countBeforePurge counts a game that is about to be purged, in case Run is behind or has missed it.
 // A game that cannot be counted is reported, and does not hold up its purge.
 func (b *Board) countBeforePurge(ctx context.Context, id string) error {
-	err := b.Count(ctx, id)
+	if b.inner.CheckID(id) != nil {
+		return nil
+	}
+	// Even an unfinished game may follow a won one under its ID, or have a win to take back.
+	err := b.forEachOutcome(ctx, id, func(o outcome) error {
+		if o.winner.ID == "" && !o.marked && o.lost == nil { // A marker would only preserve the ID.
+			return nil
+		}
+		return b.store(ctx, o)
+	})
 	faultOfCaller := errors.Is(err, savepoint.ErrNested) || errors.Is(err, savepoint.ErrReadOnly)
 	if err != nil && !faultOfCaller && isFaultOfGame(ctx, err) {
 		b.skip(id, err)
 		return nil
 	}
-	return err
+	return b.wrap(err)
 }
 
 // headOf returns the zero Head if the game does not exist.
@@ -53,26 +62,28 @@ var errChanged = errors.New("the log of the game has changed")
 // updateScores brings the scores up to date with all the games that have been played under an ID.
 // It can be called at any time, repeatedly and concurrently.
 func (b *Board) updateScores(ctx context.Context, id string) error {
+	return b.forEachOutcome(ctx, id, func(o outcome) error { return b.store(ctx, o) })
+}
+
+// forEachOutcome is like readOutcomes, but starts again if the log changes.
+func (b *Board) forEachOutcome(ctx context.Context, id string, found func(outcome) error) error {
 	for {
-		if err := b.updateScoresOnce(ctx, id); !errors.Is(err, errChanged) {
+		head, err := b.headOf(ctx, id)
+		if err != nil || head.Seq == 0 {
+			return err
+		}
+		game := bridge.Tip{Created: head.Created, Seq: head.Seq}
+		if err := b.readOutcomes(ctx, id, game, true, found); !errors.Is(err, errChanged) {
 			return err
 		}
 	}
-}
-
-func (b *Board) updateScoresOnce(ctx context.Context, id string) error {
-	head, err := b.headOf(ctx, id)
-	if err != nil || head.Seq == 0 {
-		return err
-	}
-	game := bridge.Tip{Created: head.Created, Seq: head.Seq}
-	return b.readOutcomes(ctx, id, game, true, func(o outcome) error { return b.store(ctx, o) })
 }
 
 // An outcome is the result of one of the games under an ID.
 type outcome struct {
 	id       string
 	markerID string
+	marked   bool // the marker existed when the game was read
 	lives    *bridge.Lives
 	life     bridge.Life // one of lives
 	winner   Player
@@ -117,7 +128,7 @@ func (b *Board) readOutcomes(ctx context.Context, id string, head bridge.Tip, ma
 		if err != nil {
 			return err
 		}
-		if err := found(outcome{id, markerID, &lives, life, winner, lost}); err != nil {
+		if err := found(outcome{id, markerID, counted > 0, &lives, life, winner, lost}); err != nil {
 			return err
 		}
 		lost = nil

@@ -221,6 +221,19 @@ func TestPurge_StoresNothingAboutAnUnfinishedGame(t *testing.T) {
 	assert.Empty(t, l.markedGames())
 }
 
+func TestPurge_CountsBehindAnUnfinishedGame(t *testing.T) {
+	for steps, want := range map[string]string{
+		"ann delete pass":        "ANN:1",
+		"ann delete pass delete": "ANN:1",
+		"ann count delete pass":  "ANN:1",
+		"pass ann count undo":    "",
+	} {
+		l := openLeague(t, savepoint.Memory)
+		l.play("g", steps+" purge")
+		assert.Equal(t, want, l.best(), steps)
+	}
+}
+
 func TestPurge_RejectedCallReportsNoLoss(t *testing.T) {
 	path := tempFile(t)
 	l := openLeague(t, path)
