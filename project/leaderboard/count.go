@@ -173,12 +173,22 @@ func (b *Board) store(ctx context.Context, outcomes ...outcome) error {
 		}
 	}
 	err := b.db.Update(ctx, func(tx *savepoint.Tx) error {
+		var ids []string
 		for _, o := range outcomes { // No score is locked while a marker is read or waited for.
 			if _, err := b.markers.In(tx, o.markerID); err != nil {
 				return err
 			}
+			ids = append(ids, o.id)
+		}
+		games, err := b.inner.Tips(ctx, b.games.Kind(), ids)
+		if err != nil {
+			return err
 		}
 		for _, o := range outcomes {
+			// A purged game may have been counted since it was read, and have lost its marker to a sweep.
+			if !games[o.id].Created.Equal(o.lives.Created) {
+				continue
+			}
 			if err := b.moveWin(tx, o); err != nil {
 				return err
 			}

@@ -267,6 +267,29 @@ func TestRun_ReportsAGamePurgedInItsBatch(t *testing.T) {
 	}
 }
 
+// While Run reads a game, a purge counts it, and a sweep removes its marker.
+func TestRun_DoesNotCountAPurgedGameAgain(t *testing.T) {
+	for _, steps := range []string{"purge sweep", "purge pass sweep"} {
+		synctest.Test(t, func(t *testing.T) {
+			var called atomic.Bool
+			resume := make(chan struct{})
+			l := setup{winner: func(d *duel) Player {
+				if !called.Swap(true) {
+					<-resume
+				}
+				return duelWinner(d)
+			}}.open(t, savepoint.Memory)
+			l.run()
+			l.play("g", "ann")
+			time.Sleep(time.Second)
+			l.play("g", steps)
+			close(resume)
+			synctest.Wait()
+			assert.Equal(t, "ANN:1", l.best(), steps)
+		})
+	}
+}
+
 func TestRun_StartsByRemovingTheMarkersOfPurgedGames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := openLeague(t, sweptFile(t))
