@@ -95,20 +95,24 @@ func TestRedact_EncodedText(t *testing.T) {
 		texts  []string
 		single bool // the form is recognized only as an entire string, or only in the edited move
 	}{
-		"HTML":               {encode: html.EscapeString, texts: anyText},
-		"query":              {encode: url.QueryEscape, texts: anyText},
-		"path":               {encode: url.PathEscape, texts: anyText},
-		"JSON":               {encode: jsonOf, texts: anyText},
-		"quoted":             {encode: strconv.Quote, texts: anyText},
-		"ASCII":              {encode: strconv.QuoteToASCII, texts: anyText},
-		"base64":             {encode: base64Of, texts: anyText},
-		"base64 for URLs":    {encode: func(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }, texts: anyText},
-		"base32":             {encode: func(s string) string { return base32.StdEncoding.EncodeToString([]byte(s)) }, texts: anyText},
+		"HTML":            {encode: html.EscapeString, texts: anyText},
+		"query":           {encode: url.QueryEscape, texts: anyText},
+		"path":            {encode: url.PathEscape, texts: anyText},
+		"JSON":            {encode: jsonOf, texts: anyText},
+		"quoted":          {encode: strconv.Quote, texts: anyText},
+		"ASCII":           {encode: strconv.QuoteToASCII, texts: anyText},
+		"base64":          {encode: base64Of, texts: anyText},
+		"base64 for URLs": {encode: func(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }, texts: anyText},
+		"base32":          {encode: func(s string) string { return base32.StdEncoding.EncodeToString([]byte(s)) }, texts: anyText},
+		"base32 unpadded": {encode: func(s string) string {
+			return base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString([]byte(s))
+		}, texts: anyText},
 		"hex":                {encode: func(s string) string { return fmt.Sprintf("%X", s) }, texts: anyText},
 		"base64 of a prefix": {encode: func(s string) string { return base64Of("p2: " + s) }, texts: anyText, single: true},
 		"base64 of JSON":     {encode: func(s string) string { return base64Of(`{"text":` + jsonOf(s) + "}") }, texts: anyText, single: true},
 		"JSON of HTML":       {encode: func(s string) string { return jsonOf(html.EscapeString(s)) }, texts: anyText[:1]},
 		"own escapes":        {encode: strings.NewReplacer(`"`, "&quot;", " ", "&nbsp;").Replace, texts: anyText[:1]},
+		"line breaks":        {encode: strings.NewReplacer(" ", "<br>").Replace, texts: anyText[:1]},
 		"shortened":          {encode: func(s string) string { return html.EscapeString(fmt.Sprintf("%.15s", s)) }, texts: anyText[:1], single: true},
 	} {
 		redactLineRule = func(g *redactClub, text string, seq uint64) error {
@@ -120,6 +124,7 @@ func TestRedact_EncodedText(t *testing.T) {
 			}
 			if text != "" && len(c.texts) > 1 && !c.single {
 				g.Order = append(g.Order, line)
+				g.Match.Guest += fmt.Sprintf("p%d: %s\n", seq, line)
 			}
 			return nil
 		}
@@ -168,6 +173,24 @@ func TestRedact_EncodedSideEffects(t *testing.T) {
 				g.play(s, "g", "はると!", "まこと!")
 				require.ErrorContains(t, g.redact(s, false), "values in State.Turn that")
 			})
+		})
+	}
+}
+
+// A value that merely shares words with the erased text is not an escaped form of it.
+func TestRedact_SharedWordsAreSideEffects(t *testing.T) {
+	for text, at := range map[string]uint64{"I play the king": 2, "Red King": 3} {
+		redactLineRule = func(g *redactClub, line string, seq uint64) error {
+			g.Order = append(g.Order, line)
+			if seq == at && g.Order[1] != "" {
+				g.Turn = "red 7, black king, queen"
+			}
+			return nil
+		}
+		g := newLineGame(t, true)
+		g.use(func(s *savepoint.Store[redactClub]) {
+			g.play(s, "g", "hi", text, "ok")
+			require.ErrorContains(t, g.redact(s, false), "values in State.Turn that", text)
 		})
 	}
 }

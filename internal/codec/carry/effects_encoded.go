@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"html"
 	"net/url"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -28,6 +30,7 @@ var encodings = []func(string) string{
 	}),
 	ofBytes(hex.EncodeToString),
 	ofBytes(base32.StdEncoding.EncodeToString),
+	ofBytes(base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString),
 	ofBytes(base64.StdEncoding.EncodeToString),
 	ofBytes(base64.URLEncoding.EncodeToString),
 	ofBytes(base64.RawStdEncoding.EncodeToString),
@@ -66,23 +69,31 @@ func fromBase64(text string) (plain string, ok bool) {
 	return string(b), err == nil && utf8.Valid(b)
 }
 
-// losesEscaped reports whether was has lost erased text with unknown escapes, which leave its words
-// intact. The edited move may also have shortened it.
+// escapes matches what may stand for the characters between words: HTML entities and tags, and the
+// escapes of URLs and JSON.
+var escapes = regexp.MustCompile(`(&|\\u0026)#?\w+;|<[^<>]*>|%[[:xdigit:]]{2}|\\u[[:xdigit:]]{4}|\\[nrt]`)
+
+// losesEscaped reports whether was has lost encoded erased text, or erased text with other escapes,
+// which leave its words intact. The edited move may also have shortened the latter.
 func (j *judgment) losesEscaped(was, now string) bool {
-	part, _ := differingParts(was, now)
-	if j.edited && (&History{removed: j.erased}).Resembles(part) {
+	if slices.ContainsFunc(j.encoded, func(e *Effects) bool { return e.containsErased(was) && !e.containsErased(now) }) {
 		return true
 	}
-	was, now = fold(was), fold(now)
+	was, now = escapes.ReplaceAllString(was, " "), escapes.ReplaceAllString(now, " ")
+	part, _ := differingParts(was, now)
 	for from := range j.erased {
-		words := wordsOf(from)
-		losesAll := len(words) > 1
-		for word := range words {
-			losesAll = losesAll && strings.Count(was, word) > strings.Count(now, word)
+		whole := phraseOf(from)
+		if len(wordsOf(from)) > 1 && strings.Count(phraseOf(was), whole) > strings.Count(phraseOf(now), whole) {
+			return true
 		}
-		if losesAll {
+		if start := strings.TrimRight(phraseOf(part), " "); j.edited && start != "" && strings.HasPrefix(whole, start) {
 			return true
 		}
 	}
 	return false
+}
+
+// phraseOf returns the words of text in one case, with a space before and after each.
+func phraseOf(text string) string {
+	return " " + strings.Join(strings.FieldsFunc(fold(text), func(r rune) bool { return !inWord(r, 0) }), " ") + " "
 }
