@@ -78,15 +78,15 @@ free space until you run "vacuum".` + repairHelp,
 				}
 				return what, err
 			}, func(result repair.Result, err error) error {
+				if len(result.Kept) > 0 || (r.AsPlayed && err == nil) {
+					c.note("%s", keptPaths(result))
+				}
 				if err != nil {
 					return err
 				}
 				if result.Unchecked {
 					// This is the form of the logged warning, so that only one of them is printed.
 					c.warn(fmt.Sprintf("%s (kind %s, id %s)", repair.UncheckedForms, q.Kind, q.ID))
-				}
-				if r.AsPlayed {
-					c.note("%s", keptPaths(result))
 				}
 				if c.json {
 					c.printJSON(map[string]any{"kind": q.Kind, "id": q.ID, "redacted": seqs})

@@ -2,6 +2,7 @@ package recorded_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/base32"
 	"encoding/base64"
 	"encoding/json"
@@ -17,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/stretchr/testify/require"
@@ -283,4 +285,26 @@ func TestRedact_SideEffects_CommandNamesAll(t *testing.T) {
 			run()
 		}
 	}
+}
+
+// An unlistedArchive fails when a redaction looks for old copies, which it does after its write.
+type unlistedArchive struct {
+	archive.Archive
+	archive.Lister
+}
+
+func (unlistedArchive) Segments(context.Context, string, string) ([]archive.Segment, error) {
+	return nil, errors.New("no listing")
+}
+
+// A repetition of the command has nothing left to keep, so it cannot name the paths.
+func TestRedact_SideEffects_NamedIfALaterStepFails(t *testing.T) {
+	g := newLineGame(t, true)
+	g.use(g.playSideEffects)
+	var out strings.Builder
+	args := []string{"redact", g.path, "g", "2", "-clear", "Text", "-as-played", "-yes"}
+	options := cli.Options(&savepoint.Options{Archive: unlistedArchive{Archive: archive.Dir(t.TempDir())}})
+	require.NotZero(t, cli.Run(t.Context(), args, nil, &out, &out, cli.Kind(g.kind), options))
+	require.Contains(t, out.String(), "the records are redacted")
+	require.Contains(t, out.String(), allSideEffects)
 }

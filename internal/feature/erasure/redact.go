@@ -46,7 +46,8 @@ func (r *Redaction) named(seq uint64) bool {
 }
 
 // Redact implements Store.Redact: it rewrites a machine's records and the states derived from them,
-// and removes the old data from the archive and the mirrors. It sets Unchecked and Kept.
+// and removes the old data from the archive and the mirrors. It sets Unchecked and Kept once the
+// records are rewritten, even if a later step fails.
 func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Redaction) (result repair.Result, err error) {
 	what.Seqs = slices.Compact(slices.Sorted(slices.Values(what.Seqs)))
 	proof := OwnershipProofOf(ctx, db, k, id)
@@ -58,6 +59,9 @@ func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Reda
 		if r.final || !core.ReadAgain(ctx, n, err) {
 			break
 		}
+	}
+	if err == nil {
+		result = repair.Result{Unchecked: r.unchecked, Kept: r.kept}
 	}
 	if errors.Is(err, engine.ErrTooLarge) && len(what.Seqs) > 1 {
 		err = fmt.Errorf("%w; it may also help to redact fewer records in each call", err)
@@ -82,7 +86,7 @@ func Redact(ctx context.Context, db *core.DB, k *core.Kind, id string, what Reda
 	if err != nil {
 		return result, savepoint.Outwardf("redact %s %.60q: %w", k.Name, id, err)
 	}
-	return repair.Result{Unchecked: r.unchecked, Kept: r.kept}, nil
+	return result, nil
 }
 
 // reasonRedacted is the reason of an event that Redact has changed.
