@@ -221,6 +221,19 @@ func TestPurge_StoresNothingAboutAnUnfinishedGame(t *testing.T) {
 	assert.Empty(t, l.markedGames())
 }
 
+func TestPurge_CountsBehindAnUnfinishedGame(t *testing.T) {
+	for steps, want := range map[string]string{
+		"ann delete pass":        "ANN:1",
+		"ann delete pass delete": "ANN:1",
+		"ann count delete pass":  "ANN:1",
+		"pass ann count undo":    "",
+	} {
+		l := openLeague(t, savepoint.Memory)
+		l.play("g", steps+" purge")
+		assert.Equal(t, want, l.best(), steps)
+	}
+}
+
 func TestPurge_RejectedCallReportsNoLoss(t *testing.T) {
 	path := tempFile(t)
 	l := openLeague(t, path)
@@ -250,6 +263,29 @@ func TestRun_ReportsAGamePurgedInItsBatch(t *testing.T) {
 			<-l.counting
 			time.Sleep(time.Second)
 			assert.EqualValues(t, losses, l.db.Stats().Feeds["leaderboard"].Losses, steps)
+		})
+	}
+}
+
+// While Run reads a game, a purge counts it, and a sweep removes its marker.
+func TestRun_DoesNotCountAPurgedGameAgain(t *testing.T) {
+	for _, steps := range []string{"purge sweep", "purge pass sweep"} {
+		synctest.Test(t, func(t *testing.T) {
+			var called atomic.Bool
+			resume := make(chan struct{})
+			l := setup{winner: func(d *duel) Player {
+				if !called.Swap(true) {
+					<-resume
+				}
+				return duelWinner(d)
+			}}.open(t, savepoint.Memory)
+			l.run()
+			l.play("g", "ann")
+			time.Sleep(time.Second)
+			l.play("g", steps)
+			close(resume)
+			synctest.Wait()
+			assert.Equal(t, "ANN:1", l.best(), steps)
 		})
 	}
 }

@@ -2,6 +2,7 @@ package recorded_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/base32"
 	"encoding/base64"
 	"encoding/json"
@@ -17,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/stretchr/testify/require"
@@ -95,20 +97,24 @@ func TestRedact_EncodedText(t *testing.T) {
 		texts  []string
 		single bool // the form is recognized only as an entire string, or only in the edited move
 	}{
-		"HTML":               {encode: html.EscapeString, texts: anyText},
-		"query":              {encode: url.QueryEscape, texts: anyText},
-		"path":               {encode: url.PathEscape, texts: anyText},
-		"JSON":               {encode: jsonOf, texts: anyText},
-		"quoted":             {encode: strconv.Quote, texts: anyText},
-		"ASCII":              {encode: strconv.QuoteToASCII, texts: anyText},
-		"base64":             {encode: base64Of, texts: anyText},
-		"base64 for URLs":    {encode: func(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }, texts: anyText},
-		"base32":             {encode: func(s string) string { return base32.StdEncoding.EncodeToString([]byte(s)) }, texts: anyText},
+		"HTML":            {encode: html.EscapeString, texts: anyText},
+		"query":           {encode: url.QueryEscape, texts: anyText},
+		"path":            {encode: url.PathEscape, texts: anyText},
+		"JSON":            {encode: jsonOf, texts: anyText},
+		"quoted":          {encode: strconv.Quote, texts: anyText},
+		"ASCII":           {encode: strconv.QuoteToASCII, texts: anyText},
+		"base64":          {encode: base64Of, texts: anyText},
+		"base64 for URLs": {encode: func(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }, texts: anyText},
+		"base32":          {encode: func(s string) string { return base32.StdEncoding.EncodeToString([]byte(s)) }, texts: anyText},
+		"base32 unpadded": {encode: func(s string) string {
+			return base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString([]byte(s))
+		}, texts: anyText},
 		"hex":                {encode: func(s string) string { return fmt.Sprintf("%X", s) }, texts: anyText},
 		"base64 of a prefix": {encode: func(s string) string { return base64Of("p2: " + s) }, texts: anyText, single: true},
 		"base64 of JSON":     {encode: func(s string) string { return base64Of(`{"text":` + jsonOf(s) + "}") }, texts: anyText, single: true},
 		"JSON of HTML":       {encode: func(s string) string { return jsonOf(html.EscapeString(s)) }, texts: anyText[:1]},
 		"own escapes":        {encode: strings.NewReplacer(`"`, "&quot;", " ", "&nbsp;").Replace, texts: anyText[:1]},
+		"line breaks":        {encode: strings.NewReplacer(" ", "<br>").Replace, texts: anyText[:1]},
 		"shortened":          {encode: func(s string) string { return html.EscapeString(fmt.Sprintf("%.15s", s)) }, texts: anyText[:1], single: true},
 	} {
 		redactLineRule = func(g *redactClub, text string, seq uint64) error {
@@ -120,6 +126,7 @@ func TestRedact_EncodedText(t *testing.T) {
 			}
 			if text != "" && len(c.texts) > 1 && !c.single {
 				g.Order = append(g.Order, line)
+				g.Match.Guest += fmt.Sprintf("p%d: %s\n", seq, line)
 			}
 			return nil
 		}
@@ -168,6 +175,24 @@ func TestRedact_EncodedSideEffects(t *testing.T) {
 				g.play(s, "g", "はると!", "まこと!")
 				require.ErrorContains(t, g.redact(s, false), "values in State.Turn that")
 			})
+		})
+	}
+}
+
+// A value that merely shares words with the erased text is not an escaped form of it.
+func TestRedact_SharedWordsAreSideEffects(t *testing.T) {
+	for text, at := range map[string]uint64{"I play the king": 2, "Red King": 3} {
+		redactLineRule = func(g *redactClub, line string, seq uint64) error {
+			g.Order = append(g.Order, line)
+			if seq == at && g.Order[1] != "" {
+				g.Turn = "red 7, black king, queen"
+			}
+			return nil
+		}
+		g := newLineGame(t, true)
+		g.use(func(s *savepoint.Store[redactClub]) {
+			g.play(s, "g", "hi", text, "ok")
+			require.ErrorContains(t, g.redact(s, false), "values in State.Turn that", text)
 		})
 	}
 }
@@ -260,4 +285,26 @@ func TestRedact_SideEffects_CommandNamesAll(t *testing.T) {
 			run()
 		}
 	}
+}
+
+// An unlistedArchive fails when a redaction looks for old copies, which it does after its write.
+type unlistedArchive struct {
+	archive.Archive
+	archive.Lister
+}
+
+func (unlistedArchive) Segments(context.Context, string, string) ([]archive.Segment, error) {
+	return nil, errors.New("no listing")
+}
+
+// A repetition of the command has nothing left to keep, so it cannot name the paths.
+func TestRedact_SideEffects_NamedIfALaterStepFails(t *testing.T) {
+	g := newLineGame(t, true)
+	g.use(g.playSideEffects)
+	var out strings.Builder
+	args := []string{"redact", g.path, "g", "2", "-clear", "Text", "-as-played", "-yes"}
+	options := cli.Options(&savepoint.Options{Archive: unlistedArchive{Archive: archive.Dir(t.TempDir())}})
+	require.NotZero(t, cli.Run(t.Context(), args, nil, &out, &out, cli.Kind(g.kind), options))
+	require.Contains(t, out.String(), "the records are redacted")
+	require.Contains(t, out.String(), allSideEffects)
 }
