@@ -90,7 +90,7 @@ func TestExtract_FollowsTheGamesInPlay(t *testing.T) {
 		require.NoError(t, err)
 		return reads, info.Size()
 	}
-	youngReads, youngSize := cost(100)
+	youngReads, youngSize := cost(1000) // Both have more finished games than the sample takes.
 	oldReads, oldSize := cost(3000)
 	assert.Equal(t, youngReads, oldReads)
 	assert.Equal(t, youngSize, oldSize)

@@ -2,6 +2,7 @@ package compat_test
 
 import (
 	"archive/zip"
+	"context"
 	"encoding/binary"
 	"path/filepath"
 	"testing"
@@ -101,7 +102,8 @@ func TestReleases_WeeklySweep(t *testing.T) {
 	})
 }
 
-// TestReleases_LeaderboardSweep checks that a leaderboard accepts the sweep of an earlier release.
+// TestReleases_LeaderboardSweep checks that a leaderboard sweeps once after an earlier release,
+// whose note does not say which processes have written since.
 func TestReleases_LeaderboardSweep(t *testing.T) {
 	eachBouts(t, func(t *testing.T, dir string) {
 		synctest.Test(t, func(t *testing.T) {
@@ -109,8 +111,10 @@ func TestReleases_LeaderboardSweep(t *testing.T) {
 			time.Sleep(century) // The note has the real time at which it was written.
 			g := openAt(t, dir, time.Now())
 			sweeps := bridge.Of(g.DB).Sweeps("bout", "marker", "leaderboard")
-			assert.Zero(t, sweeps.DueIn(t.Context(), century), "a game is uncounted")
-			require.NoError(t, g.Board.Count(t.Context(), compat.Uncounted))
+			assert.Zero(t, sweeps.DueIn(t.Context(), century))
+			require.NoError(t, sweeps.Do(t.Context(), func(ctx context.Context) error {
+				return g.Board.Count(ctx, compat.Uncounted)
+			}))
 			assert.Positive(t, sweeps.DueIn(t.Context(), century))
 		})
 	})
