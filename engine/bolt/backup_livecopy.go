@@ -170,6 +170,7 @@ func (h *copyHold) holdLatest() error {
 	if err != nil {
 		return err
 	}
+	tx.proof = h.e().proof
 	t.tx = tx
 	t.id = tx.id()
 	h.addTree(t, last)
@@ -179,7 +180,9 @@ func (h *copyHold) holdLatest() error {
 // addTree adds t to the held trees, or ends its transaction if that tree is already held. last is
 // the LSN of the latest record in the tree's journal.
 func (h *copyHold) addTree(t heldTree, last uint64) {
-	_ = guarded(func() error { t.root, _ = t.tx.journalRoot(); return nil }) // an error will fail the next read
+	_ = guarded(func() error { // an error will fail the next read
+		return proved(t.tx, func(tx *txn) error { t.root, _ = tx.journalRoot(); return nil })
+	})
 
 	// Start the guard before waiting for mu, whose holder may be waiting for a remap.
 	t.guard = guardTree(t.tx, h.remapped)

@@ -89,7 +89,7 @@ func (p *proof) leafOf(t *tree, key []byte, neighbors bool) {
 		return
 	}
 	root := t.root()
-	if root == 0 { // The bucket is inline, in a page that Open has checked.
+	if root == 0 { // The bucket is inline; see proveList.
 		return
 	}
 	p.check(t.tx, func(prover *pagecheck.Prover) error {
@@ -118,11 +118,7 @@ func (p *proof) proveMerges(tx *txn) {
 func (p *proof) proveList(tx *txn) {
 	p.check(tx, func(prover *pagecheck.Prover) error {
 		prover.Leaves = allValid // Open has checked the content of the list.
-		at, err := prover.Find(tx.listRoot(), nil, false)
-		for err == nil && at.Hi != nil {
-			at, err = prover.Find(tx.listRoot(), at.Hi, false)
-		}
-		return err
+		return prover.List(tx.listRoot())
 	})
 }
 

@@ -1,6 +1,8 @@
 package bolt
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -212,7 +214,7 @@ func TestProof_BucketPointers(t *testing.T) {
 	}
 	require.NoError(t, runRaw(t, path, f.Bytes, true, true, remove))
 	for i, p := range f.Pointers {
-		for _, to := range p.Above {
+		for _, to := range append(p.Above, 0) { // 0 makes a bucket look inline.
 			require.ErrorIs(t, runRaw(t, path, f.Redirect(i, to), true, true, remove), engine.ErrCorrupt, "page %d instead of %d", to, p.To)
 		}
 	}
@@ -324,4 +326,58 @@ func TestSalvage_HighestSeq(t *testing.T) {
 
 	block := foundVersion{foundValue: foundValue{seq: 1, last: engine.All}}
 	require.Len(t, fillGaps(nil, []foundVersion{block}, 1, engine.All), 1)
+}
+
+// TestProof_InlineBranch turns the page of an inline bucket into a branch whose child is page 0,
+// which bbolt takes for that same page.
+func TestProof_InlineBranch(t *testing.T) {
+	const key = "the only key"
+	f := rawFile(t, func(tx *bbolt.Tx) error {
+		b, err := tx.CreateBucket(bucketEvents)
+		return errors.Join(err, b.Put([]byte(key), nil))
+	})
+	page := f.Bytes[bytes.Index(f.Bytes, []byte(key))-32:]
+	binary.NativeEndian.PutUint16(page[8:], 1)
+	clear(page[16:32])
+	path := filepath.Join(t.TempDir(), "test.db")
+	for name, use := range map[string]func(*tree){
+		"get":  func(b *tree) { b.get([]byte(key)) },
+		"seek": func(b *tree) { b.cursor().first() },
+		"last": func(b *tree) { b.cursor().last() },
+	} {
+		for _, write := range []bool{false, true} {
+			err := runRaw(t, path, f.Bytes, true, write, func(tx *txn) error {
+				use(&tx.events)
+				return nil
+			})
+			require.ErrorIs(t, err, engine.ErrCorrupt, name)
+		}
+	}
+}
+
+// TestCopyHold_ListPointers makes a cycle in the list of buckets of an open file, which another
+// program then starts to copy.
+func TestCopyHold_ListPointers(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "test.db")
+	e, err := openWith(path, config{hold: notHeld, logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	defer e.Close()
+	require.NoError(t, e.update(func(tx *txn) (err error) {
+		for i := range e.handle.pageSize() / 100 { // so that the list has a branch page
+			_, failed := tx.tx.CreateBucket(fmt.Appendf(nil, "%0200d", i))
+			err = errors.Join(err, failed)
+		}
+		return err
+	}))
+	b, err := os.ReadFile(path)
+	require.NoError(t, err)
+	f := pointers.Find(b)
+	other, err := os.OpenFile(path, os.O_WRONLY, 0)
+	require.NoError(t, err)
+	_, err = other.Write(f.Tangle(f.Seeds()[0]))
+	require.NoError(t, errors.Join(err, other.Close()))
+
+	require.NoError(t, guarded(e.copies.holdLatest))
+	_, err = e.Notes(t.Context())
+	require.ErrorIs(t, err, engine.ErrCorrupt)
 }

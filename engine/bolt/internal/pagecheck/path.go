@@ -159,6 +159,38 @@ func (p *Prover) Find(root uint64, key []byte, below bool) (*Place, error) {
 	return nil, damaged(p.steps[deepest].ID, "nested below %d other pages", deepest)
 }
 
+// List checks the paths to all leaves in the list of buckets, and that no inline bucket has children.
+func (p *Prover) List(root uint64) error {
+	for from := []byte(nil); ; {
+		at, err := p.Find(root, from, false)
+		if err != nil {
+			return err
+		}
+		for i := range at.Count {
+			_, value := at.Entry(i)
+			if _, err := bucketRoot(at.ID, value); err != nil {
+				return err
+			}
+		}
+		if from = at.Hi; from == nil {
+			return nil
+		}
+	}
+}
+
+// bucketRoot returns the root page of a bucket, given the start of its value in page id. It returns
+// 0 for an inline bucket, whose page must be a leaf: bbolt takes page 0 for that same page, and
+// would descend into it for ever.
+func bucketRoot(id uint64, value []byte) (uint64, error) {
+	if len(value) >= bucketSize {
+		root, page := ne.Uint64(value), value[bucketSize:]
+		if root != 0 || (len(page) >= headerSize && ne.Uint16(page[8:]) == flagLeaf) {
+			return root, nil
+		}
+	}
+	return 0, damaged(id, "a bucket has neither a root page nor an inline leaf")
+}
+
 // Neighbors checks the leaves before and after the leaf that Find has returned.
 func (p *Prover) Neighbors() error { return errors.Join(p.neighbor(-1), p.neighbor(1)) }
 
