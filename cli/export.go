@@ -125,7 +125,14 @@ type exportTally struct {
 	unmigrated int64 // the importing release has their fields
 	rolledBack int64 // it lacks them
 
-	doubtful []string // the keys of the machines whose base may be later than exporter.last
+	doubtful []printedBase // the bases that may be later than exporter.last
+}
+
+// A printedBase is the base from which a machine was exported.
+type printedBase struct {
+	kind, id string
+	created  int64
+	seq      uint64
 }
 
 // add adds f to the total.
@@ -257,19 +264,33 @@ func (e *exporter) run(ctx context.Context) error {
 // positions of those records are left only in the feed, which marks them as removed.
 func (e *exporter) checkBases(ctx context.Context) error {
 	feed, ok := contract.As[engine.Feeder](e.d.engine)
-	doubtful := e.total.doubtful
-	if !ok || len(doubtful) == 0 {
+	if !ok || len(e.total.doubtful) == 0 {
 		return nil
 	}
-	slices.Sort(doubtful)
+	doubtful := map[string]bool{}
+	for _, b := range e.total.doubtful {
+		doubtful[record.MachineKey(b.kind, b.id)] = true
+	}
 	_, err := feed.Feed(ctx, e.last, 0, func(r engine.Record) error {
-		if _, found := slices.BinarySearch(doubtful, r.Machine); found && errors.Is(r.Err, engine.ErrTrimmed) {
+		if doubtful[r.Machine] && errors.Is(r.Err, engine.ErrTrimmed) {
 			kind, id, _ := record.SplitMachineKey(r.Machine)
 			return overtakenError(kind, id)
 		}
 		return nil
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	for _, b := range e.total.doubtful { // The feed drops its marks when records are unarchived or purged.
+		head, base, err := headOf(ctx, e.d.DB, b.kind, b.id)
+		if err != nil && !errors.Is(err, savepoint.ErrNotFound) {
+			return err
+		}
+		if err != nil || base < b.seq || !head.Created.Equal(timeOf(b.created)) {
+			return overtakenError(b.kind, b.id)
+		}
+	}
+	return nil
 }
 
 func overtakenError(kind, id string) error {
@@ -426,7 +447,7 @@ func (p *printer) machine(h *savepoint.Head) error {
 		p.compacted++
 		listedInTime := h.Pos <= p.last && h.Seq >= head.Base && h.Created.Equal(timeOf(head.Created))
 		if !listedInTime {
-			p.doubtful = []string{p.logOf(h).Key} // until a record up to p.last follows the base
+			p.doubtful = []printedBase{{h.Kind, h.ID, head.Created, head.Base}} // until a record up to p.last follows the base
 		}
 	}
 	var first []lineField

@@ -154,9 +154,9 @@ func eventsIn(r savepoint.EventRange) reader {
 	})
 }
 
-func statesIn(open func(*readScene) *savepoint.DB) reader {
+func statesIn(open func(*readScene) *savepoint.DB, from uint64) reader {
 	return loop(func(s *readScene) iter.Seq2[savepoint.State[savepoint.Doc], error] {
-		return open(s).States(s.t.Context(), "ledger", "a", savepoint.AtSeq(1))
+		return open(s).States(s.t.Context(), "ledger", "a", savepoint.AtSeq(from))
 	})
 }
 
@@ -219,8 +219,11 @@ var readers = map[string]reader{
 	"Events newest":       eventsIn(savepoint.EventRange{Newest: true}),
 	"Events in a range":   eventsIn(savepoint.EventRange{After: 1, To: 9}),
 	"Events with a limit": eventsIn(savepoint.EventRange{Newest: true, Limit: 6}),
-	"States":              statesIn(func(s *readScene) *savepoint.DB { return s.typed().DB() }),
-	"States untyped":      statesIn((*readScene).untyped),
+	"States":              statesIn(func(s *readScene) *savepoint.DB { return s.typed().DB() }, 1),
+	"States untyped":      statesIn((*readScene).untyped, 1),
+	"Late states untyped": statesIn((*readScene).untyped, 7),
+	"Last states untyped": statesIn((*readScene).untyped, 11),
+	"States of snapshots": statesIn((*readScene).untyped, 7),
 	"Query":               pagesOfQuery,
 	"Snapshots": loop(func(s *readScene) iter.Seq2[savepoint.SnapshotInfo, error] {
 		return s.typed().Snapshots(s.t.Context(), "a", savepoint.SnapshotRange{})
@@ -378,6 +381,12 @@ func TestReaders_CompactBehind(t *testing.T) {
 				saw(st.Seq, err)
 			}
 		},
+		"View.States": func(s *readScene, saw func(uint64, error)) {
+			v := view.New(s.writer, func(l *ledger.State, _ string) string { return l.Last })
+			for st, err := range v.States(t.Context(), "a", "anybody", savepoint.AtSeq(1)) {
+				saw(st.Seq, err)
+			}
+		},
 		"States untyped": func(s *readScene, saw func(uint64, error)) {
 			for st, err := range s.untyped().States(t.Context(), "ledger", "a", savepoint.AtSeq(1)) {
 				saw(st.Seq, err)
@@ -397,6 +406,40 @@ func TestReaders_CompactBehind(t *testing.T) {
 				s.compact("a", seq)
 			})
 			assert.EqualValues(t, records, last)
+		})
+	}
+}
+
+// A loop over the snapshots of a kind that is not registered may compact what it has read, and learns
+// of any other removal, also in the last page of the log.
+func TestStates_SnapshotsDisturbed(t *testing.T) {
+	for how, want := range map[string]error{
+		"behind":   nil,
+		"compact":  savepoint.ErrCompacted,
+		"purge":    savepoint.ErrNotFound,
+		"new game": savepoint.ErrNotFound,
+	} {
+		t.Run(how, func(t *testing.T) {
+			s := newReadScene(t, ledger.Kind(3), false)
+			var seqs []uint64
+			var failed error
+			for st, err := range s.untyped().States(t.Context(), "ledger", "a", savepoint.AtSeq(3)) {
+				if failed = err; err != nil {
+					break
+				}
+				seqs = append(seqs, st.Seq)
+				if want == nil {
+					s.compact("a", st.Seq)
+				} else if st.Seq == 3 {
+					disturbances[how](s)
+				}
+			}
+			require.ErrorIs(t, failed, want)
+			if want == nil {
+				assert.Equal(t, []uint64{3, 6, 9, 12}, seqs)
+			} else {
+				assert.Equal(t, []uint64{3}, seqs)
+			}
 		})
 	}
 }
@@ -424,5 +467,41 @@ func TestExport_CompactedPastStart(t *testing.T) {
 		assert.Equal(t, base == lastBefore, complete, "base %d", base)
 		assert.Equal(t, base == lastBefore, status == 0, "base %d: %s", base, messages)
 		assert.Equal(t, base > lastBefore, strings.Contains(messages, "purged ledger/b in the meantime"), messages)
+	}
+}
+
+// The feed forgets a compaction once the records are unarchived or purged, but the export has
+// printed its base by then.
+func TestExport_CompactedPastStart_Undone(t *testing.T) {
+	for how, undo := range map[string]func(s *readScene) error{
+		"purge": func(s *readScene) error { return s.writer.Purge(t.Context(), "b") },
+		"unarchive": func(s *readScene) error {
+			_, err := s.writer.Unarchive(t.Context(), "b")
+			return err
+		},
+	} {
+		t.Run(how, func(t *testing.T) {
+			s := newReadScene(t, ledger.Kind(5), true)
+			var started atomic.Bool
+			var compacted, undone sync.Once
+			s.hook.Before = func(c faulty.Call) error {
+				switch {
+				case c.Method == "History":
+					started.Store(true)
+				case c.Method == "Scan" && started.Load():
+					compacted.Do(func() {
+						s.play("b", 3, 4)
+						s.compact("b", 4)
+					})
+				case c.Method == "Feed" && started.Load():
+					undone.Do(func() { assert.NoError(t, undo(s)) })
+				}
+				return nil
+			}
+			status, lines, messages := s.run("export")
+			assert.NotZero(t, status)
+			assert.NotContains(t, strings.Join(lines, ""), "export_lines")
+			assert.Contains(t, messages, "purged ledger/b in the meantime")
+		})
 	}
 }

@@ -45,14 +45,14 @@ func (r *storedReader) read(ctx context.Context, p Point) (err error) {
 	}
 	r.to, err = point.resolve(ctx)
 	switch {
-	case resumes && point.version.Number != 0 && point.version.Number != r.number:
+	case resumes && point.version.Number != 0 && point.version.Number != r.version.Number:
 		return core.ErrPurged
 	case err != nil:
 		return point.Explain(ctx, point.version, err)
 	case resumes && point.head.Base > max(r.base, r.last.Seq):
 		return archiving.CompactedError(ctx, point.StoredLog, point.head.Base)
 	}
-	r.number, r.base = point.version.Number, point.head.Base
+	r.version, r.base = point.version, point.head.Base
 	r.given, r.later, r.recorded = false, nil, nil
 	r.head, r.enc, r.lost = storedUpTo(ctx, db, k, id, r.to)
 	switch {
@@ -94,8 +94,9 @@ type storedReader struct {
 	to   uint64 // the point
 	give func(*savepoint.Head, []byte) error
 
-	last         savepoint.Head // of the latest state that the caller has received; Kind is empty if none
-	number, base uint64         // of the machine when the reading began or resumed
+	last    savepoint.Head  // of the latest state that the caller has received; Kind is empty if none
+	version core.LogVersion // of the log when the reading began or resumed
+	base    uint64          // likewise
 
 	head  savepoint.Head // of the latest stored state so far
 	enc   []byte
@@ -104,6 +105,16 @@ type storedReader struct {
 	later []uint64
 
 	recorded []byte // the state that the previous record has left, if it was recorded
+}
+
+// checkVersion returns core.ErrRewritten if the log has been rewritten. It must follow each read of
+// a snapshot, which may otherwise be missing or belong to another log than the records.
+func (r *storedReader) checkVersion(ctx context.Context) error {
+	err := r.db.LogOf(r.kind, r.id).Unchanged(ctx, r.version)
+	if errors.Is(err, savepoint.ErrCorrupt) { // The snapshots of a corrupt head are still readable.
+		return nil
+	}
+	return core.WrapEngineError(r.kind, r.id, err)
 }
 
 // first makes the first call of r.give, with the latest stored state at or before the point.
@@ -181,6 +192,9 @@ func (r *storedReader) followRecorded(ctx context.Context, e *core.LogEntry) err
 		if errors.Is(err, savepoint.ErrUnavailable) {
 			return err
 		}
+		if err := r.checkVersion(ctx); err != nil {
+			return err
+		}
 		if s != nil {
 			r.recorded, _ = s.RecordedState()
 		}
@@ -202,6 +216,9 @@ func (r *storedReader) snapshots(ctx context.Context, to uint64) error {
 			continue
 		}
 		head, enc, err := storedUpTo(ctx, r.db, r.kind, r.id, seq)
+		if err := r.checkVersion(ctx); err != nil {
+			return err
+		}
 		if err != nil || head.Seq != seq || head.Deleted {
 			continue
 		}
