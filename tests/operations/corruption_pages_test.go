@@ -155,7 +155,7 @@ func usePage(s *savepoint.Store[ledger.State], id string, rep *savepoint.OpenRep
 
 // pageFile returns a file with many pages, which are in the same places in every run. If clean is
 // set, the file was closed. Otherwise it is a copy of an open file, with records in its journal.
-func pageFile(t testing.TB, pageSize int, clean bool) []byte {
+func pageFile(t *testing.T, pageSize int, clean bool) []byte {
 	path := filepath.Join(t.TempDir(), "game.db")
 	play := func(journal int64, from, to int) *savepoint.DB {
 		db, s := ledger.Reopen(t, path, ledger.Kind(7), &savepoint.Options{Journal: journal, NoCompression: true})
