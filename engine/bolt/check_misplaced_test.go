@@ -82,6 +82,9 @@ func recordMoves(t *testing.T, seed uint64, journalBytes int64) *recordedRun {
 	e, err := openWith(t.TempDir()+"/test.db", withFixedLayout(config{journalBytes: journalBytes}))
 	require.NoError(t, err)
 	run := recordedRun{journal: journalBytes > 0}
+	if run.journal {
+		e.journal.checkpointer.stop() // Its checkpoints would start at arbitrary moments.
+	}
 	rng := rand.New(rand.NewPCG(seed, 2))
 	seqs := map[string]uint64{}
 	for n := range 60 {
@@ -94,6 +97,9 @@ func recordMoves(t *testing.T, seed uint64, journalBytes int64) *recordedRun {
 			m := fmt.Sprint("m", rng.IntN(3))
 			commitBolt(t, e, writeOf(m, seqs[m], 1))
 			seqs[m]++
+		}
+		if run.journal && e.journal.checkpointDue() {
+			require.NoError(t, e.journal.checkpointInParts())
 		}
 		run.add(t, e)
 	}
