@@ -283,10 +283,10 @@ func (e *exporter) checkBases(ctx context.Context) error {
 	}
 	for _, b := range e.total.doubtful { // The feed drops its marks when records are unarchived or purged.
 		head, base, err := headOf(ctx, e.d.DB, b.kind, b.id)
-		if err != nil && !errors.Is(err, savepoint.ErrNotFound) {
+		if err != nil {
 			return err
 		}
-		if err != nil || base < b.seq || !head.Created.Equal(timeOf(b.created)) {
+		if base < b.seq || !head.Created.Equal(timeOf(b.created)) {
 			return overtakenError(b.kind, b.id)
 		}
 	}
