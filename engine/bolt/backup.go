@@ -289,7 +289,7 @@ func (b *backup) describe(tx *txn) (*pagecheck.Meta, error) {
 	if meta == nil || meta.Tx != tx.id() {
 		return nil, fmt.Errorf("%w: the meta page of transaction %d is not in the file, although that transaction is the latest one committed", engine.ErrCorrupt, tx.id())
 	}
-	c, err := parseCounters(tx.counters.get(countersLast))
+	c, err := storedCounters(tx)
 	b.report.Pos = c.pos
 	b.report.Machines = int64(c.machines)
 	return meta, err

@@ -106,7 +106,7 @@ func (r restoredFrom) put(tx *txn) error {
 	if parseFileMark(tx.meta.get(metaMark)) != markBackup {
 		return errors.New("the file is not a backup, or has been opened for writing since the backup was made")
 	}
-	counters, err := parseCounters(tx.counters.get(countersLast))
+	counters, err := storedCounters(tx)
 	if err != nil {
 		return err
 	}

@@ -250,6 +250,17 @@ func useEverything(t *testing.T, e *Engine, machines int) {
 	ends(nil, e.Close())
 }
 
+// tangle redirects pointers in a file that may be open. choose returns the argument of Tangle.
+func tangle(t *testing.T, path string, choose func(*pointers.File) []byte) {
+	b, err := os.ReadFile(path)
+	require.NoError(t, err)
+	f := pointers.Find(b)
+	other, err := os.OpenFile(path, os.O_WRONLY, 0)
+	require.NoError(t, err)
+	_, err = other.Write(f.Tangle(choose(f)))
+	require.NoError(t, errors.Join(err, other.Close()))
+}
+
 // FuzzEngine_Pointers redirects pointers in a file before it is opened with the fewest checks, or
 // while it is open. No call may hang or end the process.
 func FuzzEngine_Pointers(f *testing.F) {
@@ -280,17 +291,16 @@ func FuzzEngine_Pointers(f *testing.F) {
 			}
 		}
 
-		path := write(t, b)
-		e, err := openWith(path, config{readOnly: true, logger: quiet})
-		require.NoError(t, err)
-		require.True(t, e.report.Check.Whole)
-		other, err := os.OpenFile(path, os.O_WRONLY, 0)
-		require.NoError(t, err)
-		_, err = other.Write(bad)
-		require.NoError(t, errors.Join(err, other.Close()))
-		useEverything(t, e, machines)
+		for _, readOnly := range []bool{true, false} {
+			e, err := openWith(write(t, b), withFixedLayout(config{readOnly: readOnly, logger: quiet}))
+			require.NoError(t, err)
+			require.True(t, e.report.Check.Whole)
+			tangle(t, e.path, func(*pointers.File) []byte { return choices })
+			useEverything(t, e, machines)
+		}
 
-		_, err = Salvage(t.Context(), write(t, bad), path+".salvaged", SalvageOptions{Logger: quiet})
+		path := write(t, bad)
+		_, err := Salvage(t.Context(), path, path+".salvaged", SalvageOptions{Logger: quiet})
 		require.NoError(t, err)
 	})
 }
@@ -369,15 +379,22 @@ func TestCopyHold_ListPointers(t *testing.T) {
 		}
 		return err
 	}))
-	b, err := os.ReadFile(path)
-	require.NoError(t, err)
-	f := pointers.Find(b)
-	other, err := os.OpenFile(path, os.O_WRONLY, 0)
-	require.NoError(t, err)
-	_, err = other.Write(f.Tangle(f.Seeds()[0]))
-	require.NoError(t, errors.Join(err, other.Close()))
+	tangle(t, path, func(f *pointers.File) []byte { return f.Seeds()[0] })
 
 	require.NoError(t, guarded(e.copies.holdLatest))
 	_, err = e.Notes(t.Context())
+	require.ErrorIs(t, err, engine.ErrCorrupt)
+}
+
+// TestCounters_HiddenWhileOpen hides the counters of an open file, as a wrong pointer can.
+func TestCounters_HiddenWhileOpen(t *testing.T) {
+	e, err := openWith(filepath.Join(t.TempDir(), "test.db"), config{logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	defer e.Close()
+	commitBolt(t, e, writeOf("a", 0, 1))
+	require.NoError(t, e.update(func(tx *txn) error { return tx.counters.remove(countersLast) }))
+	_, err = e.Feed(t.Context(), 0, 0, func(engine.Record) error { return nil })
+	require.ErrorIs(t, err, engine.ErrCorrupt)
+	_, err = e.Backup(t.Context(), e.path+".backup", engine.BackupOptions{})
 	require.ErrorIs(t, err, engine.ErrCorrupt)
 }

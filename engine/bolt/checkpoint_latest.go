@@ -48,7 +48,7 @@ func (p *checkpointParts) takeLatest(tx *txn, firstGroup []byte) bool {
 	if _, err := head.Cut(firstGroup); err != nil {
 		return false
 	}
-	stored, err := parseCounters(tx.counters.get(countersLast))
+	stored, err := storedCounters(tx)
 	if err != nil || stored != (fileCounters{head.Number, head.Pos, head.Machines}) {
 		return false
 	}

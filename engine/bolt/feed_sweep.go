@@ -119,7 +119,7 @@ func (s *indexSweep) runAlone(starts logStarts) (more bool, err error) {
 // plan reads the pages of the next round, which makes up for the given number of removed events.
 func (s *indexSweep) plan(tx *txn, removed uint64, starts logStarts) *sweepRound {
 	r := &sweepRound{tx: tx, markers: &s.markers, starts: starts}
-	counters, err := parseCounters(tx.counters.get(countersLast))
+	counters, err := storedCounters(tx)
 	if err != nil {
 		return r
 	}

@@ -48,6 +48,15 @@ func parseCounters(b []byte) (c fileCounters, err error) {
 	return fileCounters{binary.BigEndian.Uint64(payload), binary.BigEndian.Uint64(payload[8:]), binary.BigEndian.Uint64(payload[16:])}, nil
 }
 
+// storedCounters returns the counters in the buckets. Its error matches ErrCorrupt.
+func storedCounters(tx *txn) (fileCounters, error) {
+	c, err := parseCounters(tx.counters.get(countersLast))
+	if err != nil {
+		return c, fmt.Errorf("%w: counters: %w", engine.ErrCorrupt, err)
+	}
+	return c, nil
+}
+
 // headCounts holds the number of machines for each combination of kind, schema version, phase and
 // deleted flag. This file calls such a combination a group. Its map key is an engine.Count whose
 // Machines field is 0. The counts are stored in the same transactions as the heads. A machine with
