@@ -1,6 +1,8 @@
 package bolt
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -212,7 +214,7 @@ func TestProof_BucketPointers(t *testing.T) {
 	}
 	require.NoError(t, runRaw(t, path, f.Bytes, true, true, remove))
 	for i, p := range f.Pointers {
-		for _, to := range p.Above {
+		for _, to := range append(p.Above, 0) { // 0 makes a bucket look inline.
 			require.ErrorIs(t, runRaw(t, path, f.Redirect(i, to), true, true, remove), engine.ErrCorrupt, "page %d instead of %d", to, p.To)
 		}
 	}
@@ -248,6 +250,17 @@ func useEverything(t *testing.T, e *Engine, machines int) {
 	ends(nil, e.Close())
 }
 
+// tangle redirects pointers in a file that may be open. choose returns the argument of Tangle.
+func tangle(t *testing.T, path string, choose func(*pointers.File) []byte) {
+	b, err := os.ReadFile(path)
+	require.NoError(t, err)
+	f := pointers.Find(b)
+	other, err := os.OpenFile(path, os.O_WRONLY, 0)
+	require.NoError(t, err)
+	_, err = other.Write(f.Tangle(choose(f)))
+	require.NoError(t, errors.Join(err, other.Close()))
+}
+
 // FuzzEngine_Pointers redirects pointers in a file before it is opened with the fewest checks, or
 // while it is open. No call may hang or end the process.
 func FuzzEngine_Pointers(f *testing.F) {
@@ -278,17 +291,16 @@ func FuzzEngine_Pointers(f *testing.F) {
 			}
 		}
 
-		path := write(t, b)
-		e, err := openWith(path, config{readOnly: true, logger: quiet})
-		require.NoError(t, err)
-		require.True(t, e.report.Check.Whole)
-		other, err := os.OpenFile(path, os.O_WRONLY, 0)
-		require.NoError(t, err)
-		_, err = other.Write(bad)
-		require.NoError(t, errors.Join(err, other.Close()))
-		useEverything(t, e, machines)
+		for _, readOnly := range []bool{true, false} {
+			e, err := openWith(write(t, b), withFixedLayout(config{readOnly: readOnly, logger: quiet}))
+			require.NoError(t, err)
+			require.True(t, e.report.Check.Whole)
+			tangle(t, e.path, func(*pointers.File) []byte { return choices })
+			useEverything(t, e, machines)
+		}
 
-		_, err = Salvage(t.Context(), write(t, bad), path+".salvaged", SalvageOptions{Logger: quiet})
+		path := write(t, bad)
+		_, err := Salvage(t.Context(), path, path+".salvaged", SalvageOptions{Logger: quiet})
 		require.NoError(t, err)
 	})
 }
@@ -324,4 +336,65 @@ func TestSalvage_HighestSeq(t *testing.T) {
 
 	block := foundVersion{foundValue: foundValue{seq: 1, last: engine.All}}
 	require.Len(t, fillGaps(nil, []foundVersion{block}, 1, engine.All), 1)
+}
+
+// TestProof_InlineBranch turns the page of an inline bucket into a branch whose child is page 0,
+// which bbolt takes for that same page.
+func TestProof_InlineBranch(t *testing.T) {
+	const key = "the only key"
+	f := rawFile(t, func(tx *bbolt.Tx) error {
+		b, err := tx.CreateBucket(bucketEvents)
+		return errors.Join(err, b.Put([]byte(key), nil))
+	})
+	page := f.Bytes[bytes.Index(f.Bytes, []byte(key))-32:]
+	binary.NativeEndian.PutUint16(page[8:], 1)
+	clear(page[16:32])
+	path := filepath.Join(t.TempDir(), "test.db")
+	for name, use := range map[string]func(*tree){
+		"get":  func(b *tree) { b.get([]byte(key)) },
+		"seek": func(b *tree) { b.cursor().first() },
+		"last": func(b *tree) { b.cursor().last() },
+	} {
+		for _, write := range []bool{false, true} {
+			err := runRaw(t, path, f.Bytes, true, write, func(tx *txn) error {
+				use(&tx.events)
+				return nil
+			})
+			require.ErrorIs(t, err, engine.ErrCorrupt, name)
+		}
+	}
+}
+
+// TestCopyHold_ListPointers makes a cycle in the list of buckets of an open file, which another
+// program then starts to copy.
+func TestCopyHold_ListPointers(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "test.db")
+	e, err := openWith(path, config{hold: notHeld, logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	defer e.Close()
+	require.NoError(t, e.update(func(tx *txn) (err error) {
+		for i := range e.handle.pageSize() / 100 { // so that the list has a branch page
+			_, failed := tx.tx.CreateBucket(fmt.Appendf(nil, "%0200d", i))
+			err = errors.Join(err, failed)
+		}
+		return err
+	}))
+	tangle(t, path, func(f *pointers.File) []byte { return f.Seeds()[0] })
+
+	require.NoError(t, guarded(e.copies.holdLatest))
+	_, err = e.Notes(t.Context())
+	require.ErrorIs(t, err, engine.ErrCorrupt)
+}
+
+// TestCounters_HiddenWhileOpen hides the counters of an open file, as a wrong pointer can.
+func TestCounters_HiddenWhileOpen(t *testing.T) {
+	e, err := openWith(filepath.Join(t.TempDir(), "test.db"), config{logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	defer e.Close()
+	commitBolt(t, e, writeOf("a", 0, 1))
+	require.NoError(t, e.update(func(tx *txn) error { return tx.counters.remove(countersLast) }))
+	_, err = e.Feed(t.Context(), 0, 0, func(engine.Record) error { return nil })
+	require.ErrorIs(t, err, engine.ErrCorrupt)
+	_, err = e.Backup(t.Context(), e.path+".backup", engine.BackupOptions{})
+	require.ErrorIs(t, err, engine.ErrCorrupt)
 }
