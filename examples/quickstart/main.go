@@ -20,6 +20,13 @@ type Played struct { // an event: one thing that can happen
 	Card string
 }
 
+func (e Played) Check(g *Game, _ savepoint.Meta) error { // the rules
+	if e.Seat != g.Turn {
+		return errors.New("it is not your turn")
+	}
+	return nil
+}
+
 func (e Played) Apply(g *Game, _ savepoint.Meta) error { // what it does
 	g.Table, g.Turn = append(g.Table, e.Card), (g.Turn+1)%2
 	return nil
@@ -37,14 +44,19 @@ func main() {
 		Recorded: true, // Replays survive changed rules.
 	})
 	must(err)
-	game, err := games.Load(ctx, "game-1")
-	if !errors.Is(err, savepoint.ErrNotFound) { // The first event creates the game.
-		must(err)
-	}
-	card := fmt.Sprintf("card %d", len(game.Value.Table)+1)
-	_, err = games.Append(ctx, "game-1", Played{game.Value.Turn, card})
+
+	// Update locks the game, so no other move can come between the read and the append.
+	var move Played
+	_, err = games.Update(ctx, "game-1", func(m *savepoint.Machine[Game]) error {
+		g := m.State()
+		move = Played{Seat: g.Turn, Card: fmt.Sprint("card ", len(g.Table)+1)}
+		return m.Append(move) // The first event creates the game.
+	})
 	must(err) // The move is on disk: kill the process whenever you like.
-	fmt.Printf("played %s on %v\n", card, game.Value.Table)
+
+	game, err := games.Load(ctx, "game-1")
+	must(err)
+	fmt.Printf("played %s (table: %v)\n", move.Card, game.Value.Table)
 	must(db.Close())
 }
 

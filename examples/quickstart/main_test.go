@@ -23,7 +23,7 @@ func TestMain_Remembers(t *testing.T) {
 	readme, err := os.ReadFile("../../README.md")
 	require.NoError(t, err)
 	t.Chdir(t.TempDir())
-	for _, want := range []string{"played card 1 on []", "played card 2 on [card 1]"} {
+	for _, want := range []string{"played card 1 (table: [card 1])", "played card 2 (table: [card 1 card 2])"} {
 		assert.Equal(t, want+"\n", output(t))
 		assert.Contains(t, string(readme), "`"+want+"`")
 	}
