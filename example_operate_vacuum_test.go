@@ -8,8 +8,10 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/document"
 )
 
 // Vacuum shrinks the file while the games continue. Here, three hundred games were played, and all
@@ -25,13 +27,16 @@ func ExampleDB_Vacuum() {
 		log.Fatal(err)
 	}
 	defer db.Close()
-	games, err := savepoint.Register(db, gameKind())
+	kind := document.Kind("game")
+	kind.Recorded = true
+	games, err := savepoint.Register(db, kind)
 	if err != nil {
 		log.Fatal(err)
 	}
 	ctx := context.Background()
+	move := document.Update{Set: map[string]any{"table": "7H", "chat": strings.Repeat("Good luck! ", 300)}}
 	for i := range 300 {
-		games.Go(ctx, fmt.Sprint("g-", i), Played{Seat: 0, Card: "7H"})
+		games.Go(ctx, fmt.Sprint("g-", i), move)
 	}
 	for i := range 299 {
 		_ = games.Purge(ctx, fmt.Sprint("g-", i))
@@ -42,8 +47,8 @@ func ExampleDB_Vacuum() {
 		fmt.Println(report.After < report.Before, err)
 	}
 	game, err := games.Load(ctx, "g-299")
-	fmt.Println(game.Value.Table, err)
+	fmt.Println(game.Value["table"], err)
 	// Output:
 	// true <nil>
-	// [7H] <nil>
+	// 7H <nil>
 }

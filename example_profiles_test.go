@@ -132,16 +132,25 @@ type world struct {
 	hours    atomic.Int64 // the clock, which only the examples advance
 }
 
+// check stops the example at an error, which an application would handle.
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
 // openWorld returns a world in which p1 has 100 gold, and p2 has a sword.
 func openWorld(path string) (context.Context, *world) {
 	ctx, w := context.Background(), new(world)
 	var err error
 	w.db, err = savepoint.Open(path, &savepoint.Options{Now: w.now})
-	must(err)
+	check(err)
 	w.profiles, err = savepoint.Register(w.db, profileKind())
-	must(err)
-	w.names, err = savepoint.Register(w.db, document.Kind("name"))
-	must(err)
+	check(err)
+	nameKind := document.Kind("name")
+	nameKind.Recorded = true
+	w.names, err = savepoint.Register(w.db, nameKind)
+	check(err)
 	w.loot(ctx, "p1", Looted{Chest: "cellar", Gold: 100})
 	w.loot(ctx, "p2", Looted{Chest: "tower", Items: []string{"sword-1"}})
 	return ctx, w
@@ -153,7 +162,7 @@ func (w *world) now() time.Time {
 
 func (w *world) loot(ctx context.Context, id string, e Looted) {
 	_, err := w.profiles.Append(ctx, id, e, savepoint.By(id))
-	must(err)
+	check(err)
 }
 
 func (w *world) trade(ctx context.Context, from, to, item string, price int) error {
@@ -176,15 +185,15 @@ func (w *world) exploit(ctx context.Context) {
 	for range 3 {
 		w.loot(ctx, "p1", Looted{Chest: "crypt", Gold: 500})
 	}
-	must(w.trade(ctx, "p2", "p1", "sword-1", 1200))
+	check(w.trade(ctx, "p2", "p1", "sword-1", 1200))
 }
 
 // print prints what each player owns.
 func (w *world) print(ctx context.Context) {
 	for head, err := range w.profiles.List(ctx, savepoint.ListOptions{}) {
-		must(err)
+		check(err)
 		p, err := w.profiles.Load(ctx, head.ID)
-		must(err)
+		check(err)
 		fmt.Println(p.ID, p.Value.Gold, p.Value.Items)
 	}
 }
@@ -222,9 +231,9 @@ func (w *world) rename(ctx context.Context, id, name string) error {
 func Example_uniqueNames() {
 	ctx, w := openWorld(savepoint.Memory)
 	defer w.db.Close()
-	must(w.rename(ctx, "p1", "Ann"))
+	check(w.rename(ctx, "p1", "Ann"))
 	fmt.Println("taken:", errors.Is(w.rename(ctx, "p2", "ANN"), errTaken))
-	must(w.rename(ctx, "p1", "Anna"))
+	check(w.rename(ctx, "p1", "Anna"))
 	fmt.Println("taken:", errors.Is(w.rename(ctx, "p2", "ANN"), errTaken))
 	// Output:
 	// taken: true
@@ -249,9 +258,9 @@ func Example_giftToEveryone() {
 	ctx, w := openWorld(savepoint.Memory)
 	defer w.db.Close()
 	gift := Granted{ID: "new-year", Gold: 50}
-	must(w.payAll(ctx, gift))
+	check(w.payAll(ctx, gift))
 	w.loot(ctx, "p3", Looted{Chest: "attic", Gold: 1})
-	must(w.payAll(ctx, gift))
+	check(w.payAll(ctx, gift))
 	w.print(ctx)
 	// Output:
 	// p1 150 []
@@ -280,7 +289,7 @@ func Example_compensateAnExploit() {
 			seller.Append(Granted{ID: "ticket-4711", Gold: -1200, Give: "sword-1"}),
 		)
 	}, savepoint.By("support"), savepoint.Because("ticket 4711"))
-	must(err)
+	check(err)
 	w.print(ctx)
 	// Output:
 	// p1 600 []
@@ -314,7 +323,7 @@ func rewind[S any](tx *savepoint.Tx, store *savepoint.Store[S], ids []string, t 
 // changedSince returns the IDs of the machines that were written or deleted since t.
 func changedSince[S any](ctx context.Context, store *savepoint.Store[S], t time.Time) (ids []string) {
 	for head, err := range store.List(ctx, savepoint.ListOptions{Since: t, Deleted: true}) {
-		must(err)
+		check(err)
 		ids = append(ids, head.ID)
 	}
 	return ids
@@ -324,28 +333,28 @@ func changedSince[S any](ctx context.Context, store *savepoint.Store[S], t time.
 func Example_takeEveryoneBack() {
 	ctx, w := openWorld(savepoint.Memory)
 	defer w.db.Close()
-	must(w.rename(ctx, "p1", "Al"))
-	must(w.rename(ctx, "p1", "Ann"))
-	must(w.rename(ctx, "p2", "Bob"))
-	must(w.trade(ctx, "p2", "p1", "sword-1", 60))
-	must(w.trade(ctx, "p1", "p2", "sword-1", 10))
+	check(w.rename(ctx, "p1", "Al"))
+	check(w.rename(ctx, "p1", "Ann"))
+	check(w.rename(ctx, "p2", "Bob"))
+	check(w.trade(ctx, "p2", "p1", "sword-1", 60))
+	check(w.trade(ctx, "p1", "p2", "sword-1", 10))
 	t := w.now()
 	w.exploit(ctx)
-	must(w.rename(ctx, "p1", "Al"))
-	must(w.rename(ctx, "p3", "Ann")) // p3 is a new player.
-	must(w.rename(ctx, "p2", "Rich"))
-	must(w.rename(ctx, "p2", "Richer"))
+	check(w.rename(ctx, "p1", "Al"))
+	check(w.rename(ctx, "p3", "Ann")) // p3 is a new player.
+	check(w.rename(ctx, "p2", "Rich"))
+	check(w.rename(ctx, "p2", "Richer"))
 
 	profiles, names := changedSince(ctx, w.profiles, t), changedSince(ctx, w.names, t)
-	must(w.db.Update(ctx, func(tx *savepoint.Tx) error {
+	check(w.db.Update(ctx, func(tx *savepoint.Tx) error {
 		return errors.Join(rewind(tx, w.profiles, profiles, t), rewind(tx, w.names, names, t))
 	}, savepoint.Because("ticket 4711")))
 
 	w.print(ctx)
 	for head, err := range w.names.List(ctx, savepoint.ListOptions{}) {
-		must(err)
+		check(err)
 		claim, err := w.names.Load(ctx, head.ID)
-		must(err)
+		check(err)
 		fmt.Println(claim.ID, claim.Value["owner"])
 	}
 	// Output:
@@ -384,7 +393,7 @@ func Example_restoreOnePlayer() {
 	w.loot(ctx, "p3", Looted{Chest: "crypt", Gold: 500})
 
 	fmt.Println(w.restore(ctx, "p2", yesterday))
-	must(w.restore(ctx, "p3", yesterday))
+	check(w.restore(ctx, "p3", yesterday))
 	w.print(ctx)
 	// Output:
 	// p2 has had transactions with [profile/p1]

@@ -72,7 +72,9 @@ func Example_moveLogAndBots() {
 	}
 	defer db.Close()
 	kind := savepoint.Kind[Draft]{
-		Name: "draft", Events: savepoint.Events[Draft]{"drew": Drew{}},
+		Name:     "draft",
+		Events:   savepoint.Events[Draft]{"drew": Drew{}},
+		Recorded: true,
 		New: func() Draft {
 			return Draft{
 				Players: []string{"ann", "bot 1", "bot 2"},

@@ -27,10 +27,12 @@ func Example() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	games, err := savepoint.Register(db, savepoint.Kind[Game]{
-		Name:   "game",
-		Events: savepoint.Events[Game]{"won": Won{}},
-		Phase:  func(g *Game) string { return g.Phase },
-		Final:  []string{"over"},
+		Name:          "game",
+		Events:        savepoint.Events[Game]{"won": Won{}},
+		Phase:         func(g *Game) string { return g.Phase },
+		Final:         []string{"over"},
+		FinalAsStored: true,
+		Recorded:      true,
 	})
 	if err != nil {
 		log.Fatal(err)
