@@ -42,10 +42,8 @@ func ExampleDB_Vacuum() {
 		_ = games.Purge(ctx, fmt.Sprint("g-", i))
 	}
 
-	if stats := db.Stats(); stats.FileFree > stats.FileBytes/10 {
-		report, err := db.Vacuum(ctx)
-		fmt.Println(report.After < report.Before, err)
-	}
+	report, err := db.Vacuum(ctx) // Stats.FileFree tells whether it is worth the copy.
+	fmt.Println(report.After < report.Before, err)
 	game, err := games.Load(ctx, "g-299")
 	fmt.Println(game.Value["table"], err)
 	// Output:
