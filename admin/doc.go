@@ -13,11 +13,13 @@
 //
 // The socket is named after the file, with ".admin" appended. Only the user who runs the server may
 // connect. Server and client must use the same protocol version. If the file's path is a symbolic
-// link, there is a socket next to the link and another next to its target. The socket of a shard
-// is in a private temporary directory.
+// link, there is a socket next to the link and another next to its target. The socket of a shard is
+// in a private directory under os.TempDir, and the shard stores its path.
 //
 // A socket left by a crash is replaced at the next start. If the socket cannot be created, the
-// database works without it. The socket is not available on Windows.
+// database logs the reason and works without it. The socket is not available on Windows.
+// Options.Admin has no effect in memory, with Options.ReadOnly, or with an engine that is not an
+// engine.Owner.
 //
 // Operating systems limit the length of a socket's path. If the path is too long, the package
 // reaches the socket by a shorter one: through /proc/self/fd on Linux, and through a temporary

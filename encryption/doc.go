@@ -5,6 +5,14 @@
 // docs/PRIVACY.md explains how to create, rotate and remove keys. A file can use at most 64 keys at
 // a time.
 //
+// Actors, tags and the database's own metadata are encrypted too, and so are backups, archives and
+// mirrors. For an in-memory database, only the archive and the mirrors are encrypted.
+//
+// You can open an unencrypted file with keys. New writes are then encrypted, and savepoint.DB.Rekey
+// encrypts the rest. Archive segments that were stored unencrypted can still be read. If a key that
+// the file needs is missing or wrong, Open changes nothing and returns an error that matches
+// savepoint.ErrKey.
+//
 // # What stays readable
 //
 // Without the keys, an encrypted file or backup still reveals:

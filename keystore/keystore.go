@@ -13,6 +13,10 @@
 // stored before its machine's first write, so no such machine can be created or loaded while the
 // key store is down.
 //
+// You can enable Erasable for a kind that already has machines: each is encrypted starting with its
+// next write. If you disable it, the machines that have a key keep it. Calls on a machine whose key
+// is missing return an error that matches [ErrNoKey].
+//
 // The records and snapshots of an erasable kind cannot be compressed, and each record takes about
 // 60 bytes more. A query reads all records of such a kind in its time range.
 //
@@ -43,8 +47,11 @@
 // Options.OnlyUser. It needs OnlyUser if its first Open with that URL did not hold the lease, as
 // during an outage or a handover, and for what it has stored while it was a copy.
 //
-// Purge also keeps the data of machines stored by savepoint 0.1.0 unless Options.OnlyUser is set,
-// because that version did not record which database the data belongs to.
+// Purge also keeps data that does not record which database it belongs to, unless Options.OnlyUser
+// is set.
+//
+// After you have moved a file's data to an engine, configure the same key store, archive and
+// mirrors as for the file. Set Options.OnlyUser once the file is out of use.
 //
 // A copy can be mistaken for the original while the original is still in use. This happens to a
 // cloned volume or pod at the same path on any host, under the same host name if nothing is at the

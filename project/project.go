@@ -33,10 +33,13 @@
 //
 // A retention policy postpones the removal of records that a projection has not read, even if the
 // projection is stopped or runs in another process. It waits for at most
-// savepoint.Options.RetainUnread, and does not wait for a name that has never run. Store.Compact
-// and Store.Purge never wait. [Options.Aside] describes how Run reports the loss. Retention does
-// not keep records that a projection has already read, so one that goes back to an earlier
-// position, or starts under a new name, may find them gone.
+// savepoint.Options.RetainUnread, and does not wait for a name that has never run. That time starts
+// with the first pass that has to wait, and counts only while the database is open. Once it is up,
+// retention ignores the projection until the projection makes progress again.
+//
+// Store.Compact and Store.Purge never wait. [Options.Aside] describes how Run reports the loss.
+// Retention does not keep records that a projection has already read, so one that goes back to an
+// earlier position, or starts under a new name, may find them gone.
 //
 // If unread records were archived from a file, Run stops before the first of them, so you can call
 // Store.Unarchive and then Run again. Run may already have passed some if it is over 30 days behind

@@ -55,6 +55,10 @@ const (
 
 // journalSizes returns the initial and the maximum size of the journal for a value of
 // Options.Journal. A maximum of 0 means that the journal does not grow.
+//
+// The journal makes a write durable with one sync instead of two, and lets a checkpoint move many
+// groups of writes into the file's pages together. If a log is trimmed at every write, a database
+// without a journal is faster.
 func journalSizes(option int64) (first, most int64) {
 	switch {
 	case option > 0:

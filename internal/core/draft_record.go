@@ -226,6 +226,12 @@ const growthFactor = 8
 //   - sizeCheckDue or elementCheckDue returns true.
 //   - Judging by growthFactor, the records since the last encoding may have both pushed the state
 //     past the limit and enlarged it by more than 1/64.
+//
+// In effect, the size is checked at each snapshot and after every 64th record. A state between 16
+// KiB and half of the limit is checked less often if it grows slowly. A deletion is never rejected.
+//
+// Some elements count toward the limit in docs/STATES.md only at these checks: those inside types
+// with encoding methods and, with Kind.Normalized, those inside nested slices and maps.
 func (d *Draft) checkGrowth() error {
 	m := d.Machine
 	s := &d.state

@@ -26,6 +26,8 @@ import (
 //
 // With or without the declaration, a type needs no walk if it has no pointers, times, interfaces,
 // checked map keys or fields that a tag clears, and no two slices or maps of the same type.
+// The kinds of package document do not need the declaration. Nor does it speed up an event type that
+// has been caught putting package-level memory inside a slice, a map or an interface.
 
 // normalization holds what a kind needs in order to decide whether the state must be normalized
 // after an Apply. Normalizing visits the entire state, which is called a walk.

@@ -11,8 +11,9 @@ import (
 // manyFinished returns the number of finished machines that take about a second to rebuild.
 func (c *Catalog) manyFinished() int64 { return 10 * c.largeKind() }
 
-// AdviseAsStored logs a warning, in the background, if the kind has many finished machines and
-// lacks FinalAsStored. It logs nothing if a rehearsal has given that advice; see MarkAdvised.
+// AdviseAsStored logs a warning, in the background, if the kind has many finished machines (10,000
+// or more) and lacks FinalAsStored. It logs nothing if a rehearsal has given that advice; see
+// MarkAdvised.
 func (k *Kind) AdviseAsStored() {
 	if k.FinalAsStored || len(k.Final) == 0 || k.IsNew || k.Untyped || k.catalog.ReadOnly {
 		return

@@ -4,6 +4,34 @@
 // Every job is a [Pass] with a visitor: the verification, the check after a crash, the correction
 // of phases after a rollback, the sample of stale heads, and package retainer. The package chooses
 // the machines and sets the pace. It never sees a state; for that it calls [Machines].
+//
+// # The verification
+//
+// The verification runs in passes, which use at most 2% of one processor. It does not run on a
+// read-only file. The first pass starts a minute after the first Register, and another one runs
+// every hour. Each pass covers the machines written since the previous pass, and the first one also
+// covers the unfinished machines of a kind with Kind.Final. In addition, a sweep covers all
+// machines, 4,000 in each pass:
+//
+//   - With Kind.Recorded, a sweep starts once a week, and continues after a restart. Only the sweep
+//     reads entire logs; the rest of a pass starts at the snapshot before the new records. A sweep
+//     also starts after Open if the kind's version or the type of its state has changed, or if the
+//     verification has met a fault or an event that is not recorded.
+//   - Otherwise, a sweep starts after each Open, because Apply may have changed. In a kind of 1,000
+//     machines or more, it starts where the previous process has stopped.
+//
+// For each machine, the verification covers only as much history as the latest 16 MiB of snapshots
+// span.
+//
+// # The check after a crash
+//
+// Register starts this check if the file was not closed cleanly. In a kind with 1,000 machines or
+// more, the check starts with the unfinished machines and the most recently written ones. It then
+// checks 4,000 of the others per hour, and resumes after a restart. With Options.RecoverPartial
+// there is no hourly limit, but the check uses only 2% of one processor.
+//
+// The check does not run if the engine is an engine.Owner, because the storage of such an engine
+// does not crash when this process does.
 package maintain
 
 import (

@@ -4,6 +4,10 @@
 // compact them, many at a time. A [Clock] tells it how old the records are, and package
 // projection which ones have not been read yet. The same pass deletes what has expired under
 // Policy.PurgeAfter.
+//
+// The background passes begin when a kind with a retention policy is registered. The first one
+// starts a minute later, or after Options.RetainEvery if that is shorter. If restarts have held up
+// the passes, it starts after five seconds.
 package retainer
 
 import (

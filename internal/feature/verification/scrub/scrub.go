@@ -1,5 +1,12 @@
 // Package scrub periodically reads everything that an engine stores, in the background, to detect
 // corruption.
+//
+// A scrub is paced to take about a quarter of Options.ScrubEvery, but reads at least 1 MiB a
+// second. It resumes after a restart.
+//
+// If entire machines are lost, the next start notices: Open fails, or writing stops right after it.
+// After any finding other than a corrupt record or snapshot, the next Open checks the entire file,
+// and repairs or rejects it.
 package scrub
 
 import (
