@@ -42,7 +42,7 @@ type Meta struct {
 	// Drew reports whether the event's Apply called [Meta.Rand]. It is false in Check and Apply.
 	Drew bool `msgpack:"-" json:"-"`
 	// Joint reports whether the record belongs to a DB.Update that also wrote to another machine.
-	// It is false in Check and Apply, and in records written by savepoint 0.2.0 or earlier.
+	// It is false in Check and Apply.
 	Joint bool `msgpack:"-" json:"-"`
 
 	draws *Draws `msgpack:"-"` // used by Rand; not stored if a state contains a Meta

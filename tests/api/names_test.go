@@ -20,7 +20,19 @@ import (
 const module = "github.com/liap-tui/savepoint"
 
 // names lists the exports of the public packages of the module in dir, according to the compiler.
-func names(t *testing.T, dir string) (lines []string) {
+func names(t *testing.T, dir string) []string {
+	t.Helper()
+	root, packages := load(t, dir)
+	l := lister{hidden: map[types.Object]string{}}
+	if root != nil { // The other modules name types by the root's aliases too.
+		eachExported(root, l.noteAlias)
+	}
+	l.names(packages)
+	return l.lines
+}
+
+// load returns the public packages of the module in dir, and the root package if they depend on it.
+func load(t *testing.T, dir string) (root *types.Package, packages []*types.Package) {
 	t.Helper()
 	// Only the public packages are compiled, with their dependencies.
 	var public []string
@@ -30,27 +42,24 @@ func names(t *testing.T, dir string) (lines []string) {
 		}
 	}
 	if public == nil {
-		return nil
+		return nil, nil
 	}
 	exports := map[string]string{} // maps import paths to export data files
 	for _, p := range goList(t, dir, append([]string{"-export", "-deps"}, public...)...) {
 		exports[p.ImportPath] = p.Export
 	}
 	imports := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
-	l := lister{hidden: map[types.Object]string{}}
-	if exports[module] != "" { // The other modules name types by the root's aliases too.
-		root, err := imports.Import(module)
+	if exports[module] != "" {
+		var err error
+		root, err = imports.Import(module)
 		require.NoError(t, err)
-		eachExported(root, l.noteAlias)
 	}
-	var packages []*types.Package
 	for _, path := range public {
 		p, err := imports.Import(path)
 		require.NoError(t, err)
 		packages = append(packages, p)
 	}
-	l.names(packages)
-	return l.lines
+	return root, packages
 }
 
 // A listedPackage is a package as "go list" describes it.
