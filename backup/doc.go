@@ -44,9 +44,9 @@
 //     the new generation continues the previous one and needs no full copy. Otherwise it starts
 //     with a full copy.
 //   - timeline: one sequence of changes to the database. Writing to an outdated copy of the file
-//     starts a second timeline in the same backup; see [History]. A file that is only read starts
-//     none: the latest state is still the one with the most records and, among equals, the one
-//     opened last.
+//     starts a second timeline in the same backup; see [History]. Opening an outdated copy without
+//     writing to it starts no timeline. The latest state is then still the one with the most
+//     records; if several have equally many, it is the one that was opened last.
 //   - lease: a lock that is stored in the target so that only one server at a time uses the backup.
 //     It does not expire, but another server can take it if the holder does not answer; see
 //     [Options].Lease.

@@ -21,8 +21,8 @@ import (
 //
 // If the timeline that began last was written under a lease (see Options.Lease), a restore of the
 // latest state uses it. Otherwise the restore fails with a [HistoriesError]. The end of an
-// abandoned timeline stays restorable for 30 days, even if Options.KeepFor is shorter. So do the
-// records that an older file lacks while it runs without writes.
+// abandoned timeline stays restorable for 30 days, even if Options.KeepFor is shorter. If an older
+// file is opened but not written to, the records that it lacks stay restorable for that long too.
 type History struct {
 	// Newest is the latest point in time of this timeline. To restore from this timeline, pass
 	// [Restore] a Moment whose Generation field equals Newest.Generation.

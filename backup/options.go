@@ -30,10 +30,12 @@ type Options struct {
 	// Lease is how long the holder of the lease has to answer a server that asks for it. After a
 	// crash, a replacement server with a different disk waits this long before it takes over. Lease
 	// applies only if URL is set. The default is 30 seconds. A negative value turns the lease off,
-	// which is necessary for an object store that does not support conditional writes. Such a
-	// server still respects a lease that another one holds. Without a lease, never run two servers:
-	// a restore would omit the writes of one. Any existing file then starts while the object store
-	// is down, and Purge on a new host needs savepoint.Options.OnlyUser.
+	// which is necessary for an object store that does not support conditional writes.
+	//
+	// Without a lease, never run two servers: a restore would omit the writes of one. A server
+	// without a lease still respects a lease that another server holds. It opens any existing file
+	// even while the object store is down. On a new host, its Purge needs
+	// savepoint.Options.OnlyUser.
 	//
 	// A running holder answers within a third of Lease, and the other server's Open fails with
 	// engine.ErrLocked. With a long savepoint.Options.LockTimeout, that server waits as a standby
@@ -76,9 +78,9 @@ type Options struct {
 	//   - Rekey has replaced a key, which the latest state would otherwise still need.
 	//   - Objects are missing or corrupt, or the file was written without the backup.
 	//
-	// A restart needs no copy, even after a crash, unless the backup lacks changes that have left
-	// the file's journal, or the previous process died before it reached the backup. A database
-	// without a journal needs a copy after each start.
+	// A restart normally needs no copy, even after a crash. It needs one if the backup lacks
+	// changes that have left the file's journal, or if the previous process died before it reached
+	// the backup. A database without a journal needs a copy after each start.
 	//
 	// Otherwise a database without changes gets no new copies, unless Every is below a second. If
 	// the file is corrupt, the copy fails and the earlier ones stay.
@@ -90,8 +92,9 @@ type Options struct {
 	// default is 7 days.
 	//
 	// While the server runs, purged and redacted data leaves the backup about a day after KeepFor:
-	// with the defaults, within eight days and two hours. It stays longer in the latest Keep
-	// copies, in an abandoned timeline (see [Prune]), and if the backup may not delete objects.
+	// with the defaults, within eight days and two hours. The data stays longer if it is in one of
+	// the latest Keep copies or in an abandoned timeline (see [Prune]), or if the backup lacks
+	// permission to delete objects.
 	KeepFor time.Duration
 	// Memory limits the size, in bytes, of the changes that wait in memory while the target is slow
 	// or failing. If the limit is exceeded, the waiting changes are not uploaded, which leaves a

@@ -1,8 +1,8 @@
 // Package cli implements the savepoint command-line tool. The tool shows machines as they were at
 // any point in time, and checks, backs up and repairs database files.
 //
-// The standard savepoint binary calls [Main] with no options. It can rebuild the states of kinds
-// that use package document or keep. For other kinds it lacks the Go types, so it can only show the
+// The standard savepoint binary calls [Main] with no options. It can load the states of kinds that
+// use package document or keep. For other kinds it lacks the Go types, so it can only show the
 // stored records and snapshots. To use every command on your own kinds, build your own binary:
 //
 //	func main() {
@@ -39,8 +39,8 @@
 // # Missing values
 //
 // A line without an ID, or without a seq that the mapping names, is always an error. A line without
-// an actor gets none. Other missing values have these results, without the error or warning if
-// "optional" lists the field:
+// an actor gets none. Other missing values have the results below. To suppress the error or the
+// warning for a field, list the field in "optional".
 //
 //   - For a number, bool, time, struct or array in an event with Go types, it is an error, because
 //     the event would get a zero.
@@ -63,8 +63,8 @@
 // and row count of psql are skipped.
 //
 // A row may have 12 MiB and 16,384 cells. Line breaks inside quotes are kept, and CRLF becomes LF.
-// Spaces around a value are kept in an event's text unless the header is padded too, and are
-// ignored elsewhere.
+// Spaces around a value are ignored, except in the text fields of an event. If the header is padded
+// with spaces too, they are ignored there as well.
 //
 // # PGN files
 //
@@ -126,23 +126,26 @@ type program struct {
 	openShard Shards // nil without OnShards
 }
 
-// Kind adds a kind, so that the commands can rebuild, verify and change its machines with your
-// types and functions.
+// Kind adds a kind, so that the commands can replay, verify and change its machines with your types
+// and functions.
 func Kind[S any](k savepoint.Kind[S]) Option {
 	return func(p *program) { p.kinds = append(p.kinds, typedKind[S]{k}) }
 }
 
 // KeepKind adds a kind of package keep. Without this option, the commands can still show, export
-// and import the games of such a kind. The commands rehearse, rollback and expiry need the option.
-// It is also needed to migrate the games, to set their fields, and to change a game of an earlier
-// version, unless a running server does that work. Pass it too after a rollback that has left only
-// deleted games: a command would otherwise write the newer version, and the server would not start
-// until you roll back again.
+// and import the games of such a kind. You need the option in these cases:
 //
-// With the option, import and verify also check the games against your types. Without it, they
-// check only the schema in the file, which learns a new field when the server first saves a game,
-// and does not describe values that encode themselves or that an interface holds. An import without
-// the option does not record the types, so Register cannot report fields that the games would lose.
+//   - You run the commands rehearse, rollback or expiry.
+//   - You migrate games, set their fields, or change a game of an earlier version, and no running
+//     server does that work for the command.
+//   - A rollback has left only deleted games. Without the option, a command would write the newer
+//     version, and the server would not start until you roll back again.
+//
+// With the option, import and verify also check the games against your types. Without the option,
+// they check only against the schema in the file. That schema lacks a new field until the server
+// has saved a game, and does not describe values that encode themselves or that an interface holds.
+// An import without the option does not record the types, so Register cannot report fields that the
+// games would lose.
 func KeepKind[T any](k keep.Kind[T]) Option {
 	return func(p *program) { p.kinds = append(p.kinds, keepRegistrar(k.Name, k)) }
 }

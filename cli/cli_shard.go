@@ -17,10 +17,10 @@ import (
 // OnShards lets the commands take the URL of a database server, such as PostgreSQL, in place of a
 // file, and adds the flag -shard. They call open to access the shard.
 //
-// Commands that only read work from any host, also while a server owns the shard. A change is made
-// by the owner if that runs on this host with Options.Admin. Otherwise the command opens the shard
-// for writing, which succeeds if it has no owner. If your servers share their shards, open must do
-// so too.
+// Commands that only read work from any host, also while a server owns the shard. If the server
+// that owns the shard runs on this host with Options.Admin, a command has that server make its
+// changes. Otherwise the command opens the shard for writing, which succeeds only if the shard has
+// no owner. If your servers open their shards as shared, the function open must do so too.
 //
 // Give the commands the servers' archive, key store and mirrors with [Options].
 func OnShards(open Shards) Option { return func(p *program) { p.openShard = open } }

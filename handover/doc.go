@@ -24,16 +24,18 @@
 // store, archive or mirrors, or cannot use them. To give one up on purpose, set the environment
 // variable SAVEPOINT_DROP to the value in the error. These are the rules in detail:
 //
-//   - A backup or a mirror may move to an empty location. It may be omitted if it is failing in the
-//     old process and holds no archived games. A backup of another database or server is rejected.
+//   - A backup or a mirror may move to an empty location. The new process may omit one that is
+//     failing in the old process and holds no archived games. A backup of another database or
+//     server is rejected.
 //   - A key store or an archive may move if the new location has its data. Only a sample is checked,
 //     so run "savepoint backups validate" afterwards.
-//   - An external store that denies access is rejected, unless it denies the old process too. An
-//     unreachable one is accepted if its URL is unchanged and the old process cannot reach it
-//     either, except with BACKUP_STRICT. A backup.Target or an archive that you implement is only
-//     read.
-//   - A key that the file needs cannot be dropped. One that only the backup, the archive or a mirror
-//     needs can. An unused key may be omitted.
+//   - An external store that denies access is rejected, unless it denies the old process too.
+//   - An unreachable store is accepted only if its URL is unchanged and the old process cannot
+//     reach it either. With BACKUP_STRICT, it is rejected even then.
+//   - If you implement a backup.Target or an archive yourself, the check only reads from it.
+//   - The new process must have every key that the file needs. With SAVEPOINT_DROP, you can give up
+//     a key that only the backup, the archive or a mirror needs. An unused key may simply be
+//     omitted.
 //
 // If one process has a release of savepoint without this check, the other compares the environments
 // with which both were started, on Linux. The deploy fails if BACKUP_URL, BACKUP_DIRECTORY,
@@ -53,8 +55,9 @@
 //     most three times Options.Timeout, and all others after four times Options.Timeout.
 //
 // If a request cannot reach a handler, its connection is closed or its HTTP/2 stream is reset. The
-// same happens if Serve cancels a request and the handler returns without a response, or if Serve
-// cancels it in the middle of a response that is not a stream and has no Content-Length.
+// same happens if Serve cancels a request and the handler returns without a response. If Serve
+// cancels a request in the middle of its response, the connection is closed or reset too, unless
+// the response is a stream or has a Content-Length.
 //
 // Running requests finish before the file closes. A GET or HEAD that has not begun to respond after
 // a tenth of Options.Drain, such as a long poll, is canceled and repeated in the new process, so it
@@ -102,12 +105,11 @@
 // rehearsal.
 //
 // The old release can still use the file after the new one has opened it and registered its kinds.
-// It can no longer do so once the new release has written under a newer version of a kind. The
-// start function passed to [Serve], or one of its goroutines, may make such a write. If the new
-// process then fails before it serves, the old process cannot continue, and its Serve returns
-// [savepoint.ErrNewer]. The start function should therefore first do everything that can fail, and
-// only then begin timers and migrations. Once the new process serves, the old one never takes the
-// file back.
+// That ends when the new release writes under a newer version of a kind. The start function passed
+// to [Serve], or one of its goroutines, may make such a write. If the new process then fails before
+// it serves, the old process cannot continue, and its Serve returns [savepoint.ErrNewer]. The start
+// function should therefore first do everything that can fail, and only then begin timers and
+// migrations. Once the new process serves, the old one never takes the file back.
 //
 // [savepoint.DB.Health] reports backup_incomplete for a moment after a handover. If the new process
 // dies after it has opened the file, the backup starts with a new full copy.
@@ -117,9 +119,9 @@
 // unlocked and then listens, without a rehearsal.
 //
 // Serve also waits if the listening socket belongs to another container's network. It returns an
-// error if the old process is PID 1 of this container, whose exit would kill both processes. It
-// does not detect a wrapper that exits with the server, such as "docker run --init" or "sh -c",
-// which stops the container after the handover.
+// error if the old process is PID 1 of this container, whose exit would kill both processes. A
+// wrapper that exits with the server, such as "docker run --init" or "sh -c", also stops the
+// container after the handover, but Serve cannot detect that.
 //
 // # systemd
 //
@@ -129,8 +131,8 @@
 //
 // If SAVEPOINT_WATCHDOG is 1, Serve also feeds systemd's watchdog every second, as long as
 // monitor.LivenessHandler would succeed. With WatchdogSec=30 and Restart=on-failure, systemd
-// therefore restarts a server whose writing has stopped. Serve answers the watchdog's SIGABRT with
-// a graceful shutdown in that case, and returns the reason.
+// therefore restarts a server whose writing has stopped. When systemd sends such a server SIGABRT,
+// Serve shuts down gracefully and returns the reason.
 //
 // # Protocol
 //

@@ -81,8 +81,9 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Serve opens the database and serves HTTP. If another process is serving the file, Serve takes
-// over from it; if that fails, Serve returns the reason and the other process continues.
+// Serve opens the database and serves HTTP. It blocks for as long as this process serves. If
+// another process is serving the file, Serve takes over from it; if that fails, Serve returns the
+// reason and the other process continues.
 //
 // Serve returns nil when a new process has taken over from this one, or after a graceful shutdown
 // when ctx is done. The database is closed by then, and the program should exit.
@@ -99,7 +100,7 @@ type Options struct {
 // different database, so build a kind that uses [savepoint.DB.Downtime] from that argument.
 //
 // A new process fails if register and start take longer than Options.Timeout. After a migration, a
-// List rebuilds the unmigrated games in play, and without Kind.FinalAsStored it may wait for all
+// List replays the unmigrated games in play, and without Kind.FinalAsStored it may wait for all
 // finished games too. If there are thousands, list them in a goroutine, or load each game at its
 // first request.
 //

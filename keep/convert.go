@@ -32,10 +32,13 @@ type conversionSlot = unexported.Slot[graph.Conversion]
 // the same result, for example by sorting what comes from a map, or every save stores a change.
 // For the same reason, return slices and not newly linked nodes.
 //
-// from runs at each load, when the values that its argument points to are complete. The exceptions
-// are the game itself, whose other converted fields may not be set yet, and references that lead
-// back to the value being converted, which are nil until from has returned. They are then set in
-// the argument, and not in any copies that from has made.
+// from runs at each load, when the values that its argument points to are complete. There are two
+// exceptions:
+//
+//   - If the argument points to the game itself, the game's other converted fields may not be set
+//     yet.
+//   - A reference that leads back to the value being converted is nil until from has returned. It
+//     is then set in the argument, but not in any copy that from has made.
 func Convert[T, P any](to func(T) (P, error), from func(P) (T, error)) Conversion {
 	conv := graph.Conversion{Type: reflect.TypeFor[T](), Plain: reflect.TypeFor[P]()}
 	if to != nil && from != nil {

@@ -64,10 +64,11 @@
 // # Encoding methods
 //
 // The encoding methods of your own types are ignored. A type from another module is stored through
-// its methods, with text preferred to binary unless it loses data. Each save decodes such a value
-// again and compares it, by its Equal or Cmp method if the fields differ, so a decimal 1.50 may be
-// loaded as 1.5. A save fails if data would be lost, such as the precision or rounding mode of a
-// big.Float; convert that type with its GobEncode and GobDecode methods.
+// its methods. The text form is preferred to the binary one, unless the text loses data. Each save
+// decodes such a value again and compares the result with the original. If their fields differ, the
+// type's Equal or Cmp method decides, so a decimal 1.50 may be loaded as 1.5. A save fails if data
+// would be lost, such as the precision or rounding mode of a big.Float; convert that type with its
+// GobEncode and GobDecode methods.
 //
 // # Changes by others
 //
@@ -114,11 +115,12 @@
 //     and in the same place.
 //
 // A seat that the game holds by value, such as an element of a [2]Seat or a []Seat, keeps its
-// connections and channels if it is unchanged or has the same names. One in an array or a field
-// also keeps a connection that it was saved with, together with the restored contents, at most
-// 4,096 changes ago. Otherwise they are set to nil, because the seat may now have another player's
-// hand. Keep each connection in its player's struct: one in a field of the game itself stays where
-// it is, even if the players change places. So does a pointer to an element of an array.
+// connections and channels if it is unchanged or has the same names. A seat in an array or a field
+// also keeps its connection if the restored contents were saved with that same connection, at most
+// 4,096 changes ago. Otherwise the connections and channels are set to nil, because the seat may
+// now have another player's hand. Keep each connection in its player's struct: one in a field of
+// the game itself stays where it is, even if the players change places. So does a pointer to an
+// element of an array.
 //
 // A seat behind a pointer keeps its connection when Reload or Revert gives it back to an earlier
 // player, and so does a seat whose only name is its number. Give each player a new struct, with a

@@ -32,7 +32,7 @@ import (
 // so convert those on documents.
 //
 // When a migration moves a library's type to a conversion (see "When a library changes" in
-// docs/CHANGING.md), list its skipped fields under the old type's name, as in "oldGame.field". A
+// docs/ADOPTING.md), list its skipped fields under the old type's name, as in "oldGame.field". A
 // registered type that is or contains the library's type needs an old type too. While the migration
 // exists, register that one under the stored name, as in RegisterType("chess", &oldGame{}), and
 // declare the interface as any in the old struct. If you still register the current type, give it a

@@ -13,11 +13,12 @@ import (
 //
 //   - it has stopped writing, a commit hangs, or its database server is unreachable;
 //   - it has lost the lease of its backup, or a strict backup cannot confirm that lease;
-//   - the writes of all machines are failing, as on a full disk. This begins once at least ten
-//     writes, and more than half of all, have failed in the last minute or two. It ends when a
-//     write succeeds, or after 10 seconds without a write, so that players can come back and try.
+//   - the writes of all machines are failing, as on a full disk. The probe fails once at least ten
+//     writes, and more than half of all writes, have failed in the last minute or two. It succeeds
+//     again when a write succeeds, or after 10 seconds without a write, so that players can come
+//     back and try.
 //
-// Other problems, such as a stalled backup or a damaged game, appear only in the body. So do the
+// Other problems, such as a stalled backup or a corrupt game, appear only in the body. So do the
 // reasons that the application adds under names of its own. Closing a database, as a handover does,
 // does not fail the probe.
 func ReadinessHandler(databases ...Database) http.Handler {
@@ -30,9 +31,9 @@ func ReadinessHandler(databases ...Database) http.Handler {
 // with status 503 only if a restart would help, because a database has permanently stopped writing.
 //
 // A restart does not fix a full or hanging disk, or an unreachable database server, and writes
-// resume without one. Nor does it help a server that has lost the lease of its backup: another
-// server has taken over, and an operator should look at the file. Closing a database does not fail
-// the probe.
+// resume without one. Nor does a restart help a server that has lost the lease of its backup:
+// another server has taken over, and an operator should look at the file. Closing a database does
+// not fail the probe.
 func LivenessHandler(databases ...Database) http.Handler {
 	return probe(databases, func(i int, h *report.Health) bool {
 		if !failing(h, "stopped") {

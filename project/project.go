@@ -42,9 +42,15 @@
 // earlier position, or starts under a new name, may find them gone.
 //
 // If unread records were archived from a file, Run stops before the first of them, so you can call
-// Store.Unarchive and then Run again. Run may already have passed some if it is over 30 days behind
-// or has gone back, if they begin a fork or an import, and on PostgreSQL and etcd. Unarchive then
-// reports that in the log and in DB.Health, and only a projection under a new name receives them.
+// Store.Unarchive and then Run again. In these cases, Run may already have passed some of the
+// archived records:
+//
+//   - The projection is over 30 days behind, or has gone back to an earlier position.
+//   - The records are the first ones of a fork or an import.
+//   - The database is on PostgreSQL or etcd.
+//
+// Unarchive then reports the missed records in the log and in DB.Health. Only a projection under a
+// new name receives them.
 //
 // If you restore a backup from before a purge, rebuild the projections that lost records to that
 // purge, because they may already be past them.
@@ -66,9 +72,10 @@
 // # Rollbacks
 //
 // After [savepoint.Store.Migrate] has rolled a kind back, Run does not return as soon as ctx is
-// done, because the older release cannot decode the last moves. It continues until the database
-// closes or, if that has not begun after half a second, until it has caught up. So a shutdown that
-// waits for Run, or closes what the handler needs, must stop accepting moves first.
+// done, because the older release cannot decode the last moves. If the database begins to close
+// within half a second, Run continues until the database has closed. Otherwise Run continues until
+// it has caught up. So a shutdown that waits for Run, or closes what the handler needs, must stop
+// accepting moves first.
 //
 // The older release passes any records that remain unread to [Options.Aside] as generic values,
 // with an error that matches ErrNewer. The "migrated" record after them contains the machine's full
@@ -127,9 +134,12 @@ type Options struct {
 	// Aside may see a record again after a crash. One call can stand for several lost records, so
 	// do not ignore a call because of its position.
 	//
-	// If Aside is nil, Run stops and returns the error. The exceptions, which Run only reports in
-	// the log and in DB.Health, are a purge, a restore, an import, a record of a newer version that
-	// has been rolled back, and a kind without events if Options.Kinds is empty.
+	// If Aside is nil, Run stops and returns the error. In these cases, however, Run continues, and
+	// only reports the problem in the log and in DB.Health:
+	//
+	//   - A machine was purged, a backup was restored, or records were imported.
+	//   - A record belongs to a newer version that has been rolled back.
+	//   - A kind stores no events, and Options.Kinds is empty.
 	Aside func(savepoint.AnyRecord, error) error
 	// Resume is for a handler that stores its own position together with its results. Resume must
 	// return the last position stored, as a string from [savepoint.DB.PositionText], or "" to start

@@ -20,15 +20,17 @@ import (
 //
 // Test the declaration by using the View inside savepointtest.Exercise, which checks every call of
 // see. Elsewhere only a sample is checked, so a modification may go unnoticed for many moves. Once
-// one is found, it is reported as described at New, and the View behaves as if New had created it.
+// a modification is found, it is reported as described at New, and the View behaves like one from
+// New.
 //
 // Watch yields a deep copy of the result of see. If a result cannot be copied, the View logs a
 // warning and likewise reverts to the behavior of New. That happens if the result contains a cycle,
 // a func, a channel, or a reference in an unexported field or map key; a time.Time is allowed.
 //
-// The state is still copied after the machine has left the cache, and after each snapshot, and thus
-// always under SnapshotOnly and with Kind.Recorded. It is also copied once the kind is found to have
-// a nondeterministic Apply, a function that mutates states, or a false Kind.Normalized.
+// NewIncremental saves nothing under SnapshotOnly or with Kind.Recorded, because the state is then
+// copied for every move. Otherwise the state is still copied after each snapshot, and after the
+// machine has left the cache. It is also copied once the kind is found to have a nondeterministic
+// Apply, a function that mutates states, or a false Kind.Normalized.
 func NewIncremental[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) V) *View[S, V] {
 	v := New(games, see)
 	v.incremental.Store(true)

@@ -24,8 +24,8 @@ import (
 // secret, send only the encoded Value, and only if it differs from the previous one. Moves that
 // were undone appear, followed by the undo.
 //
-// Release 0.5.0 and earlier ones did not store where a write begins, so their consecutive records
-// with the same time count as one move.
+// Old records may not say where a write begins. Consecutive records of that sort count as one move
+// if they have the same time.
 //
 // An error ends the sequence. It can be any error that [savepoint.Store.At] returns, or a
 // *savepoint.GapError for lost records. For an archived machine, call Store.Unarchive first. A

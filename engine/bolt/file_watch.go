@@ -57,8 +57,8 @@ func (n *fileName) check() error {
 
 // diagnose is the slow path of check. It works out what happened to the file, and returns an error
 // that describes it. Sometimes the path cannot be examined, for example because a directory's
-// permissions have changed or a network is down. That does not show that the file is gone, so lost
-// returns nil as long as the file still has a hard link.
+// permissions have changed or a network is down. That does not show that the file is gone, so
+// diagnose returns nil as long as the file still has a hard link.
 func (n *fileName) diagnose() error {
 	least := n.size.Load()
 	open, err := n.file.Stat()

@@ -132,7 +132,7 @@ func TestWarned_StoredGames(t *testing.T) {
 	})
 }
 
-// testStoredGames stores a game through Packages, and then follows the warning and docs/CHANGING.md
+// testStoredGames stores a game through Packages, and then follows the warning and docs/ADOPTING.md
 // to a conversion. skip holds the entry of Kind.Skip that L needs, if any, and then that of Old.
 func testStoredGames[L, Old any](t *testing.T, l library[L], cause string, cast func(*Old) *L, skip ...string) {
 	path := filepath.Join(t.TempDir(), "games.db")

@@ -52,10 +52,9 @@ func historyAndMetrics() map[string]any {
 	}
 }
 
-// originalMigrations returns the example migrations of the Python original, which could not
-// register them. Version 2 adds player statistics. Version 3 adds an event history, performance
-// figures and transitions.
-func originalMigrations() []savepoint.Migration {
+// exampleMigrations returns two migrations that add fields. Version 2 adds player statistics.
+// Version 3 adds an event history, performance figures and transitions.
+func exampleMigrations() []savepoint.Migration {
 	up2, down2 := addFields(playerStats)
 	up3, down3 := addFields(historyAndMetrics)
 	return []savepoint.Migration{
@@ -64,10 +63,10 @@ func originalMigrations() []savepoint.Migration {
 	}
 }
 
-// TestExampleGame_Migrations runs the original's two example migrations over a game of the example.
+// TestExampleGame_Migrations runs the two example migrations over a game of the example.
 func TestExampleGame_Migrations(t *testing.T) { migrateLines(t, recorded.Example(t)) }
 
-// TestRecorded_Migrations runs the original's two example migrations over the recorded games.
+// TestRecorded_Migrations runs the two example migrations over the recorded games.
 func TestRecorded_Migrations(t *testing.T) { migrateLines(t, recorded.File(t)) }
 
 // migrateLines writes two thirds of the lines in version 1, migrates, writes the rest in version 3,
@@ -83,7 +82,7 @@ func migrateLines(t *testing.T, lines []recorded.Line) {
 	})
 	v3 := savepoint.V(3, 0, 0)
 	old, current := recorded.Kind(savepoint.Hybrid), recorded.Kind(savepoint.Hybrid)
-	current.Version, current.Migrations = v3, originalMigrations()
+	current.Version, current.Migrations = v3, exampleMigrations()
 	cut := map[string]uint64{} // the number of lines that each room has in version 1
 	write := func(s *savepoint.Store[savepoint.Doc], list []recorded.Line) {
 		for i := range list {

@@ -235,8 +235,8 @@ func TestSnapshot_Interval_ClockSetBack(t *testing.T) {
 	}
 }
 
-// TestSnapshot_ManyMoreThanTen takes 120 snapshots of one machine. In the Python original, the
-// eleventh hung forever.
+// TestSnapshot_ManyMoreThanTen takes 120 snapshots of one machine. Passing the default of
+// SnapshotPolicy.Keep, which is 10, must not block a write.
 func TestSnapshot_ManyMoreThanTen(t *testing.T) {
 	k := table.Kind()
 	k.Snapshot = savepoint.SnapshotPolicy{Events: 1, Keep: -1}

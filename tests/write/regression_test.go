@@ -18,8 +18,9 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/ledger"
 )
 
-// These tests cover the thirteen ways in which the Python original lost or mixed up games. Each
-// comment describes what went wrong there.
+// savepoint replaces a persistence layer that a game server had in Python, which these tests call
+// the original. They cover the thirteen ways in which it lost or mixed up games. Each comment
+// describes what went wrong there.
 
 // TestOriginal_01_RecoverySucceeds: recovering a state always failed, because the manager built its
 // recovery without any strategy.

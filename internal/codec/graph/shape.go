@@ -276,7 +276,7 @@ func (c *comparison) compare(index int, p *plan, where string) {
 	n := len(c.losses)
 	c.compareWritten(index, p.written(), where)
 	if len(c.losses) > n && p.conv != nil && !c.resembles(index, p) { // Advice on single fields would mislead.
-		c.losses = append(c.losses[:n], Loss{Problem: fmt.Sprintf(`%s is not stored as a %v, probably because the conversion of %v is new or has changed: raise Kind.Version and list a migration, as "When a library changes" in docs/CHANGING.md describes`, where, p.conv.Plain, p.typ)})
+		c.losses = append(c.losses[:n], Loss{Problem: fmt.Sprintf(`%s is not stored as a %v, probably because the conversion of %v is new or has changed: raise Kind.Version and list a migration, as "When a library changes" in docs/ADOPTING.md describes`, where, p.conv.Plain, p.typ)})
 	}
 }
 

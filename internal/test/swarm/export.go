@@ -11,7 +11,7 @@ import (
 
 // opExport continues with a new database, into which an export of the old one is imported.
 func (w *world) opExport(name) {
-	// An export omits the consent to lack these; see docs/LIMITS.md.
+	// An export omits the consent to lack these; see docs/CAVEATS.md.
 	if w.wentBack() && slices.ContainsFunc([]string{"newfield", "newmove", "newkind", "newphase", "newfinal", "minor"}, w.on) {
 		return
 	}

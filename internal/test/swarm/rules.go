@@ -78,7 +78,7 @@ func (w *world) retentionError(failed []error, err error) error {
 }
 
 // forgetUnconfirmed makes those scores of a game unknown that the release replays differently
-// without anything stored to contradict it. docs/LIMITS.md lists these cases.
+// without anything stored to contradict it. docs/UNRECORDED.md lists these cases.
 func (s *setup) forgetUnconfirmed(m *machine) {
 	var rescored []*record // since the last stored state
 	for i := range m.Records {

@@ -50,7 +50,7 @@ func withConversion() keep.Kind[Room] {
 
 type oldGame chess.Game
 
-// migrating is step 1 of "When a library changes" in docs/CHANGING.md.
+// migrating is step 1 of "When a library changes" in docs/ADOPTING.md.
 func migrating() keep.Kind[Room] {
 	type RoomV1 struct {
 		white, black string
@@ -95,7 +95,7 @@ func TestUpgrade(t *testing.T) {
 		}{
 			{withPackages(), `lack Game.comments, .* upgraded, .* go back to the earlier version .*keep.Convert.* "Game.comments" in Kind.Without`},
 			{attached, `lack Game.comments`},
-			{withConversion(), `Room.game .* list a migration, .* docs/CHANGING.md`},  // without step 1
+			{withConversion(), `Room.game .* list a migration, .* docs/ADOPTING.md`},  // without step 1
 			{migrating(), `lack oldGame.comments, .* go back to the earlier version`}, // step 1 too late
 			{migrated(), `3 machines of version 1.0.0`},                               // without step 2
 		} {
