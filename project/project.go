@@ -33,9 +33,9 @@
 //
 // A retention policy postpones the removal of records that a projection has not read, even if the
 // projection is stopped or runs in another process. It waits for at most
-// savepoint.Options.RetainUnread, and does not wait for a name that has never run. That time starts
-// with the first pass that has to wait, and counts only while the database is open. Once it is up,
-// retention ignores the projection until the projection makes progress again.
+// savepoint.Options.RetainUnread, and does not wait for a name that has never run. RetainUnread
+// counts from the first pass that has to wait, and only while the database is open. Once that time
+// is up, retention ignores the projection until the projection makes progress again.
 //
 // Store.Compact and Store.Purge never wait. [Options.Aside] describes how Run reports the loss.
 // Retention does not keep records that a projection has already read, so one that goes back to an

@@ -120,7 +120,8 @@ func typeComment(t *testing.T, dir, name string) string {
 		f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments)
 		require.NoError(t, err)
 		for _, d := range f.Decls {
-			if g, ok := d.(*ast.GenDecl); ok && g.Tok == token.TYPE && g.Specs[0].(*ast.TypeSpec).Name.Name == name {
+			g, ok := d.(*ast.GenDecl)
+			if ok && g.Tok == token.TYPE && g.Specs[0].(*ast.TypeSpec).Name.Name == name {
 				return g.Doc.Text()
 			}
 		}
