@@ -304,7 +304,7 @@ func (tx *Tx) call(fn func(*Tx) error) (err error) {
 }
 
 // next returns the Tx with which an Update starts over after it has released all its machines; see
-// "A write" in docs/internals/DESIGN.md.
+// "One move" in docs/internals/DESIGN.md.
 func (tx *Tx) next() *Tx {
 	known := append(tx.known, tx.locked...)
 	if tx.wanted != nil {
