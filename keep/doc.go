@@ -35,7 +35,7 @@
 // unlocked. [Store.Skipped] lists those fields, and Kind.Attach sets them after a load. Any other
 // value that could not be loaded exactly as it was saved causes an error that names the field.
 // Kind.Packages stores the unexported fields of another module's types, and [Convert] stores any
-// type in a plain form of your choice. docs/STATES.md has the rules for each type, and package
+// type in a plain form of your choice. docs/ADOPTING.md has the rules for each type, and package
 // keeptest tests your game against them.
 //
 // The tag `keep:"-"` skips a field. `keep:"name"` stores it under that name, even if its type would

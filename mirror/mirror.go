@@ -11,6 +11,8 @@
 //     a mirror prove that a state has not been tampered with.
 //   - Once a mirror has supplied the snapshot, the game is available again. Its next move, or
 //     Store.Recover, writes the state back to the file.
+//   - A mirror receives the snapshots that the database stores, so the kind's SnapshotPolicy
+//     determines how current the mirror is.
 //   - A newly added mirror starts empty. It receives a machine at the machine's next snapshot,
 //     which you can force with Store.Snapshot.
 //   - Writes never wait for a mirror. While a mirror is failing, up to 64 MiB of snapshots are
