@@ -1,5 +1,11 @@
 package swarm
 
+import (
+	"strings"
+
+	"github.com/liap-tui/savepoint/report"
+)
+
 // moveClock changes the clock by about delta microseconds. The clock never shows the same time
 // twice, so that a time identifies a record. Timers that become due start to fire; see
 // awaitBackground.
@@ -63,6 +69,14 @@ func (w *world) opClockBack(name) {
 	}
 	w.log("the clock goes back by %d", delta)
 	w.moveClock(-delta)
+}
+
+// correctsDates reports whether opClockBack may leave games whose times are a minute in the future.
+func (w *world) correctsDates() bool { return w.on("clockback") && w.on("across") }
+
+// reportsWrongDate reports whether r is about such a game.
+func (w *world) reportsWrongDate(r report.HealthReason) bool {
+	return w.correctsDates() && r.What == "timers" && strings.Contains(r.Text, "in the future")
 }
 
 // catchUp moves a clock that was set back beyond all of its earlier times that could hold a game,

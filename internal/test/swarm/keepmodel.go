@@ -53,7 +53,9 @@ func keptStep(steps []step) step {
 // types. Such a save then stores a record, unless the document already has the form of the release.
 func (w *world) changing(n name, s step) step {
 	unchanged := (s.what == "move" && s.move.Name == "idle") || (s.what == "save" && s.state.equal(w.draft(n).current()))
-	if unchanged && w.Previous > 0 && w.on("newfield") {
+	lacksNewField := w.Previous > 0 && w.on("newfield")
+	lacksRetiredField := w.RolledBackAt > 0 && w.on("retiredfield") // A redaction may have dropped it.
+	if unchanged && (lacksNewField || lacksRetiredField) {
 		return step{what: "move", move: move{Name: "add"}}
 	}
 	return s
