@@ -23,6 +23,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/mirror"
@@ -449,4 +450,40 @@ func TestRedact_DamagedSnapshots(t *testing.T) {
 		require.NoError(t, db.Close())
 		assert.Empty(t, grep(t, dir, player), "damaged: %v", damaged)
 	}
+}
+
+// TestErasable_MirrorOfAnotherMachine checks that a machine keeps its own key after a read has tried
+// the mirrored snapshot of an earlier machine with its ID, as a restore leaves one behind.
+func TestErasable_MirrorOfAnotherMachine(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	eng := faulty.New(faulty.KeepOpen())
+	o := savepoint.Options{Engine: eng, KeyStore: keystore.Dir(t.TempDir()), Mirrors: []mirror.Mirror{mirror.Dir(t.TempDir())}, NoVerify: true}
+	k := ledger.Erasable()
+	db, s := ledger.Reopen(t, savepoint.Memory, k, &o)
+	ledger.Write(t, s, "a", 1, 1)
+	dbtest.Must(t)(s.Snapshot(ctx, "a"))
+	require.NoError(t, db.Close())
+
+	// The machine disappears, but its key and its mirrored snapshot stay.
+	results := make([]engine.Result, 1)
+	remove := engine.Write{Machine: record.MachineKey(k.Name, "a"), Expect: 1, Purge: true}
+	require.NoError(t, eng.Commit(ctx, []engine.Step{{Writes: []engine.Write{remove}}}, results))
+	require.NoError(t, results[0].Err)
+
+	db, s = ledger.Reopen(t, savepoint.Memory, k, &o)
+	ledger.Write(t, s, "a", 1, 3)
+	heal := eng.Inject(faulty.ChangeItems(func(machine string, it *engine.Item) bool {
+		it.Bytes, it.Err = nil, &engine.Damage{Machine: machine, Part: "event", Seq: it.Seq, Why: errors.New("bad checksum")}
+		return false
+	}))
+	_, err := s.At(ctx, "a", savepoint.AtSeq(2))
+	assert.ErrorIs(t, err, savepoint.ErrCorrupt)
+	heal()
+	ledger.Write(t, s, "a", 4, 4)
+	require.NoError(t, db.Close())
+
+	_, s = ledger.Reopen(t, savepoint.Memory, k, &o)
+	ledger.AssertState(t, s, "a", 4)
+	dbtest.Verified(t, s, "a")
 }

@@ -256,15 +256,20 @@ func noKey(machine string, why error) error {
 // keystore.ErrNoKey.
 func (k *Keyring) get(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
 	end := k.beginRead(machine)
+	s, err := k.getUncached(ctx, machine, id)
+	end(s)
+	return s, err
+}
+
+// getUncached is like get, but leaves the cache as it is.
+func (k *Keyring) getUncached(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
 	s, _, err := k.find(ctx, machine, id)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("the machine's key is not in the key store: the machine has since been purged, or this is the wrong key store: %w", err)
 	}
 	if err != nil {
-		end(nil)
 		return nil, noKey(machine, err)
 	}
-	end(s)
 	return s, nil
 }
 
