@@ -458,7 +458,8 @@ func TestErasable_MirrorOfAnotherMachine(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	eng := faulty.New(faulty.KeepOpen())
-	o := savepoint.Options{Engine: eng, KeyStore: keystore.Dir(t.TempDir()), Mirrors: []mirror.Mirror{mirror.Dir(t.TempDir())}, NoVerify: true}
+	keys := &badStore{Store: keystore.Dir(t.TempDir())}
+	o := savepoint.Options{Engine: eng, KeyStore: keys, Mirrors: []mirror.Mirror{mirror.Dir(t.TempDir())}, NoVerify: true}
 	k := ledger.Erasable()
 	db, s := ledger.Reopen(t, savepoint.Memory, k, &o)
 	ledger.Write(t, s, "a", 1, 1)
@@ -477,8 +478,14 @@ func TestErasable_MirrorOfAnotherMachine(t *testing.T) {
 		it.Bytes, it.Err = nil, &engine.Damage{Machine: machine, Part: "event", Seq: it.Seq, Why: errors.New("bad checksum")}
 		return false
 	}))
-	_, err := s.At(ctx, "a", savepoint.AtSeq(2))
-	assert.ErrorIs(t, err, savepoint.ErrCorrupt)
+	var calls atomic.Int64
+	count := func(string) error { calls.Add(1); return nil }
+	keys.present.Store(&count)
+	for range 3 {
+		_, err := s.At(ctx, "a", savepoint.AtSeq(2))
+		assert.ErrorIs(t, err, savepoint.ErrCorrupt)
+	}
+	assert.EqualValues(t, 1, calls.Load(), "calls of the key store")
 	heal()
 	ledger.Write(t, s, "a", 4, 4)
 	require.NoError(t, db.Close())

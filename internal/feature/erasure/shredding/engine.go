@@ -311,12 +311,12 @@ func (e *Engine) OpenSnapshot(ctx context.Context, machine string, b []byte) ([]
 		return b, nil
 	}
 	id, _ := record.SecretOfSnapshot(b)
-	return e.open(ctx, e.getForCopy, machine, id, func(s *record.Secret) ([]byte, error) { return s.OpenSnapshot(machine, b) })
+	return e.open(ctx, e.keys.getForCopy, machine, id, func(s *record.Secret) ([]byte, error) { return s.OpenSnapshot(machine, b) })
 }
 
 // OpenEvent is like OpenSnapshot, but for an event.
 func (e *Engine) OpenEvent(ctx context.Context, machine string, seq uint64, b []byte) ([]byte, error) {
-	return e.openEvent(ctx, e.getForCopy, machine, seq, b)
+	return e.openEvent(ctx, e.keys.getForCopy, machine, seq, b)
 }
 
 func (e *Engine) openEvent(ctx context.Context, get getter, machine string, seq uint64, b []byte) ([]byte, error) {
@@ -329,15 +329,6 @@ func (e *Engine) openEvent(ctx context.Context, get getter, machine string, seq 
 
 // A getter reads a secret from the key store, like Keyring.get.
 type getter func(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error)
-
-// getForCopy is the getter for data from outside the database. After a restore, that data can belong
-// to another machine with the same ID, whose secret must not replace this machine's in the cache.
-func (e *Engine) getForCopy(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
-	if s, err := e.secret(ctx, machine); err == nil && s != nil && s.ID() == id {
-		return s, nil
-	}
-	return e.keys.getUncached(ctx, machine, id)
-}
 
 // open finds the machine's secret with the given ID, and returns the result of calling decrypt with
 // it. It calls get if the secret is not cached.
@@ -432,7 +423,7 @@ func (e *Engine) load(ctx context.Context, machine string, want engine.LoadRange
 		if s == nil && encrypted {
 			s = e.keys.matching(machine, id)
 			if s == nil {
-				s, _, _ = e.keys.find(ctx, machine, id)
+				s, _ = e.keys.fetch(ctx, machine, id)
 				e.keys.unmarkUnencrypted(machine)
 			}
 		}

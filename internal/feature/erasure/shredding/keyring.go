@@ -57,7 +57,12 @@ type Keyring struct {
 	// committed.
 	purging map[string]*record.Secret
 
-	reading map[string]*reads // by machine key, while calls of get are running
+	// copies holds the secret of the copy outside the database that was last read for a machine.
+	// After a restore, it can belong to another machine with the same ID, so it is used only where
+	// a value names it.
+	copies map[string]*record.Secret
+
+	reading map[string]*reads // by machine key, while calls of get or getForCopy are running
 }
 
 // reads describes the running reads of one machine's secret.
@@ -68,7 +73,7 @@ type reads struct {
 
 func newKeyring(s keystore.Store) *Keyring {
 	return &Keyring{
-		store: s, young: map[string]*record.Secret{}, changing: map[string]bool{},
+		store: s, young: map[string]*record.Secret{}, changing: map[string]bool{}, copies: map[string]*record.Secret{},
 		unstored: map[string]*record.Secret{}, purging: map[string]*record.Secret{}, reading: map[string]*reads{},
 	}
 }
@@ -112,10 +117,10 @@ func (k *Keyring) addToCache(machine string, s *record.Secret) {
 	k.young[machine] = s
 }
 
-// beginRead announces a read of the secret with which a machine is stored. end must be called with
-// the result, or nil. It caches the secret, unless that has been deleted or replaced in the
-// meantime: a machine that was purged and recreated would be written with a key that is gone.
-func (k *Keyring) beginRead(machine string) (end func(*record.Secret)) {
+// beginRead announces a read of a machine's secret. end must be called with the result, or nil. It
+// calls keep with k.mu held, unless the secret has been deleted or replaced in the meantime: a
+// machine that was purged and recreated would be written with a key that is gone.
+func (k *Keyring) beginRead(machine string, keep func(machine string, s *record.Secret)) (end func(*record.Secret)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	all := k.reading[machine]
@@ -133,10 +138,23 @@ func (k *Keyring) beginRead(machine string) (end func(*record.Secret)) {
 			delete(k.reading, machine)
 		}
 		if s != nil && all.changes == before {
-			delete(k.unstored, machine)
-			k.addToCache(machine, s)
+			keep(machine, s)
 		}
 	}
+}
+
+// keepStored caches the secret with which a machine is stored. k.mu must be held.
+func (k *Keyring) keepStored(machine string, s *record.Secret) {
+	delete(k.unstored, machine)
+	k.addToCache(machine, s)
+}
+
+// keepForCopy caches the secret of a copy. k.mu must be held.
+func (k *Keyring) keepForCopy(machine string, s *record.Secret) {
+	if k.copies[machine] == nil && len(k.copies) >= mostKeys {
+		clear(k.copies)
+	}
+	k.copies[machine] = s
 }
 
 // outdateReads keeps the running reads of a machine's secret out of the cache. k.mu must be held.
@@ -199,6 +217,7 @@ func (k *Keyring) forget(machine string) {
 	delete(k.unstored, machine)
 	delete(k.young, machine)
 	delete(k.old, machine)
+	delete(k.copies, machine)
 	k.outdateReads(machine)
 	k.mu.Unlock()
 }
@@ -208,7 +227,7 @@ func (k *Keyring) forget(machine string) {
 func (k *Keyring) beginPurge(ctx context.Context, machine string, id record.SecretID) {
 	s := k.matching(machine, id)
 	if s == nil { // It may have been evicted, however recently it was used.
-		s, _, _ = k.find(ctx, machine, id) // A machine whose key is unavailable can still be purged.
+		s, _ = k.fetch(ctx, machine, id) // A machine whose key is unavailable can still be purged.
 	}
 	if s != nil {
 		k.mu.Lock()
@@ -252,17 +271,32 @@ func noKey(machine string, why error) error {
 	return fmt.Errorf("%w: %s %q: %w", keystore.ErrNoKey, kind, id, why)
 }
 
-// get reads a machine's secret from the key store and caches it. Any error matches
-// keystore.ErrNoKey.
+// get fetches the secret with which a machine is stored, and caches it for reads and writes. Any
+// error matches keystore.ErrNoKey.
 func (k *Keyring) get(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
-	end := k.beginRead(machine)
-	s, err := k.getUncached(ctx, machine, id)
+	end := k.beginRead(machine, k.keepStored)
+	s, err := k.fetch(ctx, machine, id)
 	end(s)
 	return s, err
 }
 
-// getUncached is like get, but leaves the cache as it is.
-func (k *Keyring) getUncached(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
+// getForCopy is like get, for data from outside the database. The secret does not become the
+// machine's.
+func (k *Keyring) getForCopy(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
+	end := k.beginRead(machine, k.keepForCopy)
+	s, err := k.fetch(ctx, machine, id)
+	end(s)
+	return s, err
+}
+
+// fetch returns a secret from k.copies, or else from the key store. It caches nothing.
+func (k *Keyring) fetch(ctx context.Context, machine string, id record.SecretID) (*record.Secret, error) {
+	k.mu.Lock()
+	s := k.copies[machine]
+	k.mu.Unlock()
+	if s != nil && s.ID() == id {
+		return s, nil
+	}
 	s, _, err := k.find(ctx, machine, id)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("the machine's key is not in the key store: the machine has since been purged, or this is the wrong key store: %w", err)
