@@ -18,7 +18,7 @@ func Fork(
 ) (h savepoint.Head, err error) {
 	defer func() {
 		if err != nil {
-			h, err = savepoint.Head{}, savepoint.Outwardf("fork %s %.60q at %s: %w", k.Name, id, p, err)
+			h, err = savepoint.Head{}, savepoint.Outwardf("fork %s %.60q at %s: %w", k.Name, id, p, core.WithCause(ctx, err))
 		}
 	}()
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {

@@ -28,7 +28,7 @@ import (
 func Compact(ctx context.Context, db *core.DB, k *core.Kind, id string, p history.Point) (*report.Compact, error) {
 	rep, err := compact(ctx, db, k, id, p)
 	if err != nil {
-		return rep, savepoint.Outwardf("compact %s %.60q to %s: %w", k.Name, id, p, err)
+		return rep, savepoint.Outwardf("compact %s %.60q to %s: %w", k.Name, id, p, core.WithCause(ctx, err))
 	}
 	return rep, nil
 }
