@@ -2,6 +2,7 @@ package swarm
 
 import (
 	"strings"
+	"time"
 
 	"github.com/liap-tui/savepoint/report"
 )
@@ -74,9 +75,21 @@ func (w *world) opClockBack(name) {
 // correctsDates reports whether opClockBack may leave games whose times are a minute in the future.
 func (w *world) correctsDates() bool { return w.on("clockback") && w.on("across") }
 
-// reportsWrongDate reports whether r is about such a game.
+// mostAhead returns how far in the future the timers may report a game to be.
+func (w *world) mostAhead() time.Duration {
+	latest := w.Clock
+	for t := range w.Times {
+		latest = max(latest, t)
+	}
+	if ahead := time.Duration(latest-w.Clock) * time.Microsecond; ahead > time.Minute {
+		return ahead
+	}
+	return 0
+}
+
+// reportsWrongDate reports whether r is about a game in the future, and there can be one.
 func (w *world) reportsWrongDate(r report.HealthReason) bool {
-	return w.correctsDates() && r.What == "timers" && strings.Contains(r.Text, "in the future")
+	return r.What == "timers" && strings.Contains(r.Text, "in the future") && w.mostAhead() > 0
 }
 
 // catchUp moves a clock that was set back beyond all of its earlier times that could hold a game,

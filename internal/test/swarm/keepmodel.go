@@ -54,8 +54,8 @@ func keptStep(steps []step) step {
 func (w *world) changing(n name, s step) step {
 	unchanged := (s.what == "move" && s.move.Name == "idle") || (s.what == "save" && s.state.equal(w.draft(n).current()))
 	lacksNewField := w.Previous > 0 && w.on("newfield")
-	lacksRetiredField := w.RolledBackAt > 0 && w.on("retiredfield") // A redaction may have dropped it.
-	if unchanged && (lacksNewField || lacksRetiredField) {
+	lacksMail := w.RolledBackAt > 0 && w.on("redact") // A redaction may have dropped it; see mailOf.
+	if unchanged && (lacksNewField || lacksMail) {
 		return step{what: "move", move: move{Name: "add"}}
 	}
 	return s
