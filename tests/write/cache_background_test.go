@@ -20,7 +20,8 @@ func TestCache_BackgroundSnapshotsAreNoPressure(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
 	synctest.Test(t, func(t *testing.T) {
 		open := func(k savepoint.Kind[savepoint.Doc]) *savepoint.Store[savepoint.Doc] {
-			db, err := savepoint.Open(path, nil)
+			// A game stays in the cache if the verification happens to be looking at it.
+			db, err := savepoint.Open(path, &savepoint.Options{NoVerify: true})
 			require.NoError(t, err)
 			t.Cleanup(func() { db.Close() })
 			s, err := savepoint.Register(db, k)
