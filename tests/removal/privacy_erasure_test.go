@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	bolt "go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
@@ -493,4 +495,29 @@ func TestErasable_MirrorOfAnotherMachine(t *testing.T) {
 	_, s = ledger.Reopen(t, savepoint.Memory, k, &o)
 	ledger.AssertState(t, s, "a", 4)
 	dbtest.Verified(t, s, "a")
+}
+
+// TestErasable_RecoveryReportsALostKey checks that a recovery warns if, and only if, it leaves a key
+// in the key store that no purge can find.
+func TestErasable_RecoveryReportsALostKey(t *testing.T) {
+	t.Parallel()
+	for _, lost := range []bool{false, true} {
+		var log bytes.Buffer
+		k := ledger.Erasable()
+		o := savepoint.Options{KeyStore: keystore.Dir(t.TempDir()), NoVerify: true}
+		path := ledger.File(t, k, &o, 3, "a")
+		dbfile.CorruptValues(t, path, "events", "a", 2, 3)
+		if lost {
+			dbfile.CorruptValues(t, path, "events", "a", 1)
+			dbfile.CorruptValues(t, path, "snapshots", "a", 0)
+			dbfile.Edit(t, path, func(tx *bolt.Tx) error { return tx.DeleteBucket([]byte("bases")) }) // the copy of snapshot 0
+		}
+		dbfile.CorruptValues(t, path, "machines", "a")
+
+		o.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		db, s := ledger.Reopen(t, path, k, &o)
+		dbtest.Must(t)(s.Recover(t.Context(), "a", savepoint.RecoverOptions{Partial: true}))
+		require.NoError(t, db.Close())
+		assert.Equal(t, lost, strings.Contains(log.String(), "a purge cannot delete the old key"), log.String())
+	}
 }

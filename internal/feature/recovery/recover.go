@@ -86,6 +86,7 @@ type recoverer struct {
 
 	unloadable bool // the latest state cannot be computed
 	lostResult bool // a partial recovery discards the last records of a finished machine
+	lostKey    bool // nothing intact names the key of an erasable machine, so it gets a new one
 }
 
 // run performs the recovery. It holds the machine's lock throughout, and also a queue slot unless
@@ -107,6 +108,10 @@ func (r *recoverer) finish(m *core.Machine) {
 	if r.lostResult {
 		r.db.Log.Warn("a finished machine may have lost its result in a partial recovery: check whether it is in play again, and play it to its end or restore it from a backup",
 			"kind", r.kind.Name, "id", r.id, "seq", r.rep.Seq)
+	}
+	if r.lostKey {
+		r.db.Log.Warn("an erasable machine has a new key, because all data that named its old key is corrupt: a purge cannot delete the old key, so to erase the machine, also let the earlier backups expire",
+			"kind", r.kind.Name, "id", r.id)
 	}
 }
 
@@ -146,6 +151,10 @@ func (r *recoverer) recoverHeld(ctx context.Context, m *core.Machine) (ack *core
 	}
 	if r.opt.DryRun {
 		return nil, nil
+	}
+	if r.kind.Erasable {
+		_, err := r.db.SecretOf(ctx, r.kind.KeyOf(r.id))
+		r.lostKey = errors.Is(err, engine.ErrDamaged)
 	}
 	if found.Keys, found.Latest.Life, err = r.latestKeys(ctx, m, found); err != nil {
 		return nil, err
