@@ -20,11 +20,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	bolt "go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/keystore"
@@ -497,27 +497,43 @@ func TestErasable_MirrorOfAnotherMachine(t *testing.T) {
 	dbtest.Verified(t, s, "a")
 }
 
-// TestErasable_RecoveryReportsALostKey checks that a recovery warns if, and only if, it leaves a key
-// in the key store that no purge can find.
+// TestErasable_RecoveryReportsALostKey checks that a recovery warns if it leaves a key in the key
+// store that no purge can find.
 func TestErasable_RecoveryReportsALostKey(t *testing.T) {
 	t.Parallel()
-	for _, lost := range []bool{false, true} {
-		var log bytes.Buffer
-		k := ledger.Erasable()
-		o := savepoint.Options{KeyStore: keystore.Dir(t.TempDir()), NoVerify: true}
-		path := ledger.File(t, k, &o, 3, "a")
-		dbfile.CorruptValues(t, path, "events", "a", 2, 3)
-		if lost {
-			dbfile.CorruptValues(t, path, "events", "a", 1)
-			dbfile.CorruptValues(t, path, "snapshots", "a", 0)
-			dbfile.Edit(t, path, func(tx *bolt.Tx) error { return tx.DeleteBucket([]byte("bases")) }) // the copy of snapshot 0
-		}
-		dbfile.CorruptValues(t, path, "machines", "a")
+	for name, c := range map[string]struct {
+		erasable, retry, warns bool
+		corrupt                []uint64 // the records; with all three, the first snapshot too
+	}{
+		"nothing intact":  {erasable: true, corrupt: []uint64{1, 2, 3}, warns: true},
+		"second attempt":  {erasable: true, corrupt: []uint64{1, 2, 3}, retry: true, warns: true},
+		"a record intact": {erasable: true, corrupt: []uint64{2, 3}},
+		"no key before":   {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			k := ledger.Erasable()
+			k.Erasable = c.erasable
+			o := savepoint.Options{KeyStore: keystore.Dir(t.TempDir()), NoVerify: true}
+			path := ledger.File(t, k, &o, 3, "a")
+			dbfile.CorruptValues(t, path, "events", "a", c.corrupt...)
+			if len(c.corrupt) == 3 {
+				dbfile.CorruptValues(t, path, "snapshots", "a", 0)
+			}
+			dbfile.CorruptValues(t, path, "machines", "a")
 
-		o.Logger = slog.New(slog.NewTextHandler(&log, nil))
-		db, s := ledger.Reopen(t, path, k, &o)
-		dbtest.Must(t)(s.Recover(t.Context(), "a", savepoint.RecoverOptions{Partial: true}))
-		require.NoError(t, db.Close())
-		assert.Equal(t, lost, strings.Contains(log.String(), "a purge cannot delete the old key"), log.String())
+			var log bytes.Buffer
+			eng := faulty.Wrap(dbtest.Succeeds[*bolt.Engine](t)(bolt.Open(path, nil)))
+			o.Engine, o.Logger = eng, slog.New(slog.NewTextHandler(&log, nil))
+			db, s := ledger.Reopen(t, path, ledger.Erasable(), &o)
+			if c.retry {
+				heal := eng.Inject(faulty.RejectAllSteps(errors.New("rejected")))
+				_, err := s.Recover(t.Context(), "a", savepoint.RecoverOptions{Partial: true})
+				require.Error(t, err)
+				heal()
+			}
+			dbtest.Must(t)(s.Recover(t.Context(), "a", savepoint.RecoverOptions{Partial: true}))
+			require.NoError(t, db.Close())
+			assert.Equal(t, c.warns, strings.Contains(log.String(), "a purge cannot delete the old key"), log.String())
+		})
 	}
 }

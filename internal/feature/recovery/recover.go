@@ -110,7 +110,7 @@ func (r *recoverer) finish(m *core.Machine) {
 			"kind", r.kind.Name, "id", r.id, "seq", r.rep.Seq)
 	}
 	if r.lostKey {
-		r.db.Log.Warn("an erasable machine has a new key, because all data that named its old key is corrupt: a purge cannot delete the old key, so to erase the machine, also let the earlier backups expire",
+		r.db.Log.Warn("an erasable machine has a new key, because no intact data names an earlier one: if it had a key before, a purge cannot delete the old key, so to erase the machine, also let the earlier backups expire",
 			"kind", r.kind.Name, "id", r.id)
 	}
 }
@@ -152,10 +152,7 @@ func (r *recoverer) recoverHeld(ctx context.Context, m *core.Machine) (ack *core
 	if r.opt.DryRun {
 		return nil, nil
 	}
-	if r.kind.Erasable {
-		_, err := r.db.SecretOf(ctx, r.kind.KeyOf(r.id))
-		r.lostKey = errors.Is(err, engine.ErrDamaged)
-	}
+	r.lostKey = r.kind.Erasable && r.rep.LostTo > 0 && r.db.Shredding.KeyIsUnknown(ctx, r.kind.KeyOf(r.id))
 	if found.Keys, found.Latest.Life, err = r.latestKeys(ctx, m, found); err != nil {
 		return nil, err
 	}

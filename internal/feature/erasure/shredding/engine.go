@@ -72,6 +72,19 @@ func (e *Engine) MakeKey(ctx context.Context, machine string, begins bool) error
 	return e.keys.create(ctx, machine)
 }
 
+// KeyIsUnknown reports whether a machine's head is corrupt, and nothing else says which key it has.
+// A key that MakeKey has created for a write that then failed does not count.
+func (e *Engine) KeyIsUnknown(ctx context.Context, machine string) bool {
+	if e.keys.hasStored(machine) {
+		return false
+	}
+	if _, err := e.Engine.Load(ctx, machine, engine.LoadRange{}, nil); !errors.Is(err, engine.ErrDamaged) {
+		return false
+	}
+	_, encrypted, err := e.secretInLog(ctx, machine)
+	return err == nil && !encrypted
+}
+
 // DeleteKey deletes the key of a machine from the key store. The machine cannot be written to
 // afterwards, and this Engine can read it only until the Commit that purges it has returned.
 // DeleteKey returns an error, and deletes nothing, if another database may need the key.

@@ -94,6 +94,13 @@ func (k *Keyring) matching(machine string, id record.SecretID) *record.Secret {
 	return nil
 }
 
+// hasStored reports whether the secret with which a machine is stored is in the cache.
+func (k *Keyring) hasStored(machine string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.young[machine] != nil || k.old[machine] != nil
+}
+
 // cached is like lookUp. k.mu must be held.
 func (k *Keyring) cached(machine string) (s *record.Secret, ok bool) {
 	if s, ok = k.unstored[machine]; ok {
