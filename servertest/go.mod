@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/liap-tui/savepoint v0.0.0-20270104115438-de6bb4c7d23b
+	github.com/liap-tui/savepoint v0.0.0-20270104115736-ecb57ca01981
 	github.com/stretchr/testify v1.12.1
 )
 
