@@ -3,6 +3,7 @@ package write_test
 import (
 	"context"
 	"fmt"
+	"os"
 	"runtime"
 	"testing"
 	"testing/synctest"
@@ -15,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/savepointtest"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
@@ -275,6 +277,16 @@ func TestWithin_ALateDigestDoesNotHoldUpAGame(t *testing.T) {
 }
 
 func TestWithin_MemoryStaysWithinQueueBytes(t *testing.T) {
+	// It needs a process of its own, because earlier tests may release their memory at any time.
+	const child = "WITHIN_MEMORY_CHILD"
+	if os.Getenv(child) == "" {
+		cmd := long.Self("-test.run=^"+t.Name()+"$", "-test.v")
+		cmd.Env = append(cmd.Environ(), child+"=1")
+		out, err := cmd.CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		require.Contains(t, string(out), "--- PASS: "+t.Name()+"/events")
+		return
+	}
 	const limit = 8 << 20
 	heap := func() int64 {
 		var m runtime.MemStats
