@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/liap-tui/savepoint => ../../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270104115736-ecb57ca01981
+	github.com/liap-tui/savepoint v0.0.0-20270104120413-c6073a6a9405
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
 	google.golang.org/grpc v1.83.2
