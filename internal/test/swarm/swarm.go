@@ -70,6 +70,7 @@ func Run(t *testing.T, c Config) {
 	}
 	if path := os.Getenv(planVariable); path != "" {
 		runPlan(path, t.Name(), c.Engine)
+		return
 	}
 	s := &swarm{
 		env:     environment{test: t.Name(), engine: c.Engine, waitLimit: 30 * time.Second},
@@ -137,6 +138,9 @@ func (e environment) runAgain(ctx context.Context, variables ...string) ([]byte,
 		return nil, err
 	}
 	cmd := exec.CommandContext(ctx, self, "-test.run=^"+regexp.QuoteMeta(e.test)+"$")
+	if testing.CoverMode() != "" { // A child that is not killed adds to this test's coverage.
+		cmd.Args = append(cmd.Args, "-test.gocoverdir="+flag.Lookup("test.gocoverdir").Value.String())
+	}
 	cmd.Env = append(os.Environ(), variables...)
 	return cmd.CombinedOutput()
 }

@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -93,14 +94,14 @@ func (p plan) send(env environment) (got sentOutcome, err error) {
 	}
 	// The child needs no time limit, because it detects a run that hangs.
 	out, err := env.runAgain(ctx, planVariable+"="+path, threshold.Variable+"="+p.lowered.String())
-	if err != nil || len(out) > 0 { // The race detector prints its reports.
+	if err != nil || !bytes.HasPrefix(out, []byte("PASS")) { // The library must print nothing.
 		return got, fmt.Errorf("%v\n%.8000s", err, out)
 	}
 	err = readJSON(path, &got)
 	return got, err
 }
 
-// runPlan is the main function of a child process that plays a plan. It does not return.
+// runPlan is the main function of a child process that plays a plan.
 func runPlan(path, test string, e *Engine) {
 	var sent sentPlan
 	if err := readJSON(path, &sent); err != nil {
@@ -120,7 +121,6 @@ func runPlan(path, test string, e *Engine) {
 	if err := writeJSON(path, sentOutcome{o.failure, o.trace, o.used, o.ops}); err != nil {
 		panic(err)
 	}
-	os.Exit(0)
 }
 
 func writeJSON(path string, v any) error {
