@@ -15,10 +15,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"testing"
 )
 
 // Variable is the environment variable that lowers thresholds. It holds the result of
 // [Values.String], and is read when the process starts, so thresholds never change while it runs.
+// Only binaries that "go test" has built read it.
 const Variable = "SAVEPOINT_TEST_THRESHOLDS"
 
 // A Threshold describes a value that was declared with [New].
@@ -30,8 +32,15 @@ type Threshold struct {
 
 var (
 	declared = map[string]Threshold{}
-	lowered  = mustParse(os.Getenv(Variable))
+	lowered  = fromEnvironment()
 )
+
+func fromEnvironment() Values {
+	if !testing.Testing() {
+		return nil
+	}
+	return mustParse(os.Getenv(Variable))
+}
 
 // New declares a threshold and returns its value, which is normal unless [Variable] lowers it. It
 // must be called only to initialize a package-level variable. The name is that of the subject and
