@@ -95,7 +95,7 @@ func (h *handler) days(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, c)
 }
 
-// recordsOf yields the records of the machines of c.Kind that were written since the given time. It
+// recordsOf yields the records of the machines of c.Kind whose Head.Updated is not before since. It
 // skips unreadable data and counts it in c.Lost. If ctx is done first, it stops and sets c.Partial.
 func (h *handler) recordsOf(ctx context.Context, c *counts, since time.Time) iter.Seq2[savepoint.AnyRecord, error] {
 	return func(yield func(savepoint.AnyRecord, error) bool) {

@@ -2,10 +2,12 @@ package core
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // With Kind.Recorded, a record can be as large as the state, and leave no room in its step for a
@@ -41,10 +43,14 @@ func (d *Draft) stateSnapshotOrOverflow(version uint64, state []byte, reason str
 	}
 }
 
+// maxBesideRecords is the size of the largest state whose snapshot may share a step with its records.
+// Except in tests, only the engine limits it.
+var maxBesideRecords = threshold.New("savepoint.maxBesideRecords", math.MaxInt, 1)
+
 // overflows reports whether the snapshot of a state of size bytes gets a write of its own.
 func (d *Draft) overflows(size int) bool {
 	margin := size / 8 // for labels and encryption
-	return d.mayOverflow(size) && !d.hasRoom(size+margin, 1)
+	return d.mayOverflow(size) && (size > maxBesideRecords || !d.hasRoom(size+margin, 1))
 }
 
 // mayOverflow reports whether the snapshot of a state of size bytes can have a write of its own.
@@ -53,7 +59,8 @@ func (d *Draft) mayOverflow(size int) bool {
 	recorded := savepoint.KeepsEvents(k.Strategy) && (k.Recorded || d.Head.Recorded)
 	beginsChain := d.Head.Recorded && !d.Machine.Head.Recorded // A load can start from that record.
 	essential := d.snaps.revised || (d.Machine.dependsOn != "" && !beginsChain)
-	fitsAlone := d.snapshotSize(size) <= int64(d.DB.Engine.Limits().MaxStep)
+	limit := int64(d.DB.Engine.Limits().MaxStep)
+	fitsAlone := limit == 0 || d.snapshotSize(size) <= limit
 	return recorded && !essential && fitsAlone
 }
 

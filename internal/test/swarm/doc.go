@@ -57,6 +57,8 @@
 // cannot read, or refuse and change nothing (eraseobstacle.go). With "deal", it must refuse to change
 // a value that depends on the order of the names, or keep it as played (eraseeffects.go).
 //
+// With "stricter", a release's Validate rejects a past state, which must stay readable (stricter.go).
+//
 // # Changed rules
 //
 // With "newrule", the update changes the score of a move that both releases make (rules.go). It is
@@ -84,6 +86,18 @@
 // declared with package threshold (thresholds.go). Declare every new threshold that way. With
 // "overbudget", ordinary writes store no digest, as on a busy server. No load may raise an alarm.
 // Where "savepoint.shortWork" is lowered, moves make a handover repeat its checkpoint (handover.go).
+//
+// With "backupshare", the continuous backup has so little memory that it drops changes. The restore
+// points outside its gaps must still be exact. A run ends by reaching two limits that are not
+// thresholds (limits.go): the runs of a late transaction with "reruns", and the transactions that a
+// recovery searches with "manytrades".
+//
+// # Operators
+//
+// With "live", the stock command repairs games through the admin socket (repair.go). With "offline",
+// the application's command locks the file or takes the shard's lease instead (offline.go). With
+// "noticed", it reads corrupt records, which the server must report (noticed.go). With "days", the
+// inspector counts records (days.go).
 //
 // # Careless applications
 //

@@ -67,10 +67,13 @@ func init() {
 		{"handback", "command", 2, true, (*world).opHandBack},
 		{"vacuum", "vacuum", 1, true, (*world).opVacuum},
 		{"rekey", "encryption", 1, true, (*world).opRekey},
+		{"days", "days", 2, true, (*world).opDays},
 		{"burst", "concurrent", 5, false, (*world).opBurst},
 		{"lag", "lag", 3, false, (*world).opLag},
 		{"reopen", "reopen", 3, false, (*world).opReopen},
 		{"expire", "expiry", 2, false, (*world).opExpire},
+		{"stricter", "stricter", 2, false, (*world).opStricter},
+		{"offline", "offline", 2, false, (*world).opOffline},
 		{"deploy", "migrate", 3, false, (*world).opDeploy},
 		{"release", "command", 5, false, (*world).opRelease},
 		{"withdraw", "withdraw", 2, false, (*world).opWithdraw},
@@ -87,6 +90,7 @@ func init() {
 		{"stock", "stock", 1, false, (*world).opStock},
 		{"salvage", "salvage", 1, false, (*world).opSalvage},
 		{"corrupt", "corrupt", 2, false, (*world).opCorrupt},
+		{"noticed", "noticed", 1, false, (*world).opNoticed},
 		{"kill", "kill", 2, false, nil}, // it takes the operations after it; see world.run
 	}
 }

@@ -39,7 +39,7 @@ func newPlan(seed uint64, on featureSet, length int) plan {
 			choices = append(choices, slices.Repeat([]string{o.name}, weight)...)
 		}
 	}
-	p := plan{seed: seed, on: on, lowered: drawThresholds(seed)}
+	p := plan{seed: seed, on: on, lowered: drawThresholds(seed, on)}
 	for range length {
 		game := name{rng.IntN(maxKinds), randomID(rng)}
 		p.ops = append(p.ops, op{choices[rng.IntN(len(choices))], game, rng.Uint64()})

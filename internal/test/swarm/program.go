@@ -280,12 +280,7 @@ func (p program[S]) kind(s setup, k int) sp.Kind[S] {
 		Phase:      func(st *S) string { return phase(p.game(st).Core.Stage) },
 		Legal:      s.legal(),
 		Final:      s.final(),
-		Validate: func(st *S) error {
-			if p.game(st).Gold < 0 {
-				return errRule
-			}
-			return nil
-		},
+		Validate:   func(st *S) error { return s.validate(p.game(st)) },
 	}
 	kind.FinalAsStored = s.AsStored
 	kind.Name, kind.FormerNames = s.kindNames(k)

@@ -35,6 +35,7 @@ type setup struct {
 	Recorded   bool
 	AsStored   bool // Kind.FinalAsStored
 	Naming     naming
+	Rejected   int64 // the core.Trail that Validate rejects, or 0; see opStricter
 }
 
 // A naming is a stage in the renaming of the kinds.
@@ -207,7 +208,7 @@ func (s *setup) options() *sp.Options {
 			o.KeyStore, o.KeyStoreURL = nil, s.url("keystore")
 		}
 	}
-	if isLowered("budget.largestShare") && (s.on("continuous") || s.on("url")) {
+	if isLowered("budget.largestShare") && s.on("continuous") && !s.on("backupshare") {
 		o.Backup.Memory = 64 << 20 // With so small a share, a slow target would leave gaps.
 	}
 	if s.on("recopy") {

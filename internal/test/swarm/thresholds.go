@@ -40,7 +40,7 @@ type sentOutcome struct {
 
 // drawThresholds lowers about half of the thresholds, either as far as possible or a little less.
 // Each has a random source of its own, like a feature.
-func drawThresholds(seed uint64) threshold.Values {
+func drawThresholds(seed uint64, on featureSet) threshold.Values {
 	lowered := threshold.Values{}
 	for _, t := range threshold.All() {
 		switch rng := sourceFor(seed, t.Name); rng.IntN(4) {
@@ -52,6 +52,9 @@ func drawThresholds(seed uint64) threshold.Values {
 	}
 	if sourceFor(seed, "dictionaries").IntN(2) == 0 { // A run has too few games unless both are low.
 		lowered["bolt.fewestMachines"], lowered["bolt.firstDue"] = 2, 1
+	}
+	if on["backupshare"] {
+		lowered["budget.largestShare"] = 64 << 10
 	}
 	return lowered
 }
@@ -109,7 +112,7 @@ func runPlan(path, test string, e *Engine) {
 	}
 	if isLowered("budget.largestShare") { // Play beside a stalled database that fills the shares.
 		debug.SetMemoryLimit(1 << 40)
-		for _, share := range []*budget.Share{budget.Cache, budget.Memtable, budget.Queue, budget.ReadAhead} {
+		for _, share := range []*budget.Share{budget.Cache, budget.Memtable, budget.Queue, budget.ReadAhead, budget.Backup} {
 			share.Claim().Hold(1 << 20)
 		}
 	}

@@ -79,7 +79,7 @@ func (w *world) runTool(args []string, stdin io.Reader, stdout, stderr io.Writer
 }
 
 func (w *world) openShard(_ context.Context, url, name string, write bool) (transfer.Target, error) {
-	e, err := w.env.engine.Open(Location{Address: url, Name: name, ReadOnly: !write})
+	e, err := w.env.engine.Open(Location{Address: url, Name: name, Shared: write && w.Location.Shared, ReadOnly: !write})
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,134 @@
+package swarm
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	sp "github.com/liap-tui/savepoint"
+)
+
+// The documented limits of transactions.
+const (
+	maxLateRuns = 100  // after which DB.Update fails
+	maxSearched = 1000 // transactions whose other sides a recovery looks for
+)
+
+// checkLimits takes transactions to their limits, on the database that a run has left. It needs
+// games that the model does not describe, so it must come last, when the database is closed.
+func (w *world) checkLimits() {
+	k := 0
+	for k < len(w.Strategies) && (w.keeps(name{Kind: k}) || w.snapshotOnly(name{Kind: k})) {
+		k++
+	}
+	if k == len(w.Strategies) || (!w.on("reruns") && !w.on("manytrades")) {
+		return
+	}
+	var log keptLog
+	o := w.options()
+	o.RetainEvery, o.Logger = -1, slog.New(&log)
+	w.connect(ctx, w.path(), o)
+	if w.on("reruns") {
+		w.checkReruns(w.stores[k])
+	}
+	warnings := 0
+	if w.on("manytrades") {
+		warnings = w.checkManyTrades(w.stores[k], w.kindName(k))
+	}
+	w.disconnect()
+	w.same("warnings of split transactions", "", warnings, log.count(warnSplit))
+}
+
+// addOne adds one piece of gold to a game in a transaction.
+func addOne(tx *sp.Tx, s store, id string) error {
+	return s.in(tx, id, &callback{steps: []step{{what: "move", move: move{Name: "add", N: 1}}}})
+}
+
+// checkReruns makes transactions whose callback writes first, and then adds a game with a later
+// record. Each run meets another such game, until there are none left.
+func (w *world) checkReruns(s store) {
+	start := w.now.Load()
+	busy := func(i int) string { return fmt.Sprint("busy", i) }
+	for i := range maxLateRuns {
+		w.now.Add(1)
+		_, err := s.(eventStore).append(busy(i), move{Name: "add"})
+		w.must("Append", err)
+	}
+	w.now.Store(start)
+	transact := func(games int) (runs int, err error) {
+		w.log("a transaction meets %d busy games, one in each run", games)
+		err = w.db.Update(ctx, func(tx *sp.Tx) error {
+			runs++
+			if err := addOne(tx, s, "late"); err != nil {
+				return err
+			}
+			return addOne(tx, s, busy(min(runs, games)-1))
+		})
+		return runs, err
+	}
+
+	runs, err := transact(maxLateRuns)
+	w.expect("DB.Update that is late in every run", sp.ErrBusy, err)
+	w.same("DB.Update: runs", "", maxLateRuns, runs)
+	_, err = s.load("late")
+	w.expect("Load after a transaction that has failed", sp.ErrNotFound, err)
+
+	games := pick(w.rng, []int{1, 2 + w.rng.IntN(maxLateRuns-2), maxLateRuns - 1})
+	runs, err = transact(games)
+	w.must("DB.Update that is late in some runs", err)
+	w.same("DB.Update: runs", "", games+1, runs)
+	for id, seq := range map[string]uint64{"late": 1, busy(games - 1): 2} {
+		st, err := s.load(id)
+		w.must("Load", err)
+		w.same("DB.Update: seq and time after its last run", id, []any{seq, start + int64(games)}, []any{st.Seq, st.Updated.UnixMicro()})
+	}
+	w.now.Store(start + maxLateRuns)
+	w.use("reruns")
+}
+
+// checkManyTrades recovers a game to before about maxSearched transactions, and takes that back. It
+// returns the number of warnings that this must have logged.
+func (w *world) checkManyTrades(s store, kind string) (warnings int) {
+	// Transactions from before an import are not searched, and the real clock dates an import.
+	w.now.Store(time.Now().Add(time.Hour).UnixMicro())
+	_, err := s.(eventStore).append("trader", move{Name: "add"})
+	w.must("Append", err)
+	trades := maxSearched - 1 + w.rng.IntN(4)
+	w.log("a game makes %d transactions", trades)
+	for i := range trades {
+		w.ops.Add(1)
+		w.now.Add(1)
+		partner := "regular"
+		if i == 0 {
+			partner = "earliest"
+		}
+		w.must("DB.Update", w.db.Update(ctx, func(tx *sp.Tx) error {
+			return errors.Join(addOne(tx, s, "trader"), addOne(tx, s, partner))
+		}))
+	}
+	recoverTo := func(seq int) (joint int, others []string) {
+		w.now.Add(1)
+		rep, err := s.Recover(ctx, "trader", sp.RecoverOptions{To: sp.AtSeq(uint64(seq))})
+		w.must("Recover", err)
+		if rep.Joint > 0 {
+			warnings++
+		}
+		return rep.Joint, rep.Others
+	}
+
+	// Every transaction counts, but only the latest ones are searched.
+	want := []string{kind + "/earliest", kind + "/regular"}
+	if trades > maxSearched {
+		want = slices.Delete(want, 0, 1)
+	}
+	joint, others := recoverTo(1)
+	w.same("Recover: many transactions", trades, []any{trades, want}, []any{joint, others})
+
+	// Those that are searched turn out to be whole again.
+	joint, _ = recoverTo(1 + trades)
+	w.same("Recover: many reinstated transactions", trades, max(0, trades-maxSearched), joint)
+	w.use("manytrades")
+	return warnings
+}
