@@ -1,0 +1,44 @@
+# TestHouse_Dependabot checks that every module is listed.
+version: 2
+updates:
+  - package-ecosystem: gomod
+    directories:
+      - /
+      - /adapter/looplab
+      - /adapter/stateless
+      - /bench/extended
+      - /engine/etcd
+      - /engine/etcd/etcdtest
+      - /engine/postgres
+      - /examples/adopt
+      - /examples/cluster
+      - /examples/websocket
+      - /handover/grpctest
+      - /inspect/browsertest
+      - /keep/librarytest
+      - /metrics/otel
+      - /metrics/prometheus
+      - /protobuf
+      - /s3
+      - /servertest
+      - /servertest/faulttest
+      - /tools
+      - /tools/crashimg
+      - /tools/drill
+    schedule:
+      interval: weekly
+    # One pull request updates all modules, because those that replace one another must agree.
+    groups:
+      modules:
+        patterns: ['*']
+        # The engine uses private fields of bbolt, so a new version needs a review of its own;
+        # see engine/bolt/internal/safeguard.
+        exclude-patterns: [go.etcd.io/bbolt]
+    ignore: # make pin and make release set these
+      - dependency-name: github.com/liap-tui/savepoint
+      - dependency-name: github.com/liap-tui/savepoint/*
+
+  - package-ecosystem: github-actions
+    directory: /
+    schedule:
+      interval: monthly
