@@ -43,7 +43,7 @@ func checkMountedFile(t *testing.T, mount func(path string)) {
 			assert.NotContains(t, log, "is mounted")
 		} else {
 			assert.Contains(t, text, want)
-			assert.Contains(t, log, text)
+			assert.Regexp(t, "only the database file is mounted.* at_risk=.*"+want, log)
 		}
 	}
 	file := dataFile(t)

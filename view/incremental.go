@@ -72,8 +72,8 @@ func (v *View[S, V]) showReplica(id, viewer string, mine *bridge.Replica) V {
 		}
 		if v.incremental.Swap(false) {
 			bridge.Of(v.games.DB()).Logger().Warn(
-				fmt.Sprintf("cannot copy a %T, so view.NewIncremental has no effect: %v; return plain data from the see function", seen, err),
-				"kind", v.games.Kind(), "id", id)
+				"cannot copy a view, so view.NewIncremental has no effect: return plain data from the see function",
+				"kind", v.games.Kind(), "id", id, "type", fmt.Sprintf("%T", seen), "error", err)
 		}
 	}
 	*mine = bridge.Replica{}

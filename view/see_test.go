@@ -55,7 +55,7 @@ func TestSee_MutationIsReported(t *testing.T) {
 					m := games.DB().Stats().Mutations
 					assert.Contains(t, m.Source, "overwrite, see_test.go:")
 					assert.Equal(t, report.Mutations{Count: 40, Kind: "game", ID: "g", Function: "the see function of a view", Source: m.Source, Field: "Hands"}, m)
-					assert.Equal(t, 1, strings.Count(log.String(), "changes Hands of a game"), log)
+					assert.Equal(t, 1, strings.Count(log.String(), " field=Hands "), log)
 					assert.Regexp(t, "the see function of a view .* Hands", fmt.Sprint(games.DB().Health()))
 					stored, err := games.Load(t.Context(), "g")
 					require.NoError(t, err)

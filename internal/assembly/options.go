@@ -2,6 +2,7 @@ package assembly
 
 import (
 	"context"
+	"time"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
@@ -47,7 +48,7 @@ func warnIgnoredOptions(ctx context.Context, db *core.DB, o *config.Options) {
 		{"RecoverPartial", o.RecoverPartial && (db.Owner != nil || !reportsCrashes), "no check runs after a crash; call Store.Recover for a quarantined machine"},
 	} {
 		if option.ignored {
-			db.Log.Warn("Options." + option.name + " has no effect with this engine: " + option.effect)
+			db.Log.Warn("an option has no effect with this engine", "option", "Options."+option.name, "detail", option.effect)
 		}
 	}
 	if o.ScrubEvery == 0 && !scrubs && (db.Owner != nil || db.Options.Shared) {
@@ -67,9 +68,10 @@ func warnSharedTimers(db *core.DB, k *core.Kind) {
 	if !db.Options.Shared || db.Options.ReadOnly || k.Untyped() {
 		return
 	}
-	late := "a minute"
+	late := time.Minute
 	if _, feeds := contract.As[engine.Feeder](db.Engine); feeds && savepoint.KeepsEvents(k.Strategy) {
-		late = "a second"
+		late = time.Second
 	}
-	db.Log.Warn("with Options.Shared, DB.Health does not notice if no server runs timers, and the timers that other servers set are seen up to "+late+" late: call RunTimers on every server", "kind", k.Name)
+	db.Log.Warn("with Options.Shared, DB.Health does not notice if no server runs timers, and the timers that other servers set are seen late: call RunTimers on every server",
+		"kind", k.Name, "max_delay", late)
 }

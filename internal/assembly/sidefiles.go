@@ -2,6 +2,7 @@ package assembly
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/internal/core"
@@ -25,9 +26,7 @@ func prepareSideFiles(db *core.DB) {
 			db.Log.Warn("cannot link to the archive, so an earlier release or a command with the file's other path may not find it",
 				"archive", a.Dir(), "error", err)
 		}
-		for _, text := range a.Warnings() {
-			db.Log.Warn(text)
-		}
+		a.WarnOfLocation(db.Log)
 		if (fills || a.Exists()) && a.OutsideMount() {
 			warnOfMount(db, "archived events in "+a.Dir())
 		}
@@ -51,6 +50,7 @@ func findArchive(db *core.DB) (a beside.Archive, used bool) {
 func warnOfMount(db *core.DB, what string) {
 	text := fmt.Sprintf("only the file %s is mounted, so %s would be lost with the container: mount the file's directory instead",
 		db.File.Real, what)
-	db.Log.Warn(text)
+	db.Log.Warn("only the database file is mounted, so the files next to it would be lost with the container: mount the file's directory instead",
+		"path", db.File.Real, "at_risk", strings.TrimSuffix(what, ","))
 	db.Unmounted = append(db.Unmounted, text)
 }

@@ -111,7 +111,7 @@ func WarnUnusedVariables(ctx context.Context, o *Options, log *slog.Logger) {
 		if v.needsFile && o.Engine != nil {
 			advice = "savepoint.FromEnv does not help with Options.Engine, so configure this in the engine's storage and unset the variable"
 		}
-		log.Warn(v.name + " is set but not used, so " + v.risk + ": " + advice)
+		log.Warn("an environment variable is set but not used", "variable", v.name, "effect", v.risk, "remedy", advice)
 	}
 }
 

@@ -2,8 +2,6 @@ package core
 
 import (
 	"bytes"
-	"cmp"
-	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -242,13 +240,12 @@ func (db *DB) reportNondeterministic(k *Kind, a *appliedEvent, again []byte, fai
 	l.again.Field = field
 	l.mu.Unlock()
 	if fails != nil {
-		db.Log.Error(fmt.Sprintf("Apply of %s/%s fails when run a second time, so the full state is stored with each such event: make Apply depend only on the state, the event and its Meta",
-			k.Name, a.typ.Name),
-			"kind", k.Name, "id", a.id, "record", a.seq, "error", fails)
+		db.Log.Error("Apply fails when run a second time, so the full state is stored with each such event: make Apply depend only on the state, the event and its Meta",
+			"kind", k.Name, "event", a.typ.Name, "id", a.id, "record", a.seq, "error", fails)
 		return
 	}
-	db.Log.Error(fmt.Sprintf("Apply of %s/%s produces a different %s when run a second time, so the full state is stored with each such event: use Meta.Time and Meta.Rand instead of clocks and random sources, and iterate over maps in sorted order",
-		k.Name, a.typ.Name, cmp.Or(field, "state")), "kind", k.Name, "id", a.id, "record", a.seq)
+	db.Log.Error("Apply produces a different state when run a second time, so the full state is stored with each such event: use Meta.Time and Meta.Rand instead of clocks and random sources, and iterate over maps in sorted order",
+		"kind", k.Name, "event", a.typ.Name, "field", field, "id", a.id, "record", a.seq)
 }
 
 // findNondeterministic looks for the event that makes the replays of a machine differ, by applying

@@ -71,11 +71,11 @@ func (db *DB) PrepareAudit(k *Kind) error {
 	if err == nil {
 		return nil
 	}
-	err = fmt.Errorf("new machines would start in a state that cannot be loaded: %w; Kind.New sets that state", err)
 	if !db.hasMachines(k) {
-		return &savepoint.KindError{Kind: k.Name, Problems: []string{err.Error()}}
+		problem := fmt.Sprintf("new machines would start in a state that cannot be loaded: %v; Kind.New sets that state", err)
+		return &savepoint.KindError{Kind: k.Name, Problems: []string{problem}}
 	}
-	db.Log.Error("existing machines can be used, but "+err.Error(), "kind", k.Name)
+	db.Log.Error("existing machines can be used, but new machines would start in a state that cannot be loaded: correct Kind.New", "kind", k.Name, "error", err)
 	return nil
 }
 
@@ -309,10 +309,10 @@ func (db *DB) reportLosses(k *Kind, id string, t *EventType, found []codec.Findi
 		}
 		text := describeLoss(k, t, f)
 		if f.Fault == codec.Converted { // Many correct programs rely on this.
-			db.Log.Warn(text, "kind", k.Name, "id", id)
+			db.Log.Warn("a value inside an any comes back with another type", "kind", k.Name, "id", id, "problem", text)
 			continue
 		}
-		db.Log.Error(text, "kind", k.Name, "id", id)
+		db.Log.Error("a value does not come back as it was stored", "kind", k.Name, "id", id, "problem", text)
 		l.add(text)
 	}
 }

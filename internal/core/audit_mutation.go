@@ -1,7 +1,6 @@
 package core
 
 import (
-	"cmp"
 	"fmt"
 	"path"
 	"reflect"
@@ -67,9 +66,8 @@ func (db *DB) reportMutation(k *Kind, id string, by borrower, field string) {
 	}
 	first := db.Metrics.mutations.add(k, id, by, field)
 	if first {
-		db.Log.Error(fmt.Sprintf("%s changes %s of a %s, but only events may change the state: the change was undone; make the change in the Apply of an event instead",
-			by, cmp.Or(field, "the state"), k.Name),
-			"kind", k.Name, "id", id)
+		db.Log.Error("a function changes the state, but only events may change the state: the change was undone; make the change in the Apply of an event instead",
+			"kind", k.Name, "id", id, "function", by.String(), "field", field)
 	}
 }
 

@@ -290,8 +290,8 @@ func (s *eventSharing) warn(k *Kind, t *EventType, id, path string) {
 	s.warned = true
 	s.suspect.Store(true)
 	if log := k.normal.shared.log; log != nil {
-		log.Warn(fmt.Sprintf("Apply of %s/%s sets %s to %s, so from now on that memory is copied after each such event: %s",
-			k.Name, t.Name, pathIn(k.StateType, path), sharedCause, sharedRemedy), "kind", k.Name, "id", id)
+		log.Warn("Apply sets a field to "+sharedCause+", so from now on that memory is copied after each such event: "+sharedRemedy,
+			"kind", k.Name, "event", t.Name, "field", pathIn(k.StateType, path), "id", id)
 	}
 }
 
@@ -335,10 +335,11 @@ func (m *Machine) separateFromReplay(db *DB, replayed any, live []byte) bool {
 	}
 	k.determinism.unsteady.Store(true)
 	k.determinism.types.Add(1)
-	text := fmt.Sprintf("an Apply of %s has set %s to %s, so machines may have changed each other: %s",
-		k.Name, pathIn(k.StateType, path), sharedCause, sharedRemedy)
-	db.Log.Error(text, "kind", k.Name, "id", m.ID)
-	db.Metrics.losses.add(text)
+	field := pathIn(k.StateType, path)
+	db.Log.Error("an Apply has set a field to "+sharedCause+", so machines may have changed each other: "+sharedRemedy,
+		"kind", k.Name, "field", field, "id", m.ID)
+	db.Metrics.losses.add(fmt.Sprintf("an Apply of %s has set %s to %s, so machines may have changed each other: %s",
+		k.Name, field, sharedCause, sharedRemedy))
 	return true
 }
 

@@ -23,11 +23,11 @@ func (db *DB) commitEnv() commitEnv {
 		commit: db.Uptime.Watch(commit),
 		stopped: func(cause error) {
 			db.Uptime.Block()
-			advice := "reopen the database"
 			if site != nil && errors.Is(cause, engine.ErrLost) {
-				advice = "stop this server, and keep its file, which may contain moves that the backup lacks"
+				db.Log.Error("writing has stopped: stop this server, and keep its file, which may contain moves that the backup lacks", "path", db.Path, "error", cause)
+			} else {
+				db.Log.Error("writing has stopped: reopen the database", "path", db.Path, "error", cause)
 			}
-			db.Log.Error("writing has stopped: "+advice, "path", db.Path, "error", cause)
 			db.Hooks.Stopped(cause)
 		},
 		committed: db.Metrics.group,

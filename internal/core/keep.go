@@ -155,15 +155,14 @@ func (db *DB) TellKeepRegistered(u, first *Kind) {
 	if u.Patched == nil || u.Patched.Untyped || first.Patched == nil {
 		return
 	}
-	warn := func(text string) {
-		text = fmt.Sprintf("games of kind %q may not come back intact: %s", u.Name, text)
-		db.Log.Warn(text)
-		db.Metrics.losses.add(text)
+	warn := func(problem string) {
+		db.Log.Warn("games may not come back intact", "kind", u.Name, "problem", problem)
+		db.Metrics.losses.add(fmt.Sprintf("games of kind %q may not come back intact: %s", u.Name, problem))
 	}
 	u.Patched.Registered(first.Patched, first.Tolerant(), warn)
 	for _, w := range slices.Compact(u.Warnings) {
 		if w.Severity == graph.Notable {
-			db.Log.Warn(w.Problem, "kind", u.Name)
+			db.Log.Warn("the application may have to adapt to a change in what is stored", "kind", u.Name, "problem", w.Problem)
 		} else {
 			warn(w.Problem)
 		}

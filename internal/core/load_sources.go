@@ -41,8 +41,8 @@ func (a *attempt) fromSources(ctx context.Context, res *StateResult, err error) 
 			if m, ok := s.(mirrors.Source); ok {
 				m.CountRebuilt()
 			}
-			db.Log.Warn("a machine cannot be rebuilt from the file, so it was rebuilt from a "+s.Name()+": call Store.Recover to store the result",
-				"kind", a.Kind.Name, "id", a.ID, "seq", state.Seq)
+			db.Log.Warn("a machine cannot be rebuilt from the file, so it was rebuilt from a copy: call Store.Recover to store the result",
+				"kind", a.Kind.Name, "id", a.ID, "seq", state.Seq, "source", s.Name())
 			return state, nil
 		}
 		if IsOutage(err) {

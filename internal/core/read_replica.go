@@ -1,8 +1,6 @@
 package core
 
 import (
-	"cmp"
-	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -60,7 +58,7 @@ func (db *DB) ReportSeeModified(k *Kind, id string, see *bridge.Reader, field, d
 	see.Caught.Store(true)
 	by := borrower{function: "the see function of a view", which: see.Func}
 	if db.Metrics.mutations.add(k, id, by, field) {
-		db.Log.Error(fmt.Sprintf("%s changes %s of a %s: %s; each further call gets a new copy; copy slices and maps before you modify them",
-			by, cmp.Or(field, "the state"), k.Name, detail), "kind", k.Name, "id", id)
+		db.Log.Error("the see function of a view changes the state, so each further call gets a new copy: copy slices and maps before you modify them",
+			"kind", k.Name, "id", id, "function", by.source(), "field", field, "effect", detail)
 	}
 }

@@ -2,7 +2,6 @@ package core
 
 import (
 	"bytes"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -52,8 +51,8 @@ func (db *DB) noteWalk(m *Machine, t *EventType, apply, walk time.Duration, size
 	slow := walk > max(apply, slowWalk)
 	warn := tallyHint(&k.hints.slowWalks, slow, hintAfter)
 	if warn {
-		db.Log.Warn(fmt.Sprintf("events of %s spend most of their time normalizing the state after Apply (%v for %d bytes): see Kind.Normalized for how to skip that",
-			k.Name, walk.Round(time.Microsecond), size), "kind", k.Name, "id", m.ID)
+		db.Log.Warn("events spend most of their time normalizing the state after Apply: see Kind.Normalized for how to skip that",
+			"kind", k.Name, "id", m.ID, "took", walk.Round(time.Microsecond), "bytes", size)
 	}
 }
 
@@ -79,9 +78,8 @@ func (db *DB) noteSave(m *Machine, enc []byte) {
 	wasteful := mostlySameBytes(m.encoded.state, enc)
 	warn := tallyHint(count, wasteful, wastefulSaves)
 	if warn {
-		db.Log.Warn(fmt.Sprintf("Save keeps storing all %d bytes of a %s although little has changed: to store only the changes, use package %s, or append events instead",
-			len(enc), k.Name, codec.KeepPackage),
-			"kind", k.Name, "id", m.ID)
+		db.Log.Warn("Save keeps storing the whole state although little has changed: to store only the changes, use package "+codec.KeepPackage+", or append events instead",
+			"kind", k.Name, "id", m.ID, "bytes", len(enc))
 	}
 }
 

@@ -167,7 +167,8 @@ func (k *Kind) ApplyToCopy(
 func (db *DB) reportNotNormalized(k *Kind, id, by string, problem error) {
 	text := fmt.Sprintf("%s leaves a %s that is not normalized, so Kind.Normalized is ignored: %v; correct the Apply, or remove Kind.Normalized",
 		by, k.Name, problem)
-	db.Log.Error(text, "kind", k.Name, "id", id)
+	db.Log.Error("a state is not normalized, so Kind.Normalized is ignored: correct the Apply, or remove Kind.Normalized",
+		"kind", k.Name, "id", id, "function", by, "error", problem)
 	db.Metrics.losses.notNormalized.Add(1)
 	db.Metrics.losses.add(text)
 }

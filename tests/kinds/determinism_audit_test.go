@@ -319,7 +319,7 @@ func TestLosses_AreReported(t *testing.T) {
 				require.NoError(t, err)
 			}
 			health, log := db.Health(), closeAndLog()
-			shared := strings.Count(log, "parlor.Canvas[1] to memory that all machines share") // It is from parlorValues.
+			shared := strings.Count(log, " field=parlor.Canvas[1] ") // That memory is from parlorValues.
 			assert.Equal(t, min(1, len(c.words)), strings.Count(log, "\n")-shared, log)
 			for _, w := range c.words {
 				assert.Contains(t, log, w)

@@ -122,11 +122,11 @@ func TestApply_Twice(t *testing.T) {
 				assert.Equal(t, 1, strings.Count(log.String(), "\n"), log.String())
 				assert.Contains(t, health, "Apply of table/Deal")
 				if c.field == "fails" {
-					assert.Contains(t, log.String(), "Apply of table/Deal fails when run a second time")
+					assert.Regexp(t, "Apply fails when run a second time.* kind=table event=Deal ", log.String())
 					return
 				}
 				assert.Equal(t, c.field, found.Field)
-				assert.Contains(t, log.String(), "Apply of table/Deal produces a different "+c.field+" when run a second time")
+				assert.Regexp(t, "Apply produces a different state.* kind=table event=Deal field="+c.field+" ", log.String())
 			})
 		})
 	}

@@ -103,7 +103,9 @@ func TestNormalized_FalseIsReported(t *testing.T) {
 					assert.Equal(t, []any{before.Digs + 1, before.Hand, before.B}, []any{after.Digs, after.Hand, after.B}, "it was normalized")
 					_, err = s.Append(t.Context(), "q", quarried{Do: "share a pointer"})
 					assert.ErrorIs(t, err, savepoint.ErrBadEvent)
-					assert.Equal(t, 1, strings.Count(logged(), "Kind.Normalized is ignored: "+want))
+					log := logged()
+					assert.Equal(t, 1, strings.Count(log, "Kind.Normalized is ignored"))
+					assert.Contains(t, log, want)
 				})
 			}
 		}

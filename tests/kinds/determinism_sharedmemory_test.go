@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"math"
 	"math/big"
+	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -125,7 +126,7 @@ func TestSharedMemory(t *testing.T) {
 					assert.Empty(t, log)
 					continue
 				}
-				assert.Contains(t, log, "Apply of depot/stocked sets depot."+c.field+" to memory that all machines share")
+				assert.Regexp(t, "memory that all machines share.* kind=depot event=stocked field="+regexp.QuoteMeta("depot."+c.field+" "), log)
 				assert.Equal(t, 1, strings.Count(log, "\n"), log)
 			}
 		})
@@ -189,7 +190,7 @@ func TestSharedMemory_NewRound(t *testing.T) {
 		assert.Equal(t, []int{2, 2, 3}, dbtest.Load(t, s, "g").Value.Seats["ann"].Hand)
 	})
 	assert.Equal(t, []int{1, 2, 3}, startingHand)
-	assert.Contains(t, log, `cardRoom.Seats[\"ann\"].Hand to memory that all machines share`)
+	assert.Contains(t, log, `field="cardRoom.Seats[\"ann\"].Hand"`)
 }
 
 // TestSharedMemory_Migrations lets one migration change what the previous one took from a variable.
@@ -227,7 +228,7 @@ func TestSharedMemory_RareBranch(t *testing.T) {
 			assert.Equal(t, []int{100}, dbtest.Load(t, s, "bob").Value.Row)
 		})
 		assert.Equal(t, newDepot(), starting)
-		assert.Contains(t, log.String(), "sets depot.Row to memory that all machines share")
+		assert.Regexp(t, "memory that all machines share.* field=depot.Row ", log.String())
 	}
 }
 
@@ -260,7 +261,7 @@ func TestSharedMemory_CopiesOnlyTheField(t *testing.T) {
 			}
 		})
 		assert.Equal(t, newDepot(), starting, field)
-		assert.Contains(t, log, "sets depot."+field+" to memory")
+		assert.Contains(t, log, " field=depot."+field+" ")
 	}
 }
 

@@ -73,6 +73,6 @@ func TestOperations(t *testing.T) {
 	dbtest.UseWith(t, at, savepoint.Options{AcceptLossOf: []string{"cards:Silver"}, Logger: slog.New(slog.NewTextHandler(&log, nil))}, cardsOf[cards](pays{}), func(*savepoint.Store[cards]) {})
 	_, line, _ := bytes.Cut(log.Bytes(), []byte("level=WARN"))
 	line, _, _ = bytes.Cut(line, []byte("\n"))
-	assert.Equal(t, ` msg="this release lacks a stored field; AcceptLossOf is set, so machines lose the field at their next write, `+
-		`and replays are wrong if the newer Apply used it" kind=cards field=Silver type=int64`, string(line))
+	assert.Equal(t, ` msg="this release lacks a stored field, so machines lose the field at their next write" kind=cards field=Silver type=int64`+
+		` accepted="AcceptLossOf is set" effect="replays are wrong if the newer Apply used it"`, string(line))
 }

@@ -58,7 +58,7 @@ func TestOpen_UnusedVariable(t *testing.T) {
 				logOfOpen(t, "bolt", savepoint.Options{Engine: plain}),
 			} {
 				assert.Equal(t, 1, strings.Count(log, unusedText), log)
-				assert.Contains(t, log, variable+unusedText)
+				assert.Contains(t, log, unusedText+`" variable=`+variable)
 				assert.Contains(t, log, "savepoint.FromEnv")
 				assert.NotContains(t, log, c.value)
 			}
@@ -95,5 +95,5 @@ func TestOpen_UnusedVariable_DefaultLogger(t *testing.T) {
 	})
 	assert.Empty(t, log.String(), "the library's own temporary database")
 	require.NoError(t, dbtest.Open(t, dbtest.NewPath(t), nil).Close())
-	assert.Contains(t, log.String(), "BACKUP_DIRECTORY"+unusedText)
+	assert.Contains(t, log.String(), unusedText+`" variable=BACKUP_DIRECTORY`)
 }

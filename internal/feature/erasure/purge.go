@@ -30,7 +30,7 @@ func Purge(ctx context.Context, db *core.DB, k *core.Kind, id string, game repai
 		left, err = purge(ctx, db, k, id, game, start)
 	}
 	if err == nil && errors.Is(left, errNoArchive) {
-		db.Log.Warn(left.Error(), "kind", k.Name, "id", id)
+		db.Log.Warn(noArchive, "kind", k.Name, "id", id)
 		left = nil
 	}
 	if err == nil || errors.Is(err, savepoint.ErrNotFound) {

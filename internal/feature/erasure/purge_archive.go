@@ -53,7 +53,9 @@ func purgeArchive(ctx context.Context, db *core.DB, k *core.Kind, id string, pro
 }
 
 // errNoArchive is only logged, because a database may have given up its archive on purpose.
-var errNoArchive = errors.New("a purged machine may still have records in an archive, but the database was opened without one: if that archive still exists, call Purge again with Options.Archive or BACKUP_URL set")
+var errNoArchive = errors.New(noArchive)
+
+const noArchive = "a purged machine may still have records in an archive, but the database was opened without one: if that archive still exists, call Purge again with Options.Archive or BACKUP_URL set"
 
 // checkArchiveReachable returns err if a machine must not be purged, because the move from a file
 // to an engine has left its archive behind. It returns left if the purge may go ahead, but must

@@ -58,14 +58,17 @@ func (c *checker) acceptLoss(k *core.Kind, field string, attrs ...any) bool {
 	}
 	k.Fields.Without[field] = true
 	k.Fields.Lossy = true
-	key, text := "field", "this release lacks a stored field; "+why+", so machines lose the field at their next write"
-	if !isField(k, field) {
-		key, text = "name", "this release lacks a registered type or external value; "+why+", so it loads as nil, and machines lose it at their next write"
-	}
+	attrs = append(attrs, "accepted", why)
 	if k.Patched == nil && savepoint.KeepsEvents(k.Strategy) && !waived {
-		text += ", and replays are wrong if the newer Apply used it"
+		attrs = append(attrs, "effect", "replays are wrong if the newer Apply used it")
 	}
-	c.db.Log.Warn(text, append([]any{"kind", k.Name, key, field}, attrs...)...)
+	if isField(k, field) {
+		c.db.Log.Warn("this release lacks a stored field, so machines lose the field at their next write",
+			append([]any{"kind", k.Name, "field", field}, attrs...)...)
+	} else {
+		c.db.Log.Warn("this release lacks a registered type or external value, so it loads as nil, and machines lose it at their next write",
+			append([]any{"kind", k.Name, "name", field}, attrs...)...)
+	}
 	return true
 }
 

@@ -71,13 +71,13 @@ func (b *Backup) NoteLocations(ctx context.Context, s notes.Store, tag [4]byte) 
 		return err
 	}
 	before := known
-	store := func(note notes.Note[[]byte], prefix []byte, entry *address, now address, warning string) error {
+	store := func(note notes.Note[[]byte], prefix []byte, entry *address, now address, message string) error {
 		last := *entry
 		*entry = now
 		return note.Update(ctx, s, func(stored *[]byte) error {
 			if len(*stored) > len(prefix) {
 				if was := recordedAddress((*stored)[len(prefix):], last, now); was != now {
-					s.Log.Warn(warning, "was", was.String(), "now", now.String())
+					s.Log.Warn(message, "was", was.String(), "now", now.String())
 				}
 			}
 			*stored = append(prefix, now.Location...)

@@ -55,7 +55,7 @@ func (s *Setup) Check(ctx context.Context, old *Inventory, log *slog.Logger) err
 		switch err := s.checkKept(ctx, was, old, now); {
 		case err == nil:
 		case old.expendable(was):
-			log.Warn("handover: the new process does not use " + was.String() + "; the deploy continues, because it is failing in the running process")
+			log.Warn("handover: the new process gives up an external store; the deploy continues, because that store is failing in the running process", "store", was.String())
 		default:
 			v.drop(was.name(), err)
 		}
@@ -101,7 +101,7 @@ func (s *Setup) checkStore(ctx context.Context, st Store, old *Inventory, log *s
 	case err == nil:
 		return nil
 	case mayBeDown && !denied, alreadyDenied:
-		log.Warn("handover: "+st.String()+" is failing; the deploy continues, because it is not the cause", "error", err)
+		log.Warn("handover: an external store is failing; the deploy continues, because it is not the cause", "store", st.String(), "error", err)
 		return nil
 	case denied:
 		return fmt.Errorf("the new process cannot use %v: %w", st, err)

@@ -33,7 +33,7 @@ type Task struct {
 	// minute.
 	Run func(ctx context.Context) error
 	// Failure is logged as a warning if Run fails with another error before the shutdown begins.
-	// It tells the operator what follows from that.
+	// It is a constant, and tells the operator what follows from that.
 	Failure string
 }
 
@@ -138,7 +138,8 @@ func (g *Group) run(ctx context.Context, t *Task) {
 			continue
 		}
 		if err != nil && !g.Stopping() {
-			g.log.Warn(cmp.Or(t.Failure, "a background task has failed"), "task", t.Name, "error", err)
+			message := cmp.Or(t.Failure, "a background task has failed")
+			g.log.Warn(message, "task", t.Name, "error", err)
 		}
 		if t.Every <= 0 {
 			return

@@ -115,10 +115,10 @@ func (n Note[T]) read(ctx context.Context, s Store) (value T, stored []byte, cor
 	case !IsCorrupt(err) || n.spec.IfCorrupt == Fail:
 		return zero, nil, false, err
 	case n.spec.IfCorrupt == Discard:
-		s.Log.Error("discarding corrupt "+n.spec.What+": "+n.spec.Effect, "note", n.name, "error", err)
+		s.Log.Error("discarding corrupt metadata", "note", n.name, "content", n.spec.What, "effect", n.spec.Effect, "error", err)
 		return zero, nil, false, s.Engine.SetNote(ctx, n.name, nil)
 	case n.spec.IfCorrupt == Warn:
-		s.Log.Warn(n.spec.What+" cannot be read, so "+n.spec.Effect, "note", n.name, "error", err)
+		s.Log.Warn("metadata cannot be read", "note", n.name, "content", n.spec.What, "effect", n.spec.Effect, "error", err)
 	}
 	return zero, nil, true, nil
 }

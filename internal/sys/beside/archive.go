@@ -2,7 +2,7 @@ package beside
 
 import (
 	"errors"
-	"fmt"
+	"log/slog"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -134,17 +134,18 @@ func (a Archive) Disconnect() (err error) {
 	return err
 }
 
-// Warnings describes the archives that are not next to the real file or not in use.
-func (a Archive) Warnings() (all []string) {
+// WarnOfLocation logs how archived events could be lost or overlooked because of the archive's
+// location.
+func (a Archive) WarnOfLocation(log *slog.Logger) {
+	target := a.file.Real + archiveSuffix
 	if a.Beside != a.file.Real && a.Exists() {
-		all = append(all, fmt.Sprintf("the archive %s is next to a symbolic link to the database file, and would be lost with the link's directory: stop the server, and move its contents to %s",
-			a.Dir(), a.file.Real+archiveSuffix))
+		log.Warn("the archive is next to a symbolic link to the database file, and would be lost with the link's directory: stop the server, and move its contents to the target",
+			"archive", a.Dir(), "target", target)
 	}
 	for _, dir := range a.Others {
-		all = append(all, fmt.Sprintf("the database file has a second archive, %s, because it was opened both through a symbolic link and by another path; Unarchive, Redact and Purge use only %s: stop the server, and merge the two in %s",
-			dir, a.Dir(), a.file.Real+archiveSuffix))
+		log.Warn("the database file has a second archive, which Unarchive, Redact and Purge do not use, because the file was opened both through a symbolic link and by another path: stop the server, and merge the two in the target",
+			"archive", a.Dir(), "second", dir, "target", target)
 	}
-	return all
 }
 
 // OutsideMount reports whether the archive is in the directory of a file that is mounted by itself.

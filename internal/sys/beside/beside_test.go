@@ -4,8 +4,10 @@ package beside
 
 import (
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -78,9 +80,15 @@ func TestFile_Archive(t *testing.T) {
 			top := tree(t, links, append(c.dirs, "data/g.db")...)
 			a := Locate(top + "/one/g.db").Archive()
 			assert.Equal(t, top+"/"+c.want, a.Dir())
-			assert.Len(t, a.Warnings(), c.warnings)
+			assert.Equal(t, c.warnings, countWarnings(a))
 		})
 	}
+}
+
+func countWarnings(a Archive) int {
+	var out strings.Builder
+	a.WarnOfLocation(slog.New(slog.NewTextHandler(&out, nil)))
+	return strings.Count(out.String(), "\n")
 }
 
 func TestArchive_Connect_RelativeLink(t *testing.T) {
@@ -109,6 +117,6 @@ func TestArchive_Connect_Pointer(t *testing.T) {
 	for _, path := range []string{"one/g.db", "two/g.db", "data/g.db"} {
 		a := Locate(path).Archive()
 		assert.True(t, sameFile(a.Dir(), "data/g.db.archive"), path)
-		assert.Empty(t, a.Warnings(), path)
+		assert.Zero(t, countWarnings(a), path)
 	}
 }

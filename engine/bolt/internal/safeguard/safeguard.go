@@ -21,7 +21,8 @@ const TestedVersion = "v1.5.1"
 // transaction may be running.
 func WarnIfUnsupported(log *slog.Logger, path string, db any, readOnly bool) {
 	warn := func(loss string, err error) {
-		log.Warn("this version of bbolt is not fully supported: "+loss+"; build with go.etcd.io/bbolt "+TestedVersion+", or upgrade savepoint", "file", path, "error", err)
+		log.Warn("this version of bbolt is not fully supported: build with go.etcd.io/bbolt "+TestedVersion+", or upgrade savepoint",
+			"file", path, "effect", loss, "error", err)
 	}
 	if _, _, err := Locks(db); err != nil {
 		warn("if the file is truncated or becomes unreadable while it is open, reads, writes and Close may block forever instead of failing, and a write that grows the file may wait for a program that is copying it", err)

@@ -236,8 +236,8 @@ func (r *Run) retryUnavailable(ctx context.Context, fn func() error) error {
 }
 
 // logFailure logs an error, subject to a rate limit.
-func (r *Run) logFailure(what, id string, err error) {
+func (r *Run) logFailure(message, id string, err error) {
 	if pass, dropped := r.lines.Pass(); pass {
-		r.env.Log.Error(what, "kind", r.env.Kind, "id", id, "error", err, "not_logged", dropped)
+		r.env.Log.Error(message, "kind", r.env.Kind, "id", id, "error", err, "not_logged", dropped)
 	}
 }
