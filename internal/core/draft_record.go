@@ -120,7 +120,9 @@ func (d *Draft) SumRecord(env *record.Envelope, enc []byte) (err error) {
 		interval := sampling.DigestInterval(d.stateSize()) // a power of two
 		atInterval := seq&(interval-1) == 0
 		needed := (atInterval && !env.Recorded()) || env.Name == record.Deleted
-		if !needed {
+		// During a rollback, these follow a state that only the application can migrate.
+		unknown := k.Untyped() && (env.Name == record.Deleted || env.Name == record.Marked)
+		if !needed || unknown {
 			return nil
 		}
 		if enc, err = EncodeProven(d.DB, d.Machine, d, env); err != nil {
