@@ -97,7 +97,7 @@
 // With "live", the stock command repairs games through the admin socket (repair.go). With "offline",
 // the application's command locks the file or takes the shard's lease instead (offline.go). With
 // "noticed", it reads corrupt records, which the server must report (noticed.go). With "days", the
-// inspector counts records (days.go).
+// inspector counts records (days.go). "scrub" and "pause" read and copy the file (survey.go).
 //
 // # Careless applications
 //
