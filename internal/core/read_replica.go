@@ -1,7 +1,6 @@
 package core
 
 import (
-
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )

@@ -2,8 +2,8 @@ package beside
 
 import (
 	"errors"
-	"log/slog"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
