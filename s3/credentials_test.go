@@ -51,10 +51,12 @@ func withRole(t *testing.T, store, sts http.HandlerFunc) target {
 	return at(t, miniotest.URL(endpoint, "studio/games"))
 }
 
-func issue(id string) http.HandlerFunc {
+func issue(id string) http.HandlerFunc { return issueUntil(id, "2999") }
+
+func issueUntil(id, year string) http.HandlerFunc {
 	return respond(200, `<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>
 		<AccessKeyId>`+id+`</AccessKeyId><SecretAccessKey>secret</SecretAccessKey><SessionToken>token</SessionToken>
-		<Expiration>2999-01-01T00:00:00Z</Expiration>
+		<Expiration>`+year+`-01-01T00:00:00Z</Expiration>
 		</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`)
 }
 
@@ -85,6 +87,32 @@ func TestCredentials_AnExpiredRoleIsRenewed(t *testing.T) {
 		require.NoError(t, to.Put(t.Context(), "a", nil))
 	}
 	assert.EqualValues(t, 2, issued.Load())
+}
+
+// If the SDK cannot renew a role's credentials, it goes on using the expired ones. A store that has
+// forgotten them does not say that they have expired.
+func TestCredentials_ARoleExpiresDuringAnOutage(t *testing.T) {
+	for _, code := range []string{"ExpiredToken", "InvalidAccessKeyId", "InvalidToken", "InvalidTokenId"} {
+		t.Run(code, func(t *testing.T) {
+			var down atomic.Bool
+			to := withRole(t, func(w http.ResponseWriter, r *http.Request) {
+				if down.Load() {
+					respond(403, s3Error(code, ""))(w, r)
+					return
+				}
+				stored(w, r)
+			}, func(w http.ResponseWriter, r *http.Request) {
+				if down.Load() {
+					respond(503, "down")(w, r)
+					return
+				}
+				issueUntil("ROLE", "2000")(w, r)
+			})
+			require.NoError(t, to.Put(t.Context(), "a", nil))
+			down.Store(true)
+			assertAllFail(t, to, outage)
+		})
+	}
 }
 
 func TestCredentials_RoleUnavailable(t *testing.T) {
