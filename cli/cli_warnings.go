@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -34,7 +35,9 @@ func (w *warnings) Handle(_ context.Context, r slog.Record) error {
 	}
 	var more []string
 	r.Attrs(func(a slog.Attr) bool {
-		more = append(more, a.Key+" "+a.Value.String())
+		if value := a.Value.String(); value != "" {
+			more = append(more, a.Key+" "+value)
+		}
 		return true
 	})
 	text := r.Message
@@ -46,10 +49,31 @@ func (w *warnings) Handle(_ context.Context, r slog.Record) error {
 }
 
 // WithAttrs implements slog.Handler.
-func (w *warnings) WithAttrs([]slog.Attr) slog.Handler { return w }
+func (w *warnings) WithAttrs(attrs []slog.Attr) slog.Handler { return warningsWith{w, attrs} }
 
 // WithGroup implements slog.Handler.
 func (w *warnings) WithGroup(string) slog.Handler { return w }
+
+// warningsWith is a [warnings] that begins the attributes of each record with its own.
+type warningsWith struct {
+	*warnings
+	attrs []slog.Attr
+}
+
+// Handle implements slog.Handler.
+func (w warningsWith) Handle(ctx context.Context, r slog.Record) error {
+	all := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
+	all.AddAttrs(slices.AppendSeq(slices.Clip(w.attrs), r.Attrs)...)
+	return w.warnings.Handle(ctx, all)
+}
+
+// WithAttrs implements slog.Handler.
+func (w warningsWith) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return warningsWith{w.warnings, slices.Concat(w.attrs, attrs)}
+}
+
+// WithGroup implements slog.Handler.
+func (w warningsWith) WithGroup(string) slog.Handler { return w }
 
 // warn prints a warning. It prints each one only once, because a command may open the file
 // repeatedly.
