@@ -42,7 +42,7 @@ func (a *attempt) fromSources(ctx context.Context, res *StateResult, err error) 
 				m.CountRebuilt()
 			}
 			db.Log.Warn("a machine cannot be rebuilt from the file, so it was rebuilt from a copy: call Store.Recover to store the result",
-				"kind", a.Kind.Name, "id", a.ID, "seq", state.Seq, "source", s.Name())
+				"kind", a.Kind.Name, "id", a.ID, "seq", state.Seq, "copy", s.Name())
 			return state, nil
 		}
 		if IsOutage(err) {
