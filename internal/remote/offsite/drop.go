@@ -57,8 +57,8 @@ func (b *Backup) CheckRecorded(ctx context.Context, s notes.Store) {
 		s.Log.Warn("the database is no longer backed up, as "+DropVariable+" requests; you can unset the variable now", "backup", location)
 	default:
 		text := fmt.Sprintf("the file was backed up to %s, but no backup is configured, so new changes would be lost with the disk: set BACKUP_URL; if this file is a copy or needs no backup, start once with %s='%s'", location, DropVariable, name)
-		s.Log.Warn("the file was backed up, but no backup is configured, so new changes would be lost with the disk: set BACKUP_URL; if this file is a copy or needs no backup, start once with the setting in drop",
-			"backup", location, "drop", DropVariable+"='"+name+"'")
+		s.Log.Warn("the file was backed up, but no backup is configured, so new changes would be lost with the disk: set BACKUP_URL; if this file is a copy or needs no backup, start once with "+DropVariable+" as shown",
+			"backup", location, "setting", DropVariable+"='"+name+"'")
 		b.unconfigured = text
 	}
 }
