@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"errors"
 	"slices"
 
 	sp "github.com/liap-tui/savepoint"
@@ -24,11 +25,11 @@ func (w *world) opStricter(n name) {
 	w.checkStored()
 	if s := w.stores[n.Kind]; seq >= w.Model[n].Base && w.reachPlayed(n, seq) == nil {
 		_, err := w.revertTo(n, seq)
-		w.expect("RevertTo an invalid state", errRule, err)
+		w.expectInvalid("RevertTo an invalid state", n, err)
 		_, err = s.Recover(ctx, n.ID, sp.RecoverOptions{To: sp.AtSeq(seq)})
-		w.expect("Recover to an invalid state", errRule, err)
+		w.expectInvalid("Recover to an invalid state", n, err)
 		_, err = s.Fork(ctx, n.ID, sp.AtSeq(seq), "invalid")
-		w.expect("Fork of an invalid state", errRule, err)
+		w.expectInvalid("Fork of an invalid state", n, err)
 		w.checkLatest(n)
 		w.use("stricter")
 	}
@@ -36,6 +37,14 @@ func (w *world) opStricter(n name) {
 	w.Rejected = 0
 	w.log("Validate accepts it again")
 	w.open()
+}
+
+// expectInvalid checks the error of a call that needs the rejected state of a game. The library also
+// tries to compute that state from earlier ones, which ends at a record of a newer release.
+func (w *world) expectInvalid(what string, n name, err error) {
+	if m := w.Model[n]; !errors.Is(err, sp.ErrNewer) || !w.cannotReplay(m, m.First) {
+		w.expect(what, errRule, err)
+	}
 }
 
 // pastToReject returns a move of a game whose state is not the latest state of any game.
