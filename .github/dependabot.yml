@@ -28,6 +28,9 @@ updates:
     schedule:
       interval: weekly
     # One pull request updates all modules, because those that replace one another must agree.
+    # That includes indirect requirements, such as those that examples/websocket gets from s3.
+    allow:
+      - dependency-type: all
     groups:
       modules:
         patterns: ['*']
