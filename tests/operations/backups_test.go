@@ -192,7 +192,7 @@ func TestBackup_MendsMachine(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, ledger.After(25), st.Value)
 		require.NoError(t, db.Close())
-		assert.Regexp(t, "rebuilt from a copy.* source=backup", log.String())
+		assert.Regexp(t, "rebuilt from a copy.* copy=backup", log.String())
 		assert.NotContains(t, log.String(), "mirror")
 		entries, err := os.ReadDir(filepath.Dir(path))
 		require.NoError(t, err)

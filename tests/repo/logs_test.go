@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"path"
 	"slices"
 	"strings"
@@ -83,7 +84,7 @@ func messagesOf(file *ast.File, pkg []*ast.File) (messages []ast.Expr) {
 // loggedBy returns the message if call is a call of a logger, and nil otherwise.
 func loggedBy(call *ast.CallExpr) ast.Expr {
 	method, ok := call.Fun.(*ast.SelectorExpr)
-	if !ok || !strings.Contains(strings.ToLower(lastName(method.X)), "log") {
+	if !ok || !strings.Contains(strings.ToLower(types.ExprString(method.X)), "log") {
 		return nil
 	}
 	if i, logs := messagePosition[method.Sel.Name]; logs && i < len(call.Args) {
