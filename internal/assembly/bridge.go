@@ -292,4 +292,6 @@ func (b Bridge) CheckAllRules(kind string)   { verification.CheckAllRules(b.DB.K
 func (b Bridge) SetLargeKind(machines int64) { b.DB.Catalog.SetLargeKind(machines) }
 func (b Bridge) FixSeed(seed *uint64)        { b.DB.FixSeed(seed) }
 
+func (b Bridge) HoldRetention() (release func()) { return b.DB.Retainer.Hold() }
+
 func (b Bridge) SpendDigestBudget(kind string) { b.DB.Kinds.Find(kind).SpendDigestBudget() }

@@ -126,6 +126,7 @@ type Retainer struct {
 	catalog *catalog.Catalog
 	ages    *Clock
 	passing callback.Lock // held by the pass that is under way
+	turn    chan struct{} // full during a background pass or a Hold
 
 	lastFailed bool // the latest pass has failed; guarded by passing
 
@@ -150,7 +151,7 @@ func (k *kind) finished(h *record.Head) bool { return h.Deleted || k.Final[h.Pha
 
 // New returns a Retainer without kinds.
 func New(env Env) *Retainer {
-	return &Retainer{env: env, catalog: env.Catalog, ages: newClock(), spared: map[string]time.Time{}}
+	return &Retainer{env: env, catalog: env.Catalog, ages: newClock(), turn: make(chan struct{}, 1), spared: map[string]time.Time{}}
 }
 
 // Register adds a kind. The first one that has a limit starts the background work.

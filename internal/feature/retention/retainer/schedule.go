@@ -31,7 +31,13 @@ func (r *Retainer) retainInBackground(ctx context.Context) {
 		return
 	}
 	for {
+		select {
+		case r.turn <- struct{}{}:
+		case <-ctx.Done():
+			return
+		}
 		rep, err := r.retain(ctx, true)
+		<-r.turn
 		switch {
 		case r.catalog.Closed():
 		case err != nil:
@@ -44,6 +50,12 @@ func (r *Retainer) retainInBackground(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// Hold implements bridge.Testing.HoldRetention.
+func (r *Retainer) Hold() (release func()) {
+	r.turn <- struct{}{}
+	return func() { <-r.turn }
 }
 
 // awaitFirstPass waits for firstRetain, so that the first pass does not compete with the start. A
