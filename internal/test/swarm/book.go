@@ -12,7 +12,6 @@ type book struct {
 	Rows      []row
 	Position  string // from DB.PositionText
 	LastBatch int    // the number of rows in the latest posting
-	Reread    uint64 // the highest saved position from which it had to go back
 }
 
 // A row is a projection's result for one record.
@@ -54,7 +53,6 @@ func (s *setup) rowOf(r *sp.AnyRecord, f fate) row {
 type posting struct {
 	Rewind   bool // first remove the rows after Common
 	Common   uint64
-	Saved    uint64 // the projection's position in the database at the time of the rewind
 	Rows     []row
 	Position string
 }
@@ -69,9 +67,6 @@ func (p posting) Apply(b *book, _ sp.Meta) error {
 func (b *book) post(p posting) {
 	if p.Rewind {
 		b.Rows = slices.DeleteFunc(slices.Clone(b.Rows), func(r row) bool { return r.Pos > p.Common })
-		if p.Common < p.Saved {
-			b.Reread = max(b.Reread, p.Saved)
-		}
 	}
 	b.Rows, b.Position, b.LastBatch = append(b.Rows, p.Rows...), p.Position, len(p.Rows)
 }
@@ -79,11 +74,10 @@ func (b *book) post(p posting) {
 // audit returns an error unless a book accounts for every record in the model. An exact book must
 // also contain no record twice, and none of a timeline that a restore has abandoned.
 func (w *world) audit(b book, exact bool) error {
-	rows, lost, lostOnReread := map[place]row{}, map[name]bool{}, map[name]bool{}
+	rows, lost := map[place]row{}, map[name]bool{}
 	for _, r := range b.Rows {
 		n, m := r.game(), w.Model[r.game()]
 		lost[n] = lost[n] || r.Fate == compacted
-		lostOnReread[n] = lostOnReread[n] || (r.Fate == compacted && r.Pos <= b.Reread)
 		if r.Fate == compacted || r.Fate == purged {
 			continue
 		}
@@ -103,10 +97,7 @@ func (w *world) audit(b book, exact bool) error {
 		gold, known := newGame().Gold, m.First == 0
 		for seq := m.First + 1; seq <= m.seq(); seq++ {
 			r, found := rows[m.place(n, seq)]
-			// After an import, retention may run before the projections have started.
-			reported := lost[n] && (seq <= m.MaxBase || (w.on("background") && w.Imported > 0 && m.record(seq).Tick <= w.Imported))
-			// HistoryError.Common may be before the saved position, up to which retention does not wait.
-			reported = reported || (lostOnReread[n] && w.on("background") && m.record(seq).Tick <= w.Replaced)
+			reported := lost[n] && seq <= m.MaxBase
 			// A restore may bring back records that were purged before the projection had read them.
 			reported = reported || (w.Restored && m.record(seq).Tick <= w.Replaced && slices.Contains(w.Purged, n))
 			if !found && !reported && !m.record(seq).Unlogged {

@@ -26,7 +26,7 @@ type burst struct {
 	before  model
 	threads [][]*call
 
-	redacts  bool            // the burst contains a Redact
+	redacts  *name           // the game for which the burst contains a Redact
 	migrates bool            // the burst contains a Migrate
 	purges   map[name]bool   // the games for which it contains a Purge
 	compacts map[name]uint64 // the highest seq up to which it may compact each game
@@ -105,9 +105,11 @@ func (b *burst) run() []*call {
 			}
 		})
 	}
-	close(gate)
-	threads.Wait()
-	w.must("Flush", w.db.Flush(ctx))
+	w.whileRetaining(func() {
+		close(gate)
+		threads.Wait()
+		w.must("Flush", w.db.Flush(ctx))
+	})
 
 	calls := slices.Concat(b.threads...)
 	slices.SortFunc(calls, func(a, b *call) int { return int(a.start - b.start) })
@@ -142,32 +144,34 @@ func (b *burst) check(calls []*call) {
 		w.fail("no order explains "+kind, "%s: error %v", stuck.what, stuck.err)
 	}
 	w.awaitTimers()
-	if w.on("background") {
-		w.awaitPasses(1) // Otherwise a base might be read between two batches of a compaction.
-	}
 	for _, n := range b.games {
-		m := w.Model[n]
-		if m == nil {
-			continue
-		}
-		w.publish(n, m)
-		low, high := max(m.Base, b.floor[n]), max(m.Base, b.mayCompact(n))
-		if b.purges[n] {
-			low = m.Base
-		}
-		compacted := low
-		if b.redacts && w.archives() && b.mayCompact(n) > m.Base { // A Redact brings back what was compacted before it.
-			low = 0
-		}
-		if !w.snapshotOnly(n) {
-			w.readBase(n, low, high)
-			w.retention.spared[n] = w.retention.spared[n] || w.Model[n].Base < compacted
+		if m := w.Model[n]; m != nil {
+			w.publish(n, m)
+			b.readBase(n)
 		}
 	}
+	w.followRetention()
 	w.awaitBackground()
 	for _, n := range b.games {
 		w.checkGame(n)
 	}
+}
+
+// readBase checks where the log of a game starts after the burst.
+func (b *burst) readBase(n name) {
+	w, m := b.w, b.w.Model[n]
+	if w.snapshotOnly(n) {
+		return
+	}
+	low, high := max(m.Base, b.floor[n]), max(b.compacts[n], w.mayRetainTo(n))
+	if b.purges[n] {
+		low = m.Base
+	}
+	if b.redacts != nil && *b.redacts == n && w.archives() && b.mayCompact(n) > m.Base {
+		low = m.First // A Redact brings back what was compacted before it.
+		w.retention.maybeSpared[n] = true
+	}
+	w.readBase(n, low, high)
 }
 
 // mayCompact returns the highest seq up to which the burst may have removed records of a game.
@@ -204,7 +208,7 @@ func (b *burst) player() *call {
 // other rules. It also excludes an undo concurrent with a Redact, which would have to list the
 // undo's record before it exists.
 func (b *burst) steps(n name) []step {
-	noUndo := b.redacts || b.w.mayRefusePast(b.before[n])
+	noUndo := b.redacts != nil || b.w.mayRefusePast(b.before[n])
 	return slices.DeleteFunc(b.w.randomSteps(n), func(s step) bool {
 		return s.what == "revert" || (noUndo && (s.what == "undo" || s.what == "redo"))
 	})

@@ -32,7 +32,7 @@ func (w *world) seatAndDeal(n name, who string) {
 	}
 	for _, mv := range []move{{Name: "join", Who: who}, {Name: "join", Who: "eve"}, {Name: "deal"}} {
 		w.write(w.newAppend(n, mv, true))
-		w.awaitBackground()
+		w.awaitTimers()
 	}
 }
 
@@ -70,7 +70,7 @@ func (w *world) redactWithSideEffect(n name, red *redaction) {
 	}
 	red.asPlayed = true
 	w.change("Redact as played", n, m, nil, func() error { return w.stores[n.Kind].redact(n.ID, red) })
-	w.awaitBackground()
+	w.awaitTimers()
 	w.checkGame(n)
 	w.opPurge(n)
 }

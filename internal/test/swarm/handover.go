@@ -85,6 +85,7 @@ func (w *world) handOver(n name, next release) bool {
 	w.stopObservers()
 	w.awaitRetention()
 	w.log("the file is handed over")
+	w.releaseIdleRetention()
 	w.db = nil
 	verdict <- nil
 	<-released

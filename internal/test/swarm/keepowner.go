@@ -159,9 +159,6 @@ func (w *world) opDiscard(n name) {
 		}
 	}
 	w.change(what, n, m, nil, call)
-	if w.on("background") && w.on("archive") && !w.snapshotOnly(n) { // A pass may have seen it deleted.
-		w.retention.overdue[n] = p.seq
-	}
 	w.opLate(n)
 }
 

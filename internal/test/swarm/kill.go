@@ -180,6 +180,9 @@ func (w *world) kill(seed uint64, ops []op) int {
 	}
 	for _, n := range games {
 		w.recognize(n, possible[n])
+		if m := w.Model[n]; m != nil && w.on("background") && !m.BaseUnknown && !w.snapshotOnly(n) {
+			w.readBase(n, m.Base, w.policyLimit(m)) // The child may have died during a pass.
+		}
 	}
 	reached := 0
 	for n, seq := range atomic {
@@ -292,7 +295,7 @@ func (w *world) recognize(n name, possible []*machine) {
 		if !seen.shows(m) {
 			continue
 		}
-		if m != nil && (w.on("background") || m.Leftover > 0) {
+		if m != nil && m.Leftover > 0 {
 			m = m.withBaseUnknown()
 		}
 		w.Model.set(n, m)

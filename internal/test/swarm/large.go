@@ -21,16 +21,19 @@ func init() {
 // library checks more thoroughly. Later moves may skip normalization.
 func (w *world) opStreak(n name) {
 	w.write(w.newAppend(n, move{Name: "pad", N: 17_000 + w.rng.Int64N(4000)}, true))
-	for i := range 20 + w.rng.IntN(20) {
-		mv := move{Name: "join", Who: anonymous}
-		if w.sometimes("misdeclared", 6) && i > 16 {
-			mv = move{Name: "stamp"}
+	w.whileRetaining(func() {
+		for i := range 20 + w.rng.IntN(20) {
+			mv := move{Name: "join", Who: anonymous}
+			if w.sometimes("misdeclared", 6) && i > 16 {
+				mv = move{Name: "stamp"}
+			}
+			w.write(w.newAppend(n, mv, !w.sometimes("go", 2)))
+			if w.chance(8) {
+				w.awaitWatchers()
+			}
 		}
-		w.write(w.newAppend(n, mv, !w.sometimes("go", 2)))
-		if w.chance(8) {
-			w.awaitWatchers()
-		}
-	}
+	})
+	w.followRetention()
 	w.use("streak")
 	if w.Normalized && !w.keeps(n) {
 		w.use("normalized")

@@ -56,12 +56,12 @@ func (w *world) checkLeaderboards(ops []op) {
 	if !w.on("leaderboard") {
 		return
 	}
-	// The other projections would have to know the kinds of the leaderboards.
 	w.On = maps.Clone(w.On)
-	delete(w.On, "project")
+	delete(w.On, "project")    // The other projections would have to know the kinds of the leaderboards.
+	delete(w.On, "background") // The model does not know when retention stops waiting for a leaderboard.
 	featureSet(w.On).prune()
 	// Few games reach the last stage, so most runs make every phase final.
-	if sourceFor(w.Seed, "final phases").IntN(4) > 0 && !w.on("retention") {
+	if sourceFor(w.Seed, "final phases").IntN(4) > 0 {
 		w.On[allFinal] = true
 	}
 	warnings := []string{"lost records", "set a record aside", "timeline was replaced", "a new kind was registered"}
@@ -77,10 +77,9 @@ func (w *world) checkLeaderboards(ops []op) {
 	boards := w.startBoards(running)
 	w.awaitBoards(boards)
 
-	// The model does not know when retention stops waiting for a leaderboard. It also expects timers
-	// and the server of package keep to go on in the phases that have become final.
+	// The model expects timers and the server of package keep to go on in the phases that have become final.
 	stopped := w.On[allFinal] && (w.on("keep") || w.on("timers"))
-	if len(boards) > 0 && !w.on("retention") && !stopped {
+	if len(boards) > 0 && !stopped {
 		w.findUnarchived()
 		for _, o := range ops[:len(ops)/2] {
 			if slices.Contains(rankedOps, o.What) {

@@ -109,11 +109,7 @@ func (p *projector) run(running context.Context) {
 
 // rewind removes the rows of another timeline.
 func (p *projector) rewind(e *sp.HistoryError) error {
-	saved, err := p.db.FeedPos(ctx, p.name)
-	if err != nil {
-		return err
-	}
-	return p.keeper.post(ctx, posting{Rewind: true, Common: e.Common, Saved: saved, Position: p.db.PositionText(e.Common)})
+	return p.keeper.post(ctx, posting{Rewind: true, Common: e.Common, Position: p.db.PositionText(e.Common)})
 }
 
 // handle is the handler. It mangles its batch, and with the feature "outage" it sometimes fails.

@@ -288,7 +288,7 @@ func (w *world) rehearse() {
 // rehearseUpdate is like rehearse, for an update that has just started. It also checks that an
 // undeclared change is refused.
 func (w *world) rehearseUpdate() {
-	if !slices.ContainsFunc(w.Model.names(), w.showsChange) || w.on("background") {
+	if !slices.ContainsFunc(w.Model.names(), w.showsChange) {
 		w.rehearse()
 	} else if err := w.db.Rehearse(ctx); !isDivergence(err) {
 		w.fail("Rehearse accepts an undeclared change", "%v", err)
