@@ -6,17 +6,18 @@ import (
 	sp "github.com/liap-tui/savepoint"
 )
 
-// checkCorrections calls Rebuild for the recorded games that the release scores differently, and
-// checks that:
+// checkCorrections calls Rebuild for the games that the release scores differently, and checks
+// that:
 //
-//  1. The present has the corrected score, and the past stays as it was played.
+//  1. The present has the corrected score, and the recorded past stays as it was played.
 //  2. A RevertTo, a Recover or a Fork across the Rebuild gives the corrected score.
-//  3. The other release, which does not reproduce the Rebuild, refuses that RevertTo.
+//  3. The other release, which does not reproduce the Rebuild, refuses that RevertTo if the game
+//     is recorded.
 //
 // The model does not describe corrected games, so this is the last thing that a run does.
 func (w *world) checkCorrections() {
 	games := slices.DeleteFunc(w.Model.names(), func(n name) bool { return !w.predictsCorrection(n) })
-	if !w.on("corrected") || len(games) == 0 {
+	if len(games) == 0 {
 		return
 	}
 	w.connectForCorrections()
@@ -24,6 +25,9 @@ func (w *world) checkCorrections() {
 		w.checkCorrection(n)
 	}
 	w.disconnect()
+	if games = slices.DeleteFunc(games, func(n name) bool { return !w.Model[n].allRecorded() }); len(games) == 0 {
+		return
+	}
 	w.use("corrected")
 
 	switch {
@@ -34,7 +38,7 @@ func (w *world) checkCorrections() {
 		w.setup = w.previous()
 		w.command(nil, true, "rollback", w.path(), "-yes")
 		w.reread()
-	default:
+	default: // The rollback would need more than the closed file; see opRelease.
 		return
 	}
 	w.connectForCorrections()
@@ -59,7 +63,8 @@ func (w *world) connectForCorrections() {
 // predictsCorrection reports whether Rebuild changes the score of a game to one that the model knows.
 func (w *world) predictsCorrection(n name) bool {
 	m := w.Model[n]
-	if !m.allRecorded() || m.missing() != nil || w.snapshotOnly(n) || w.cannotReplay(m, m.Base) {
+	wanted := w.on("corrected") || (w.on("rebuild") && w.on("newrule") && !m.allRecorded())
+	if !wanted || w.keeps(n) || m.missing() != nil || w.snapshotOnly(n) || w.cannotReplay(m, m.Base) {
 		return false
 	}
 	mayBeArchived := m.Base > m.Floor || m.FloorUnknown || m.BaseUnknown

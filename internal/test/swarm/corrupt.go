@@ -5,13 +5,18 @@ import (
 	"encoding/binary"
 	"errors"
 	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"go.etcd.io/bbolt"
 
 	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/internal/storage/format"
+	"github.com/liap-tui/savepoint/keystore"
 )
 
 // opCorrupt corrupts the stored values of the games with one ID, and checks that:
@@ -20,20 +25,21 @@ import (
 //  2. If the mirror has a snapshot of the latest record, Load succeeds.
 //  3. The other games are unaffected.
 //  4. After Recover or a write, the game no longer needs the mirror, and it can be purged.
+//  5. A recovery warns that an erasable game has lost its key only if its head is corrupt too.
 //
 // The model does not describe corrupt games, so the operation ends by purging them or by putting
 // the intact file back.
 func (w *world) opCorrupt(n name) {
-	if w.wentBack() && w.on("newfield") { // A repair may drop that field.
-		return
-	}
 	// With hidden IDs, there is no telling which values belong to which game.
 	hit := func(id string) bool { return id == n.ID || w.on("hideids") }
 	victims := slices.DeleteFunc(w.Model.names(), func(v name) bool { return !hit(v.ID) })
-	if len(victims) == 0 || slices.ContainsFunc(victims, w.needsSnapshot) {
+	if len(victims) == 0 {
 		return
 	}
 	fresh, records, repair := w.chance(2), !w.chance(3), w.chance(2)
+	if w.wentBack() && w.on("newfield") { // Whether a repair stores the loss of that field depends on the mirror.
+		repair = false
+	}
 	if fresh {
 		for _, v := range victims {
 			_, seq, refused := w.afterSnapshot(v, false)
@@ -43,10 +49,20 @@ func (w *world) opCorrupt(n name) {
 			}
 		}
 	}
+	if !records && slices.ContainsFunc(victims, w.needsSnapshot) { // A replay by other rules comes before the mirror.
+		fresh = false
+	}
 	w.close()
 	w.copyFile(w.path(), w.file("intact.db"))
 	w.log("corrupt the snapshots of %v; their records too: %t", victims, records)
-	w.must("corrupt the file", corruptFile(w.path(), hit, records))
+	buckets := []string{"snapshots", "bases"}
+	if records {
+		buckets = append(buckets, "events")
+	}
+	w.must("corrupt the file", corruptFile(w.path(), hit, buckets...))
+	if records && w.on("erasable") {
+		w.checkLostKey(victims[0], hit)
+	}
 
 	w.inCopy(w.path(), w.optionsForCorruption(), func() {
 		for _, g := range w.Model.names() {
@@ -71,29 +87,77 @@ func (w *world) opCorrupt(n name) {
 	w.maybeCheckAll()
 }
 
+// warnLostKey is part of the warning that a recovery has given an erasable game a new key.
+const warnLostKey = "an erasable machine has a new key"
+
+// optionsForCorruption returns options that allow any warning.
 func (w *world) optionsForCorruption() *sp.Options {
 	o := w.options()
-	o.Logger, o.RetainEvery = slog.New(slog.DiscardHandler), -1
+	o.Logger, o.RetainEvery = slog.New(warningHandler{w, []string{""}}), -1
 	return o
+}
+
+// checkLostKey also corrupts the heads, in a copy of the file and the key store. Nothing then names
+// the key of game n, and a partial recovery must say so if the kind is erasable.
+func (w *world) checkLostKey(n name, hit func(id string) bool) {
+	w.log("recover %v without its head", n)
+	dir := w.file("headless")
+	path, keys := filepath.Join(dir, "games.db"), filepath.Join(dir, "keystore")
+	w.must("copy the key store", os.CopyFS(keys, os.DirFS(w.file("keystore"))))
+	w.copyFile(w.path(), path)
+	w.must("corrupt the heads", corruptFile(path, hit, "machines"))
+
+	var err error
+	c := newWorld(w.env, handover{setup: w.setup})
+	c.On = maps.Clone(w.On)
+	delete(c.On, "retiredfield") // Its check counts on the heads.
+	c.db, err = sp.Open(path, &sp.Options{
+		Encryption: w.keys(), HideIDs: w.on("hideids"), KeyStore: keystore.Dir(keys), Strategy: w.setup.options().Strategy,
+		Archive: archive.Dir(filepath.Join(dir, "archive")), RetainEvery: -1, Logger: slog.New(warningHandler{c, []string{""}}),
+	})
+	w.must("open a copy without heads", err)
+	defer func() { w.must("remove the copy", errors.Join(c.db.Close(), os.RemoveAll(dir))) }()
+	s, err := c.register(n.Kind)
+	w.must("Register without heads", err)
+	_, err = s.Recover(ctx, n.ID, sp.RecoverOptions{Partial: true})
+	if m := w.Model[n]; (m.Base == 0 && !m.BaseUnknown) || !errors.Is(err, sp.ErrCorrupt) { // Otherwise it has no state to start from.
+		w.must("Recover without a head", err)
+	}
+	c.expectWarning(warnLostKey, w.Erasable && err == nil)
 }
 
 // checkCorrupt reads a corrupt game at every seq.
 func (w *world) checkCorrupt(n name, mirrored bool) {
 	m, s := w.Model[n], w.stores[n.Kind]
+	// The corruption may force a replay by other rules, which nothing is left to contradict.
+	asPlayed := func(seq uint64, st *sp.State[game]) {
+		if w.needsSnapshot(n) && !m.recorded(seq) && !(mirrored && seq == m.seq()) {
+			st.Value.Extra = m.record(seq).State.Extra
+		}
+	}
+	unreadable := func(err error) bool {
+		return isAny(err, sp.ErrQuarantined, sp.ErrCorrupt) || (isAny(err, sp.ErrNewer, sp.ErrProgram) && w.cannotReplay(m, m.First))
+	}
 	st, err := s.load(n.ID)
-	if (mirrored && m.missing() == nil) || !isAny(err, sp.ErrQuarantined, sp.ErrCorrupt) {
+	if (mirrored && m.missing() == nil) || !unreadable(err) {
 		w.expect("Load of a corrupt game", m.missing(), err)
 	}
 	if err == nil {
+		asPlayed(m.seq(), &st)
 		w.sameState("Load of a corrupt game", n, m.seq(), st)
 	}
 	for seq := m.First; seq <= m.seq(); seq++ {
-		if st, err := s.at(n.ID, sp.AtSeq(seq)); err == nil {
-			if r := m.record(seq); m.Base > 0 && r.maintenance() { // Only the base may know this time.
-				st.Updated = time.UnixMicro(r.Active)
-			}
-			w.sameState("At of a corrupt game", n, seq, st)
+		st, err := s.at(n.ID, sp.AtSeq(seq))
+		gone := seq < m.Base && isAny(err, sp.ErrCompacted, sp.ErrNoPoint)
+		if gone || unreadable(err) || w.unreadable(n, seq, err) {
+			continue
 		}
+		w.must("At of a corrupt game", err)
+		if r := m.record(seq); m.Base > 0 && r.maintenance() { // Only the base may know this time.
+			st.Updated = time.UnixMicro(r.Active)
+		}
+		asPlayed(seq, &st)
+		w.sameState("At of a corrupt game", n, seq, st)
 	}
 }
 
@@ -119,6 +183,7 @@ func (w *world) repairAndPurge(victims []name) {
 			w.commit(n, d.finish(""))
 		}
 	}
+	w.expectWarning(warnLostKey, false)
 	w.disconnect()
 
 	o := w.optionsForCorruption()
@@ -137,18 +202,14 @@ func (w *world) repairAndPurge(victims []name) {
 	w.disconnect()
 }
 
-// corruptFile flips a bit in every snapshot of the selected games, and optionally in all their
-// records. docs/internals/FORMAT.md describes the buckets.
-func corruptFile(path string, selected func(id string) bool, records bool) (err error) {
+// corruptFile flips a bit in every value that the selected games have in some buckets.
+// docs/internals/FORMAT.md describes those.
+func corruptFile(path string, selected func(id string) bool, buckets ...string) (err error) {
 	db, err := bbolt.Open(path, 0o600, nil)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
-	buckets := []string{"snapshots", "bases"}
-	if records {
-		buckets = append(buckets, "events")
-	}
 	err = db.Update(func(tx *bbolt.Tx) error {
 		numbers := map[uint64]bool{}
 		c := tx.Bucket([]byte("machines")).Cursor()
@@ -157,7 +218,7 @@ func corruptFile(path string, selected func(id string) bool, records bool) (err 
 			numbers[format.PeekHeader(head).Number] = selected(string(id))
 		}
 		for _, bucket := range buckets {
-			if err := corruptBucket(tx.Bucket([]byte(bucket)), numbers); err != nil {
+			if err := corruptBucket(tx.Bucket([]byte(bucket)), numbers, bucket == "machines"); err != nil {
 				return err
 			}
 		}
@@ -170,11 +231,11 @@ func corruptFile(path string, selected func(id string) bool, records bool) (err 
 	return db.Update(func(*bbolt.Tx) error { return nil }) // replaces the other meta page
 }
 
-func corruptBucket(b *bbolt.Bucket, numbers map[uint64]bool) error {
+func corruptBucket(b *bbolt.Bucket, numbers map[uint64]bool, heads bool) error {
 	changed := map[string][]byte{}
 	c := b.Cursor()
 	for key, value := c.First(); key != nil; key, value = c.Next() {
-		if numbers[binary.BigEndian.Uint64(key)] {
+		if (heads && numbers[format.PeekHeader(value).Number]) || (!heads && numbers[binary.BigEndian.Uint64(key)]) {
 			value = bytes.Clone(value)
 			value[len(value)-1] ^= 0x10
 			changed[string(key)] = value

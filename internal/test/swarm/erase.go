@@ -1,8 +1,11 @@
 package swarm
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	sp "github.com/liap-tui/savepoint"
 )
@@ -54,7 +57,7 @@ type redaction struct {
 // planRedaction returns nil if the log does not mention the player.
 func (w *world) planRedaction(n name, who string) *redaction {
 	old := w.Model[n]
-	if old == nil || !w.predictsRedaction(n) || w.mayListMail(n, who) {
+	if old == nil || !w.predictsRedaction(n) {
 		return nil
 	}
 	// The states that other rules have left are not computed again. Redact replaces the text in them,
@@ -237,8 +240,10 @@ func (w *world) unarchiveByRedact(n name) {
 	}
 	w.log("Redact nobody in %v", n)
 	w.intendNewBase(n)
-	if w.stores[n.Kind].redact(n.ID, &redaction{}) == nil {
-		w.fail("Redact ignores the error of its callback", "%v", n)
+	err := w.stores[n.Kind].redact(n.ID, &redaction{})
+	hasNewer := m.hasNewer(w.Version, m.First) || (w.wentBack() && w.on("minor"))
+	if !hasNewer || !isAny(err, sp.ErrUnsupported, sp.ErrNewer) { // It may stop before it calls the callback.
+		w.expect("Redact that its callback rejects", context.Canceled, err)
 	}
 	w.retention.spared[n] = true
 	if m.FloorUnknown {
@@ -257,24 +262,61 @@ func (w *world) opRedact(n name) {
 		return
 	}
 	w.chooseEverywhere(n, red)
+	old := w.Model[n]
 	m, want := w.afterRedaction(n, red)
-	if want == nil && w.mayLackNewerMinor(n) {
-		return
-	}
 	w.redacted = append(w.redacted, n)
 	w.tell(note{Redacted: &n})
-	if want == errSideEffect {
+	w.forgetWarnings()
+	switch {
+	case want == errSideEffect:
 		w.redactWithSideEffect(n, red)
-	} else if want == errObstacle {
+	case want == errObstacle:
 		w.redactPastObstacle(n, red)
-	} else if w.change(red.String(), n, m, want, func() error { return w.redactDespiteDoubt(n, red) }) {
+	case w.keeps(n):
+		w.redactKept(n, red, m, want)
+	case w.change(red.String(), n, m, want, func() error { return w.redactDespiteDoubt(n, red) }):
+		w.checkArchiveWarning(n, old)
 		w.use("redact", "vacuumatpurge")
 		if red.everywhere {
 			w.use("everywhere")
 		}
-		if w.keeps(n) {
-			w.checkRedacted(n, red.who)
-			w.checkMailRedacted(n, red.who)
-		}
+	}
+}
+
+// redactKept redacts a game of keep, which must fail with want or turn it into m. Where the model
+// cannot tell whether it is refused, a refusal must give that reason and change nothing.
+func (w *world) redactKept(n name, red *redaction, m *machine, want error) {
+	old := w.Model[n]
+	w.log("%v %v: error %v", red, n, want)
+	if want == nil {
+		w.intend(n, m)
+	}
+	err := w.stores[n.Kind].redact(n.ID, red)
+	says := func(reason string) bool {
+		return errors.Is(err, sp.ErrUnsupported) && strings.Contains(err.Error(), reason)
+	}
+	if (w.mayLackNewerMinor(n) && says("newer version")) || (w.mayListMail(n, red.who) && says("in the field mail")) {
+		w.log("  it is refused: %v", err)
+		w.flush()
+		w.commit(n, old)
+		w.checkGame(n)
+		return
+	}
+	if w.expect("Redact", want, err); err == nil {
+		w.commit(n, m)
+		w.checkRedacted(n, red.who)
+		w.checkMailRedacted(n, red.who)
+		w.use("redact", "vacuumatpurge")
+	}
+}
+
+// checkArchiveWarning checks that a redaction of old has warned if it has cleared an actor who may
+// also be in archived records.
+func (w *world) checkArchiveWarning(n name, old *machine) {
+	cleared := !slices.EqualFunc(old.Records, w.Model[n].Records, func(a, b record) bool { return a.Actor == b.Actor })
+	if cleared && w.hasArchived(n) {
+		w.expectWarning(warnArchived, true)
+	} else if !cleared || old.Base == old.First {
+		w.expectWarning(warnArchived, false)
 	}
 }

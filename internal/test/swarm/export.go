@@ -113,8 +113,8 @@ func (w *world) importTypo(typed bool) {
 		return
 	}
 	line := fmt.Appendf(nil, `{"kind":%q,"id":%q,"seq":%d,"event":"changed","data":{"typo":1}}`, w.kindName(first.Kind), first.ID, w.Model[first].seq()+1)
-	if _, err := w.runCommand(w.commandOptions(), line, typed, "import", w.path()); err == nil {
-		w.fail("an import stores an unknown field", "%s", line)
+	if _, err := w.runCommand(w.commandOptions(), line, typed, "import", w.path()); err == nil || !strings.Contains(err.Error(), "typo") {
+		w.fail("an import does not refuse an unknown field", "%s: %v", line, err)
 	}
 }
 

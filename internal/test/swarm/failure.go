@@ -11,6 +11,7 @@ import (
 	"time"
 
 	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -146,13 +147,57 @@ func (h warningHandler) WithGroup(string) slog.Handler              { return h }
 func (h warningHandler) Handle(_ context.Context, r slog.Record) error {
 	text := r.Message
 	r.Attrs(func(a slog.Attr) bool {
+		if received, ok := a.Value.Any().(chan struct{}); ok {
+			close(received)
+		}
 		text += " " + a.String()
 		return true
 	})
-	expected := slices.ContainsFunc(h.expected, func(s string) bool { return strings.Contains(text, s) })
-	expected = expected || strings.Contains(r.Message, warnSplit)
-	if !expected && !h.w.toleratesUnsaved(r) && !toleratesUncorrected(r.Message) {
+	if r.Message == logMarker {
+		return nil
+	}
+	if slices.ContainsFunc(h.expected, func(s string) bool { return strings.Contains(text, s) }) {
+		h.w.mu.Lock()
+		defer h.w.mu.Unlock()
+		h.w.warned = append(h.w.warned, text)
+	} else if !h.w.toleratesUnsaved(r) {
 		h.w.notice("log: "+r.Message, "%s", text)
 	}
 	return nil
+}
+
+// logMarker is the message that awaitLog sends through the log.
+const logMarker = "the log has caught up"
+
+// awaitLog waits until the handler has received all that the database has logged so far.
+func (w *world) awaitLog() {
+	received := make(chan struct{})
+	bridge.Of(w.db).Logger().Warn(logMarker, "received", received) // It is written in the background, in order.
+	<-received
+}
+
+// forgetWarnings must be called before a call whose warnings are checked, other than Open.
+func (w *world) forgetWarnings() {
+	w.awaitLog()
+	w.clearWarnings()
+}
+
+func (w *world) clearWarnings() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.warned = nil
+}
+
+// hasWarned reports whether an allowed warning with a text has been logged since the database was
+// opened or forgetWarnings was called.
+func (w *world) hasWarned(text string) bool {
+	w.awaitLog()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.ContainsFunc(w.warned, func(s string) bool { return strings.Contains(s, text) })
+}
+
+// expectWarning compares the result of hasWarned with the model's prediction.
+func (w *world) expectWarning(text string, want bool) {
+	w.same(fmt.Sprintf("whether the log says %q", text), "the log", want, w.hasWarned(text))
 }

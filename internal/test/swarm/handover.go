@@ -195,8 +195,8 @@ func (w *world) opRehearse(name) {
 // opDowntime stops the application for a while, and checks that DB.Downtime counts exactly that
 // time.
 func (w *world) opDowntime(name) {
-	if w.on("clockback") || w.on("shared") {
-		return // Records may then be later than the clock, or there is no downtime.
+	if w.on("clockback") {
+		return // Records may then be later than the clock; see TestDowntime_ClockGoesBack.
 	}
 	w.checkTimerStats() // It waits until the timers are running.
 	stopped := w.Clock
@@ -204,7 +204,10 @@ func (w *world) opDowntime(name) {
 	w.moveClock(1 + w.rng.Int64N(timerSpan))
 	w.log("the program starts after %d µs", w.Clock-stopped)
 	w.open()
-	since := time.UnixMicro(stopped)
-	w.same("Downtime", since, time.Duration(w.Clock-stopped)*time.Microsecond, w.db.Downtime(since))
+	since, want := time.UnixMicro(stopped), time.Duration(w.Clock-stopped)*time.Microsecond
+	if w.on("shared") { // Other servers may have run.
+		want = 0
+	}
+	w.same("Downtime", since, want, w.db.Downtime(since))
 	w.use("downtime")
 }

@@ -169,5 +169,5 @@ func (w *world) afterKeptRedaction(n name, red *redaction) (*machine, error) {
 // the model does not follow for such a kind.
 func (w *world) mayLackNewerMinor(n name) bool {
 	newer := func(r record) bool { return r.ByUpdate && !r.HandsBack }
-	return w.keeps(n) && w.Previous > 0 && w.on("minor") && !w.Updated && slices.ContainsFunc(w.Model[n].Records, newer)
+	return w.keeps(n) && w.wentBack() && w.on("minor") && w.on("migrate") && slices.ContainsFunc(w.Model[n].Records, newer)
 }

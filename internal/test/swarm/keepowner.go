@@ -7,10 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	sp "github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -34,11 +32,7 @@ const (
 // takeWarnings returns how many warnings with a text were logged, and keeps them from failing the
 // run. At any other time, they still do.
 func (w *world) takeWarnings(text string) int {
-	const marker = "the log has caught up" // It is written in the background, in order.
-	bridge.Of(w.db).Logger().Warn(marker)
-	for w.takeNoticed(marker) == 0 {
-		time.Sleep(100 * time.Microsecond)
-	}
+	w.awaitLog()
 	return w.takeNoticed(text)
 }
 

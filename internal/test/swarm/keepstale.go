@@ -66,9 +66,6 @@ func (s keepStore[M]) playSet(n name) {
 	if w.flush(); w.Model[n].missing() != nil || w.rolledBackTo != 0 || w.Model[n].last().Version != w.Version {
 		return
 	}
-	if m := w.Model[n]; m.last().maintenance() && m.Base == m.seq() {
-		return // No log shows that this record is harmless, so the reload takes back unsaved changes.
-	}
 	memory := func() (all string) {
 		w.must("load the table", s.withTable(n.ID, func(r *room[M]) error {
 			t := r.table
@@ -80,45 +77,62 @@ func (s keepStore[M]) playSet(n name) {
 		}))
 		return all
 	}
-	before, restore := memory(), func() {}
-	if w.chance(2) {
-		restore = s.changeFromOutside(n)
+	before := memory()
+	if w.sometimes("compact", 4) && w.on("recover") && !w.snapshotOnly(n) {
+		w.write(w.newMark(n, w.Model[n].seq()))
+		w.compact(n, w.Model[n].seq())
 	}
+	// If the room has not seen that record, no log shows that it is harmless.
+	mayTakeBack := w.Model[n].last().maintenance() && w.Model[n].Base == w.Model[n].seq()
+	kept := func() bool { return !mayTakeBack }
+	if (w.chance(2) || mayTakeBack) && s.changeFromOutside(n) {
+		kept = func() bool { return s.keptOutsideChange(n, mayTakeBack) }
+	}
+	w.forgetWarnings()
 	w.liveSet(n)
-	restore()
-	s.checkRoom(n)
-	w.same("set keeps the memory of a room", n, before, memory())
+	inPlace := kept()
+	if s.checkRoom(n); inPlace {
+		w.same("set keeps the memory of a room", n, before, memory())
+	}
 	w.awaitBackground()
 }
 
-// changeFromOutside changes a map of a room without a save. The function that it returns waits for
-// the room to have the stored padding, checks that the change is still there, and takes it back.
-func (s keepStore[M]) changeFromOutside(n name) (restore func()) {
-	const key = "outside"
-	w, r := s.w, s.rooms[n.ID]
-	var counts map[string]int64
-	w.must("load the table", s.withTable(n.ID, func(r *room[M]) error {
-		if counts = r.table.counts; counts != nil {
-			counts[key] = 1
+// outside is the key that changeFromOutside adds to the counts of a table.
+const outside = "outside"
+
+// changeFromOutside changes a map of a room without a save, and reports whether it has one.
+func (s keepStore[M]) changeFromOutside(n name) (changed bool) {
+	s.w.must("load the table", s.withTable(n.ID, func(r *room[M]) error {
+		if changed = r.table.counts != nil; changed {
+			s.w.log("the server changes a map of %v", n)
+			r.table.counts[outside] = 1
 		}
 		return nil
 	}))
-	if counts == nil {
-		return func() {}
+	return changed
+}
+
+// keptOutsideChange waits for a room to have the stored padding, reports whether the change of
+// changeFromOutside is still there, and takes it back. The reload must have warned if it is not.
+func (s keepStore[M]) keptOutsideChange(n name, mayTakeBack bool) (kept bool) {
+	w, r := s.w, s.rooms[n.ID]
+	w.eventually("Kind.Repaired does not reload a room", func() error {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if want := w.Model[n].last().State.Core.Padding; r.table.padding != want {
+			return fmt.Errorf("%v: want %q, got %q", n, want, r.table.padding)
+		}
+		kept = r.table.counts[outside] == 1
+		delete(r.table.counts, outside)
+		return nil
+	})
+	if !kept && !mayTakeBack {
+		w.fail("set takes back an unsaved change", "%v", n)
 	}
-	w.log("the server changes a map of %v", n)
-	return func() {
-		w.eventually("Kind.Repaired does not reload a room", func() error {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			if want := w.Model[n].last().State.Core.Padding; r.table.padding != want {
-				return fmt.Errorf("%v: want %q, got %q", n, want, r.table.padding)
-			}
-			w.same("set leaves an unsaved change", n, int64(1), counts[key])
-			delete(counts, key)
-			return nil
-		})
+	if !kept {
+		w.expectWarning(warnTakenBack, true)
 	}
+	return kept
 }
 
 // playFork forks a game, and uses the fork's table under the ID of the original, as a server does

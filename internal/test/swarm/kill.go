@@ -129,7 +129,7 @@ func (w *world) kill(seed uint64, ops []op) int {
 		ops = slices.Insert(slices.Clone(ops), at, op{"handback", name{ID: ids[0]}, seed})
 	}
 	w.close()
-	loseDisk := w.sometimes("losedisk", 3)
+	loseDisk, tick := w.sometimes("losedisk", 3), w.Tick
 	possible, atomic, handedBack := w.readNotes(w.spawn(assignment{
 		World: w.handover, Patience: w.env.waitLimit, Ops: ops, LoseDisk: loseDisk,
 		Fatal: len(ops) - 1 - w.rng.IntN(4), Delay: time.Duration(w.rng.IntN(1500)) * time.Microsecond,
@@ -150,10 +150,12 @@ func (w *world) kill(seed uint64, ops []op) int {
 		return len(states) == 1 || states[len(states)-1] != nil
 	})
 	warnings := []string{warnUnclean}
+	unclean := w.Tick > tick && w.env.engine == nil && !loseDisk // Otherwise the child may not have opened this file.
 	if len(purging) > 0 && w.on("erasable") {
 		warnings = append(warnings, warnErased) // the key is deleted before the game is
 	} else if w.sometimes("salvage", 3) && !loseDisk {
 		w.salvage()
+		unclean = false
 	}
 	w.moveClock(1)
 	if handedBack = w.sometimes("takeover", 1) && handedBack && !w.chance(4); handedBack {
@@ -169,9 +171,18 @@ func (w *world) kill(seed uint64, ops []op) int {
 		for i, m := range states {
 			restoring = restoring || (m != nil && m.TakenBack)
 			states[i] = w.asRead(w.reinstated(n, m)) // Register cancels a Restore.
+			if w.mayLackSnapshot(states[i]) {
+				warnings = append(warnings, warnNoSnapshot)
+			}
 		}
 	}
+	if restoring {
+		warnings = append(warnings, warnCanceled)
+	}
 	w.connect(ctx, w.path(), w.options(warnings...))
+	if unclean {
+		w.expectWarning(warnUnclean, true)
+	}
 	w.allowRepeats()
 	for _, n := range purging { // a caller that gets no response retries
 		if err := w.stores[n.Kind].Purge(ctx, n.ID); !errors.Is(err, sp.ErrNotFound) {
@@ -180,6 +191,9 @@ func (w *world) kill(seed uint64, ops []op) int {
 	}
 	for _, n := range games {
 		w.recognize(n, possible[n])
+		if m := w.Model[n]; m != nil && m.last().Reinstated && m.last().Time == w.Clock {
+			w.expectWarning(warnCanceled, true)
+		}
 		if m := w.Model[n]; m != nil && w.on("background") && !m.BaseUnknown && !w.snapshotOnly(n) {
 			w.readBase(n, m.Base, w.policyLimit(m)) // The child may have died during a pass.
 		}
@@ -200,7 +214,8 @@ func (w *world) kill(seed uint64, ops []op) int {
 	w.maybeCheckAll()
 	if restoring {
 		// Unless the kind is written to or migrated, Close repeats the Restore that Register has
-		// canceled. The model leaves that to TestRestart_ToolLeavesTheRollback.
+		// canceled, and the next Register cancels it again. The model has no records for that, so
+		// it ends the rollback. TestRestart_ToolLeavesTheRollback checks both of those steps.
 		w.opMigrate(name{})
 	}
 	if w.sometimes("newrule", 2) && !w.Updated { // Close must store the games of the killed process.

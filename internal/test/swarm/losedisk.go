@@ -7,12 +7,23 @@ import (
 	"time"
 )
 
-// These are parts of the warnings of a database whose backup has a URL.
-var urlWarnings = []string{
-	"creating a new database",
-	"the file from the backup", "restoring it from the backup", "waiting for the first full copy",
-	"has taken over the backup's lease", // on a new disk
-	"this file replaces the timeline",   // after a restore to an earlier point in time
+// warnRestored is part of the warning that Open has restored a missing file.
+const warnRestored = "restored the file from the backup"
+
+// urlWarnings returns parts of the warnings that a database whose backup has a URL may log.
+func (w *world) urlWarnings() []string {
+	warnings := []string{
+		"has taken over the backup's lease", // from a lost disk, a rival or a killed Open
+		"waiting for the first full copy",   // on a slow host
+	}
+	if _, err := os.Stat(w.path()); err != nil {
+		warnings = append(warnings, "creating a new database", "restoring it from the backup",
+			"restoring the file from the backup", warnRestored)
+	}
+	if w.Restored {
+		warnings = append(warnings, "this file replaces the timeline")
+	}
+	return warnings
 }
 
 // url returns the URL of a directory that outlives the disk of the database.
@@ -26,6 +37,7 @@ func (w *world) opLoseDisk(name) {
 	w.loseDisk()
 	w.moveClock(1)
 	w.open()
+	w.expectWarning(warnRestored, true)
 	w.checkAll()
 }
 
@@ -47,7 +59,7 @@ func (w *world) loseDiskAfterKill() {
 }
 
 // awaitBackup returns when the backup contains every write so far. Its queue may never be empty,
-// because each pass of background retention stores a note.
+// because background work stores notes.
 func (w *world) awaitBackup() {
 	w.flush()
 	flushed := time.Now()

@@ -76,7 +76,7 @@ func (w *world) opOvertake(n name) {
 	w.log("%s of %v from %d, newest first: %v, disturbed with %d left", r.what, n, next, r.newest, disturbAt)
 	for seq, err := range r.seqs {
 		if seq == 0 {
-			w.checkOvertaken(n, r, next, err)
+			w.checkOvertaken(n, m, r, next, err)
 			return
 		}
 		w.same(r.what+", disturbed: seq", n, next, seq)
@@ -96,13 +96,21 @@ func (w *world) opOvertake(n name) {
 	}
 }
 
-// checkOvertaken checks the error that has ended a loop before record next.
-func (w *world) checkOvertaken(n name, r logReader, next uint64, err error) {
+// endsStates reports whether record seq explains an error of DB.States, as it would without a
+// disturbance.
+func (w *world) endsStates(m *machine, seq uint64, err error) bool {
+	r := m.record(seq)
+	return (errors.Is(err, sp.ErrDeleted) && (r.Deleted || r.Version > w.Version)) ||
+		(isAny(err, sp.ErrNewer, sp.ErrProgram) && w.cannotReplay(m, m.First)) || w.failsReplay(m, seq, err)
+}
+
+// checkOvertaken checks the error that has ended a loop before record next. old is the game as the
+// loop has found it.
+func (w *world) checkOvertaken(n name, old *machine, r logReader, next uint64, err error) {
 	switch m := w.Model[n]; {
 	case m == nil && errors.Is(err, sp.ErrNotFound):
 	case m != nil && next <= m.Base && errors.Is(err, sp.ErrCompacted):
-	case r.what == "States" && isAny(err, sp.ErrDeleted, sp.ErrNewer, sp.ErrNoPoint, sp.ErrProgram):
-		// checkStates predicts these.
+	case r.what == "States" && next <= old.seq() && w.endsStates(old, next, err):
 	default:
 		w.must(r.what+", disturbed", err)
 	}

@@ -88,12 +88,14 @@ func (w *world) opPreview(n name) {
 func (w *world) checkPreview(n name, steps []step) {
 	back := step{what: pick(w.rng, []string{"undo", "redo", "revert"}), seq: w.randomSeq(n)}
 	d := w.draft(n)
-	if d.steps(steps) != nil {
-		return
-	}
+	refused := d.steps(steps)
 	w.log("Preview of %v in %v after %v", back, n, steps)
 	p, _ := back.point()
 	got, err := w.stores[n.Kind].preview(n.ID, &callback{steps: steps}, p)
+	if refused != nil {
+		w.expect("the steps before a Preview", refused, err)
+		return
+	}
 	if w.snapshotOnly(n) {
 		w.expect("Preview", sp.ErrUnsupported, err)
 		return

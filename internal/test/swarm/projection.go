@@ -73,9 +73,12 @@ func (w *world) enroll(name string) {
 }
 
 func (p *projector) run(running context.Context) {
-	expected := []string{errOutage.Error(), "set a record aside", "lost records", "cannot see a kind", "restored", "import"}
+	expected := []string{errOutage.Error(), "set a record aside", "lost records", "cannot see a kind"}
 	// Aside uses running, which is canceled by the time that a rollback delivers the last records.
 	expected = append(expected, "failed on the last records")
+	if p.keeper.mayDiverge {
+		expected = append(expected, "restored", "import") // These are in the text of a HistoryError.
+	}
 	o := &project.Options{
 		Batch:  p.batch,
 		Aside:  func(r sp.AnyRecord, err error) error { return p.aside(running, r, err) },

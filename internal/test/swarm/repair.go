@@ -12,10 +12,14 @@ import (
 
 const operator = "admin:kim"
 
+// exitFailed is the exit status of a command that was understood, but has failed.
+const exitFailed = 3
+
 // repair runs a command on game n, which must turn game target into m, or fail if want is not nil.
 // It reports whether the game was changed.
 func (w *world) repair(n, target name, m *machine, want error, command string, args ...string) bool {
-	if w.refusesRepair(target) {
+	mayRefuse := w.refusesRepair(target)
+	if mayRefuse && command == "purge" { // The server would first have to give up its table.
 		return false
 	}
 	w.log("the stock command runs %s %v %q: seq %d, error %v", command, n, args, m.seq(), want)
@@ -33,7 +37,14 @@ func (w *world) repair(n, target name, m *machine, want error, command string, a
 	}
 	var stderr strings.Builder
 	args = append([]string{command, w.path(), w.storedName(n.Kind) + "/" + n.ID}, args...)
-	if code := w.runTool(args, nil, io.Discard, &stderr); (code == 0) != (want == nil) {
+	code := w.runTool(args, nil, io.Discard, &stderr)
+	if mayRefuse && code == exitFailed && strings.Contains(stderr.String(), "set keep.Kind.Repaired") {
+		w.log("  it is refused")
+		w.commit(target, w.Model[target])
+		w.checkLatest(target)
+		return false
+	}
+	if (want == nil && code != 0) || (want != nil && code != exitFailed) {
 		w.fail(fmt.Sprintf("live %s: want %s, got status %d", command, class(want), code), "%s", &stderr)
 	}
 	if want == nil {
@@ -52,7 +63,8 @@ func (w *world) opRepair(n name) {
 }
 
 // refusesRepair reports whether a game of keep is in memory, where no repair would reach it.
-// That depends on the garbage collector, so the model cannot predict it.
+// That depends on the garbage collector, so the model cannot predict it, and it may have ended by
+// the time of the command. TestRepaired_CommandsNeedItForARoomInMemory requires the refusal.
 func (w *world) refusesRepair(n name) bool {
 	if !w.keeps(n) || w.on("repaired") {
 		return false
@@ -138,7 +150,12 @@ func (w *world) liveRedactActor(n name, seq uint64) bool {
 	if want == errObstacle && !w.meetsObstacle(n, red) { // Only opRedact accepts both outcomes.
 		return false
 	}
-	return w.repair(n, n, m, want, "redact", fmt.Sprint(seq), "-actor", "-yes")
+	w.forgetWarnings()
+	if !w.repair(n, n, m, want, "redact", fmt.Sprint(seq), "-actor", "-yes") {
+		return false
+	}
+	w.checkArchiveWarning(n, old)
+	return true
 }
 
 func (w *world) livePurge(n name) {

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // liveErase erases the actor of an archived record as an operator does: it searches the archive,
@@ -88,10 +90,7 @@ func (w *world) checkSearch(n name) {
 
 // checkSegmentsDeleted checks that no segment of a game covers seq, which has just been redacted.
 func (w *world) checkSegmentsDeleted(n name, seq uint64) {
-	if w.on("url") { // The archive is then a part of the backup.
-		return
-	}
-	segments, err := archive.Dir(w.file("archive")).(archive.Lister).Segments(ctx, w.storedName(n.Kind), n.ID)
+	segments, err := bridge.Of(w.db).Options().(*sp.Options).Archive.(archive.Lister).Segments(ctx, w.storedName(n.Kind), n.ID)
 	w.must("Segments", err)
 	for _, s := range segments {
 		if s.To >= seq {

@@ -176,6 +176,17 @@ func (w *world) closeStores(n name) bool {
 	return byPolicy && r.Version == w.Version && !unconfirmed
 }
 
+// mayLackSnapshot reports whether a game ends with unrecorded moves of another release, which may
+// have run its kind with a strategy that stores no snapshot at Close. The warning about that also
+// depends on the digests; TestRules_ANewReleaseReportsWhatACrashHasLeft requires it.
+func (s *setup) mayLackSnapshot(m *machine) bool {
+	if m == nil || s.Previous == 0 || !s.on("restrategy") {
+		return false
+	}
+	byOther := m.last().ByUpdate != s.Updated || m.last().Version != s.Version
+	return byOther && m.replays(m.seq(), func(move) bool { return true })
+}
+
 // snapshotTails stores a snapshot of the games whose last moves the other release might replay
 // wrongly, unless Close does that.
 func (w *world) snapshotTails() {

@@ -6,9 +6,9 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// warnSplit is part of the warning that one side of a transaction was taken back. Any undo,
-// recovery or rollback may log it.
-const warnSplit = "only one side of a transaction"
+// warnSplit is part of the warning that one side of a transaction was taken back. An undo or a
+// rollback may log it too; TestRevertTo_PastAJointUndoDoesNotWarn checks when an undo does.
+const warnSplit = "only one side of a transaction was taken back"
 
 // trade tries a few random transactions until one has written to game n and to another. Most fail
 // or write to one game only, so a recovery would seldom meet one.
@@ -26,6 +26,7 @@ func (w *world) trade(n name) {
 //
 //  1. It counts every joint move that is taken back, and otherwise only undos and reinstated records.
 //  2. It names only games that those transactions wrote to.
+//  3. The log has a warning if it counts any, and otherwise none.
 func (w *world) checkSplit(n name, m *machine, seq uint64, rep *report.Recover) {
 	now, then := m.ancestors(m.seq()), m.ancestors(seq)
 	var least, most int
@@ -50,6 +51,7 @@ func (w *world) checkSplit(n name, m *machine, seq uint64, rep *report.Recover) 
 	if rep.Joint < least || rep.Joint > most {
 		w.fail("Recover: records of transactions", "%v: want %d to %d, got %d", n, least, most, rep.Joint)
 	}
+	w.expectWarning(warnSplit, rep.Joint > 0)
 	for _, other := range rep.Others {
 		if !slices.Contains(sides, other) {
 			w.fail("Recover: names a game of another transaction", "%v: %s is not among %v", n, other, sides)
