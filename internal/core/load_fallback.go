@@ -125,7 +125,8 @@ func (a *attempt) skipUnreadable(ctx context.Context, snapTo uint64, err error) 
 	}
 	failed := a.out
 	state, secondErr := a.fromSnapshot(ctx, snapTo, attemptOptions{skipToFullState: true})
-	if secondErr == nil || IsOutage(secondErr) {
+	interrupted := IsOutage(secondErr) || errors.Is(secondErr, engine.ErrChanged) || ctx.Err() != nil
+	if secondErr == nil || interrupted {
 		return state, secondErr
 	}
 	a.out = failed // The first attempt got further.
