@@ -156,8 +156,8 @@ func (d importer) startAt(seq uint64, s *record.Snapshot) error {
 			d.AddInitial(first.Version, first.Phase, s.Created, first.State)
 		}
 	}
-	// Down may have left newer fields.
-	handedBack := s.Reason == record.Migrated && k.Upcasts(s.Version) && !s.Deleted && !k.Untyped()
+	// A rollback may have left newer fields.
+	handedBack := s.Reason == record.Migrated && s.Version < k.PackedVersion && !s.Deleted && !k.Untyped()
 	d.StartLogAt(record.Head{
 		Deleted:      s.Deleted,
 		Version:      s.Version,
