@@ -37,7 +37,7 @@ func (w *world) opCorrupt(n name) {
 		return
 	}
 	fresh, records, repair := w.chance(2), !w.chance(3), w.chance(2)
-	if w.wentBack() && w.on("newfield") { // Whether a repair stores the loss of that field depends on the mirror.
+	if w.wentBack() && w.on("newfield") { // The model does not know whether a repair drops that field.
 		repair = false
 	}
 	if fresh {

@@ -63,7 +63,7 @@ func (w *world) planRedaction(n name, who string) *redaction {
 	// The states that other rules have left are not computed again. Redact replaces the text in them,
 	// also where a compacted move has put it, and cannot carry any other change into them.
 	textOnly := old.hasForeign() || w.mayLeaveDoubt(old)
-	if textOnly && old.Base > 0 && old.mentions(who, old.Base+1) {
+	if textOnly && old.Base > 0 && old.mentions(who, old.Base+1) { // The model does not track which snapshots those are.
 		return nil
 	}
 	if w.keeps(n) {

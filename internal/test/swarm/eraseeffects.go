@@ -50,7 +50,9 @@ func (red *redaction) hasSideEffect(old *machine) bool {
 // redactWithSideEffect checks that a redaction is refused, and follows the advice in the error.
 func (w *world) redactWithSideEffect(n name, red *redaction) {
 	old := w.Model[n]
-	if w.hasObstacle(n, red) || w.mayLeaveDoubt(old) { // It may be refused for another reason.
+	// Redact may be unable to replay the deal. It then keeps the seat, which the model cannot replay,
+	// or is refused for another reason.
+	if w.hasObstacle(n, red) || w.mayLeaveDoubt(old) {
 		return
 	}
 	w.log("%v %v, which has a side effect", red, n)

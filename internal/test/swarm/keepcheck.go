@@ -88,7 +88,7 @@ func (w *world) opStock(n name) {
 	game := w.storedName(n.Kind) + "/" + n.ID
 	w.close()
 	m := w.Model[n]
-	if !m.BaseUnknown {
+	if !m.BaseUnknown { // Otherwise the model learns only at the next start which states are left.
 		w.log("the stock command shows %v", n)
 		for seq := max(m.Base, 1); seq <= m.seq(); seq++ {
 			if !m.record(seq).Deleted {

@@ -96,6 +96,8 @@ func (w *world) opSucceed(n name) {
 	w.log("a new table takes %v", n)
 	w.must("load the table", w.stores[n.Kind].(owner).succeed(n.ID))
 	w.write(wr)
+	// Whether it warns depends on what this process has seen of the game. The two cases are left to
+	// TestTakeover_WarnsOfAGameFromBeforeTheStart and TestTakeover_WarnsIfItUndoesARepair.
 	if w.takeWarnings(warnTakeover)+w.takeWarnings(warnRepaired) > 1 {
 		w.fail("a takeover is logged more than once", "%v", n)
 	}

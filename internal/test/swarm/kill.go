@@ -176,7 +176,8 @@ func (w *world) kill(seed uint64, ops []op) int {
 			}
 		}
 	}
-	if restoring {
+	byRegister := restoring && !w.on("shared") // Other servers might need the rollback.
+	if byRegister {
 		warnings = append(warnings, warnCanceled)
 	}
 	w.connect(ctx, w.path(), w.options(warnings...))
@@ -189,9 +190,12 @@ func (w *world) kill(seed uint64, ops []op) int {
 			w.must("Purge after a kill", err)
 		}
 	}
+	if restoring && !byRegister {
+		w.cancelRestore(possible)
+	}
 	for _, n := range games {
 		w.recognize(n, possible[n])
-		if m := w.Model[n]; m != nil && m.last().Reinstated && m.last().Time == w.Clock {
+		if m := w.Model[n]; byRegister && m != nil && m.last().Reinstated && m.last().Time == w.Clock {
 			w.expectWarning(warnCanceled, true)
 		}
 		if m := w.Model[n]; m != nil && w.on("background") && !m.BaseUnknown && !w.snapshotOnly(n) {
@@ -212,7 +216,7 @@ func (w *world) kill(seed uint64, ops []op) int {
 	}
 	w.start()
 	w.maybeCheckAll()
-	if restoring {
+	if byRegister {
 		// Unless the kind is written to or migrated, Close repeats the Restore that Register has
 		// canceled, and the next Register cancels it again. The model has no records for that, so
 		// it ends the rollback. TestRestart_ToolLeavesTheRollback checks both of those steps.
@@ -222,6 +226,23 @@ func (w *world) kill(seed uint64, ops []op) int {
 		w.deployUpdate(w.randomGame())
 	}
 	return consumed
+}
+
+// cancelRestore cancels a Restore with Migrate, and adds the upgrades of that call to the possible
+// states.
+func (w *world) cancelRestore(possible map[name][]*machine) {
+	w.log("Migrate cancels the rollback")
+	for n, states := range possible {
+		for i, m := range states {
+			d := w.draftOn(n, m)
+			if d.migrateUp(); d.seq() > d.stored {
+				states[i] = d.finish("")
+			}
+		}
+	}
+	for _, s := range w.stores {
+		w.must("cancel a rollback", migrateStore(s, sp.MigrateOptions{}))
+	}
 }
 
 // spawn runs a child process and returns its notes.

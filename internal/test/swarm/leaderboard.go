@@ -64,11 +64,12 @@ func (w *world) checkLeaderboards(ops []op) {
 	if sourceFor(w.Seed, "final phases").IntN(4) > 0 {
 		w.On[allFinal] = true
 	}
+	// A new leaderboard may meet any loss in the history. auditBoard checks which wins that may cost.
 	warnings := []string{"lost records", "set a record aside", "timeline was replaced", "a new kind was registered"}
 	if w.mayBeUnreadable() {
 		warnings = append(warnings, "cannot count a game")
 	}
-	if w.Imported > 0 || w.on("fork") { // The index keeps no marker for the first record of such a log.
+	if w.Imported > 0 || w.on("fork") || w.on("restrategy") { // The index keeps no marker for the first record of such a log.
 		warnings = append(warnings, "has passed these archived records")
 	}
 	w.open(warnings...)
@@ -145,7 +146,9 @@ func (w *world) optionalLives(kind int) map[life]bool {
 	for l, seq := range w.lastStates(kind) {
 		m := w.Model[l.name]
 		inBase := seq+1 >= m.Base // A deletion keeps the state.
-		inArchive := w.archives() && !m.FloorUnknown && seq > m.Floor && m.Leftover == 0
+		// It may pass over an archived log that begins with a fork or an import; see docs/CAVEATS.md.
+		// The same holds for one that follows SnapshotOnly.
+		inArchive := w.archives() && !m.FloorUnknown && m.Floor == 0 && m.Leftover == 0 && m.record(m.First+1).Tick > w.Imported
 		unreadable := w.mayBeUnreadable() && (w.mayRefusePast(m) || m.hasNewer(w.Version, seq))
 		optional[l] = seq < m.seq() && (unreadable || !(inBase || inArchive))
 	}

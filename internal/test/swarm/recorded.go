@@ -67,7 +67,7 @@ func (w *world) mayUpdateAfterKill(possible map[name][]*machine) bool {
 				continue
 			}
 			stored := w.keeps(n) || m.last().Unlogged
-			if m.TakenBack || (!stored && m.replays(m.seq(), func(move) bool { return true })) {
+			if m.TakenBack || m.restoresMoves(m.seq()) || (!stored && m.replays(m.seq(), func(move) bool { return true })) {
 				return false
 			}
 		}

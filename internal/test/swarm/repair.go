@@ -139,6 +139,7 @@ func (w *world) liveRedactActor(n name, seq uint64) bool {
 	if w.keeps(n) || !w.predictsRedaction(n) || seq <= old.Base || old.BaseUnknown {
 		return false
 	}
+	// Only opRedact predicts what happens to keys and marks.
 	if r := old.record(seq); r.Key != "" || r.Actor == "" || r.Name == "_marked" {
 		return false
 	}

@@ -188,16 +188,18 @@ func (s *setup) mayLackSnapshot(m *machine) bool {
 }
 
 // snapshotTails stores a snapshot of the games whose last moves the other release might replay
-// wrongly, unless Close does that.
+// wrongly, unless Close does that. Otherwise the new rule would apply to them, as docs/UNRECORDED.md
+// states. TestRules_KindsWithoutSnapshotsAtCloseNeedTheBranch checks that a rehearsal says so.
 func (w *world) snapshotTails() {
 	for _, n := range w.Model.names() {
 		m := w.Model[n]
-		if m.missing() != nil || w.closeStores(n) || (w.Updated && m.last().Version > w.Previous) {
+		if m.missing() != nil || (w.Updated && m.last().Version > w.Previous) {
 			continue
 		}
 		// The update's rehearsal cannot tell which moves its rule affects.
 		anyMove := !w.Updated && w.on("newrule") && !w.keeps(n)
-		if m.replays(m.seq(), func(mv move) bool { return anyMove || mv.followsNewRule() || mv.isNew() }) {
+		hasTail := m.replays(m.seq(), func(mv move) bool { return anyMove || mv.followsNewRule() || mv.isNew() })
+		if (hasTail && !w.closeStores(n)) || (anyMove && m.restoresMoves(m.seq())) {
 			w.snapshot(n, false)
 		}
 	}

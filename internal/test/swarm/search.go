@@ -127,7 +127,7 @@ func (w *world) checkQueries() {
 	defer cancel()
 	var fed []sp.AnyRecord
 	for r, err := range w.db.Feed(limited, 0) {
-		if errors.Is(err, sp.ErrCompacted) {
+		if errors.Is(err, sp.ErrCompacted) { // The projections check these reports; see audit.
 			continue
 		}
 		w.must("Feed", err)

@@ -7,7 +7,8 @@ import (
 )
 
 // warnSplit is part of the warning that one side of a transaction was taken back. An undo or a
-// rollback may log it too; TestRevertTo_PastAJointUndoDoesNotWarn checks when an undo does.
+// rollback may log it too; TestRevertTo_WarnsOfOneSide and TestMigrate_RestoreWarnsOfAnotherKind
+// check those cases.
 const warnSplit = "only one side of a transaction was taken back"
 
 // trade tries a few random transactions until one has written to game n and to another. Most fail

@@ -19,7 +19,7 @@ func (w *world) opUnreachable(name) {
 	w.log("start during an outage")
 	here, away := w.file("backup"), w.file("backup.away")
 	w.must("begin the outage", os.Rename(here, away))
-	o := w.options()
+	o := w.options() // What it logs depends on how many attempts to reach the backup fall into the outage.
 	o.Logger, o.RetainEvery = slog.New(slog.DiscardHandler), -1
 	db, err := sp.Open(w.path(), o)
 	w.must("end the outage", os.Rename(away, here))
@@ -56,7 +56,7 @@ func (w *world) opRival(name) {
 	}
 	brief, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 	defer cancel()
-	rejected(brief, context.DeadlineExceeded, sp.ErrLocked)
+	rejected(brief, context.DeadlineExceeded, sp.ErrLocked) // The deadline may come before it has read the lease.
 
 	w.awaitBackup()
 	w.close()

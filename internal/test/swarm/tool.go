@@ -15,7 +15,11 @@ import (
 
 // commandOptions returns the options that the application passes to the command-line tool.
 func (w *world) commandOptions() *sp.Options {
-	o := w.options()
+	var warnings []string
+	if w.Previous > 0 && w.on("restrategy") { // The tool may belong to either release; see mayLackSnapshot.
+		warnings = append(warnings, warnNoSnapshot)
+	}
+	o := w.options(warnings...)
 	o.Backup, o.RetainEvery = backup.Options{}, -1
 	return o
 }
