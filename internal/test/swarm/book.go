@@ -100,6 +100,7 @@ func (w *world) audit(b book, exact bool) error {
 			reported := lost[n] && seq <= m.MaxBase
 			// A restore may bring back records that were purged before the projection had read them.
 			reported = reported || (w.Restored && m.record(seq).Tick <= w.Replaced && slices.Contains(w.Purged, n))
+			reported = reported || (w.mayPassArchived() && seq <= m.Returned)
 			if !found && !reported && !m.record(seq).Unlogged {
 				return fmt.Errorf("it lacks record %d of %v", seq, n)
 			}

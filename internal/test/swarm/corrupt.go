@@ -120,7 +120,8 @@ func (w *world) checkLostKey(n name, hit func(id string) bool) {
 	s, err := c.register(n.Kind)
 	w.must("Register without heads", err)
 	_, err = s.Recover(ctx, n.ID, sp.RecoverOptions{Partial: true})
-	if m := w.Model[n]; (m.Base == 0 && !m.BaseUnknown) || !errors.Is(err, sp.ErrCorrupt) { // Otherwise it has no state to start from.
+	// Unless the log starts at 0, there may be no state to start from.
+	if m := w.Model[n]; (m.Base == 0 && !m.BaseUnknown) || !errors.Is(err, sp.ErrCorrupt) {
 		w.must("Recover without a head", err)
 	}
 	c.expectWarning(warnLostKey, w.Erasable && err == nil)

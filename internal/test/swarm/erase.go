@@ -63,8 +63,8 @@ func (w *world) planRedaction(n name, who string) *redaction {
 	// The states that other rules have left are not computed again. Redact replaces the text in them,
 	// also where a compacted move has put it, and cannot carry any other change into them.
 	textOnly := old.hasForeign() || w.mayLeaveDoubt(old)
-	if textOnly && old.Base > 0 && old.mentions(who, old.Base+1) { // The model does not track which snapshots those are.
-		return nil
+	if textOnly && old.Base > 0 && old.mentions(who, old.Base+1) {
+		return nil // The result depends on the snapshots, which the model does not track.
 	}
 	if w.keeps(n) {
 		red := &redaction{who: who, seqs: []uint64{old.Base + 1}} // and all later ones

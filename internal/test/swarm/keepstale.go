@@ -49,7 +49,7 @@ func (s keepStore[M]) playCopy(n name) {
 	if w.on("live") && w.on("repaired") && w.chance(2) {
 		s.playSet(n)
 	}
-	if s.loadCopy(n) && w.rolledBackTo == 0 {
+	if s.loadCopy(n) && w.rolledBackTo == 0 { // Some of these operations would end the rollback.
 		between := op{pick(w.rng, slices.Concat(repairOps, repairOps, otherOps)), n, w.rng.Uint64()}
 		if w.do(between); slices.Contains(repairOps, between.What) {
 			s.checkRoom(n)
@@ -85,10 +85,10 @@ func (s keepStore[M]) playSet(n name) {
 	// If the room has not seen that record, no log shows that it is harmless.
 	mayTakeBack := w.Model[n].last().maintenance() && w.Model[n].Base == w.Model[n].seq()
 	kept := func() bool { return !mayTakeBack }
+	w.forgetWarnings()
 	if (w.chance(2) || mayTakeBack) && s.changeFromOutside(n) {
 		kept = func() bool { return s.keptOutsideChange(n, mayTakeBack) }
 	}
-	w.forgetWarnings()
 	w.liveSet(n)
 	inPlace := kept()
 	if s.checkRoom(n); inPlace {

@@ -70,7 +70,7 @@ func (w *world) checkLeaderboards(ops []op) {
 		warnings = append(warnings, "cannot count a game")
 	}
 	if w.Imported > 0 || w.on("fork") || w.on("restrategy") { // The index keeps no marker for the first record of such a log.
-		warnings = append(warnings, "has passed these archived records")
+		warnings = append(warnings, warnPassed)
 	}
 	w.open(warnings...)
 	running, stop := context.WithCancel(ctx)

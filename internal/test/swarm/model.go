@@ -49,6 +49,7 @@ type machine struct {
 
 	Base     uint64 // the log starts after this seq
 	MaxBase  uint64 // the highest Base so far
+	Returned uint64 // the highest Base that Unarchive has moved back
 	Floor    uint64 // the Base that Unarchive restores
 	Leftover uint64 // records up to here predate SnapshotOnly, and may be stored even before Base
 

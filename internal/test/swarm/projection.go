@@ -296,11 +296,18 @@ func (w *world) awaitProjections() {
 	}
 }
 
+// warnPassed is part of the report that a projection may have missed records that Unarchive restores.
+const warnPassed = "has passed these archived records"
+
+// mayPassArchived reports whether Unarchive may find a projection among the records that it restores,
+// and then has to report a possible loss. An external engine marks only the last of them in its feed.
+func (w *world) mayPassArchived() bool { return w.env.engine != nil && w.archives() }
+
 // provoked reports whether the projections of the run explain a reason of DB.Health.
 func (w *world) provoked(r report.HealthReason) bool {
 	switch r.What {
 	case "projection_skipped":
-		return w.projections.skipped.Load()
+		return w.projections.skipped.Load() || w.mayPassArchived()
 	case "projection_stuck":
 		return strings.Contains(r.Text, errOutage.Error())
 	case "projection_lag": // on a very slow host
