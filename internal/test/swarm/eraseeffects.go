@@ -32,7 +32,7 @@ func (w *world) seatAndDeal(n name, who string) {
 	}
 	for _, mv := range []move{{Name: "join", Who: who}, {Name: "join", Who: "eve"}, {Name: "deal"}} {
 		w.write(w.newAppend(n, mv, true))
-		w.awaitBackground()
+		w.awaitTimers()
 	}
 }
 
@@ -50,7 +50,9 @@ func (red *redaction) hasSideEffect(old *machine) bool {
 // redactWithSideEffect checks that a redaction is refused, and follows the advice in the error.
 func (w *world) redactWithSideEffect(n name, red *redaction) {
 	old := w.Model[n]
-	if w.hasObstacle(n, red) || w.mayLeaveDoubt(old) { // It may be refused for another reason.
+	// Redact may be unable to replay the deal. It then keeps the seat, which the model cannot replay,
+	// or is refused for another reason.
+	if w.hasObstacle(n, red) || w.mayLeaveDoubt(old) {
 		return
 	}
 	w.log("%v %v, which has a side effect", red, n)
@@ -70,7 +72,7 @@ func (w *world) redactWithSideEffect(n name, red *redaction) {
 	}
 	red.asPlayed = true
 	w.change("Redact as played", n, m, nil, func() error { return w.stores[n.Kind].redact(n.ID, red) })
-	w.awaitBackground()
+	w.awaitTimers()
 	w.checkGame(n)
 	w.opPurge(n)
 }

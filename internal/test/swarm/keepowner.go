@@ -7,10 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	sp "github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -34,11 +32,7 @@ const (
 // takeWarnings returns how many warnings with a text were logged, and keeps them from failing the
 // run. At any other time, they still do.
 func (w *world) takeWarnings(text string) int {
-	const marker = "the log has caught up" // It is written in the background, in order.
-	bridge.Of(w.db).Logger().Warn(marker)
-	for w.takeNoticed(marker) == 0 {
-		time.Sleep(100 * time.Microsecond)
-	}
+	w.awaitLog()
 	return w.takeNoticed(text)
 }
 
@@ -102,6 +96,8 @@ func (w *world) opSucceed(n name) {
 	w.log("a new table takes %v", n)
 	w.must("load the table", w.stores[n.Kind].(owner).succeed(n.ID))
 	w.write(wr)
+	// Whether it warns depends on what this process has seen of the game. The two cases are left to
+	// TestTakeover_WarnsOfAGameFromBeforeTheStart and TestTakeover_WarnsIfItUndoesARepair.
 	if w.takeWarnings(warnTakeover)+w.takeWarnings(warnRepaired) > 1 {
 		w.fail("a takeover is logged more than once", "%v", n)
 	}
@@ -159,9 +155,6 @@ func (w *world) opDiscard(n name) {
 		}
 	}
 	w.change(what, n, m, nil, call)
-	if w.on("background") && w.on("archive") && !w.snapshotOnly(n) { // A pass may have seen it deleted.
-		w.retention.overdue[n] = p.seq
-	}
 	w.opLate(n)
 }
 

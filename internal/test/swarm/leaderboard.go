@@ -56,20 +56,21 @@ func (w *world) checkLeaderboards(ops []op) {
 	if !w.on("leaderboard") {
 		return
 	}
-	// The other projections would have to know the kinds of the leaderboards.
 	w.On = maps.Clone(w.On)
-	delete(w.On, "project")
+	delete(w.On, "project")    // The other projections would have to know the kinds of the leaderboards.
+	delete(w.On, "background") // The model does not know when retention stops waiting for a leaderboard.
 	featureSet(w.On).prune()
 	// Few games reach the last stage, so most runs make every phase final.
-	if sourceFor(w.Seed, "final phases").IntN(4) > 0 && !w.on("retention") {
+	if sourceFor(w.Seed, "final phases").IntN(4) > 0 {
 		w.On[allFinal] = true
 	}
+	// A new leaderboard may meet any loss in the history. auditBoard checks which wins that may cost.
 	warnings := []string{"lost records", "set a record aside", "timeline was replaced", "a new kind was registered"}
 	if w.mayBeUnreadable() {
 		warnings = append(warnings, "cannot count a game")
 	}
-	if w.Imported > 0 || w.on("fork") { // The index keeps no marker for the first record of such a log.
-		warnings = append(warnings, "has passed these archived records")
+	if w.Imported > 0 || w.on("fork") || w.on("restrategy") { // The index keeps no marker for the first record of such a log.
+		warnings = append(warnings, warnPassed)
 	}
 	w.open(warnings...)
 	running, stop := context.WithCancel(ctx)
@@ -77,10 +78,9 @@ func (w *world) checkLeaderboards(ops []op) {
 	boards := w.startBoards(running)
 	w.awaitBoards(boards)
 
-	// The model does not know when retention stops waiting for a leaderboard. It also expects timers
-	// and the server of package keep to go on in the phases that have become final.
+	// The model expects timers and the server of package keep to go on in the phases that have become final.
 	stopped := w.On[allFinal] && (w.on("keep") || w.on("timers"))
-	if len(boards) > 0 && !w.on("retention") && !stopped {
+	if len(boards) > 0 && !stopped {
 		w.findUnarchived()
 		for _, o := range ops[:len(ops)/2] {
 			if slices.Contains(rankedOps, o.What) {
@@ -146,7 +146,9 @@ func (w *world) optionalLives(kind int) map[life]bool {
 	for l, seq := range w.lastStates(kind) {
 		m := w.Model[l.name]
 		inBase := seq+1 >= m.Base // A deletion keeps the state.
-		inArchive := w.archives() && !m.FloorUnknown && seq > m.Floor && m.Leftover == 0
+		// It may pass over an archived log that begins with a fork or an import; see docs/CAVEATS.md.
+		// The same holds for one that follows SnapshotOnly.
+		inArchive := w.archives() && !m.FloorUnknown && m.Floor == 0 && m.Leftover == 0 && m.record(m.First+1).Tick > w.Imported
 		unreadable := w.mayBeUnreadable() && (w.mayRefusePast(m) || m.hasNewer(w.Version, seq))
 		optional[l] = seq < m.seq() && (unreadable || !(inBase || inArchive))
 	}

@@ -73,9 +73,12 @@ func (w *world) enroll(name string) {
 }
 
 func (p *projector) run(running context.Context) {
-	expected := []string{errOutage.Error(), "set a record aside", "lost records", "cannot see a kind", "restored", "import"}
+	expected := []string{errOutage.Error(), "set a record aside", "lost records", "cannot see a kind"}
 	// Aside uses running, which is canceled by the time that a rollback delivers the last records.
 	expected = append(expected, "failed on the last records")
+	if p.keeper.mayDiverge {
+		expected = append(expected, "restored", "import") // These are in the text of a HistoryError.
+	}
 	o := &project.Options{
 		Batch:  p.batch,
 		Aside:  func(r sp.AnyRecord, err error) error { return p.aside(running, r, err) },
@@ -109,11 +112,7 @@ func (p *projector) run(running context.Context) {
 
 // rewind removes the rows of another timeline.
 func (p *projector) rewind(e *sp.HistoryError) error {
-	saved, err := p.db.FeedPos(ctx, p.name)
-	if err != nil {
-		return err
-	}
-	return p.keeper.post(ctx, posting{Rewind: true, Common: e.Common, Saved: saved, Position: p.db.PositionText(e.Common)})
+	return p.keeper.post(ctx, posting{Rewind: true, Common: e.Common, Position: p.db.PositionText(e.Common)})
 }
 
 // handle is the handler. It mangles its batch, and with the feature "outage" it sometimes fails.
@@ -297,11 +296,18 @@ func (w *world) awaitProjections() {
 	}
 }
 
+// warnPassed is part of the report that a projection may have missed records that Unarchive restores.
+const warnPassed = "has passed these archived records"
+
+// mayPassArchived reports whether Unarchive may find a projection among the records that it restores,
+// and then has to report a possible loss. An external engine marks only the last of them in its feed.
+func (w *world) mayPassArchived() bool { return w.env.engine != nil && w.archives() }
+
 // provoked reports whether the projections of the run explain a reason of DB.Health.
 func (w *world) provoked(r report.HealthReason) bool {
 	switch r.What {
 	case "projection_skipped":
-		return w.projections.skipped.Load()
+		return w.projections.skipped.Load() || w.mayPassArchived()
 	case "projection_stuck":
 		return strings.Contains(r.Text, errOutage.Error())
 	case "projection_lag": // on a very slow host

@@ -176,17 +176,30 @@ func (w *world) closeStores(n name) bool {
 	return byPolicy && r.Version == w.Version && !unconfirmed
 }
 
+// mayLackSnapshot reports whether a game ends with unrecorded moves of another release, which may
+// have run its kind with a strategy that stores no snapshot at Close. The warning about that also
+// depends on the digests; TestRules_ANewReleaseReportsWhatACrashHasLeft requires it.
+func (s *setup) mayLackSnapshot(m *machine) bool {
+	if m == nil || s.Previous == 0 || !s.on("restrategy") {
+		return false
+	}
+	byOther := m.last().ByUpdate != s.Updated || m.last().Version != s.Version
+	return byOther && m.replays(m.seq(), func(move) bool { return true })
+}
+
 // snapshotTails stores a snapshot of the games whose last moves the other release might replay
-// wrongly, unless Close does that.
+// wrongly, unless Close does that. Otherwise the new rule would apply to them, as docs/UNRECORDED.md
+// states. TestRules_KindsWithoutSnapshotsAtCloseNeedTheBranch checks that a rehearsal says so.
 func (w *world) snapshotTails() {
 	for _, n := range w.Model.names() {
 		m := w.Model[n]
-		if m.missing() != nil || w.closeStores(n) || (w.Updated && m.last().Version > w.Previous) {
+		if m.missing() != nil || (w.Updated && m.last().Version > w.Previous) {
 			continue
 		}
 		// The update's rehearsal cannot tell which moves its rule affects.
 		anyMove := !w.Updated && w.on("newrule") && !w.keeps(n)
-		if m.replays(m.seq(), func(mv move) bool { return anyMove || mv.followsNewRule() || mv.isNew() }) {
+		hasTail := m.replays(m.seq(), func(mv move) bool { return anyMove || mv.followsNewRule() || mv.isNew() })
+		if (hasTail && !w.closeStores(n)) || (anyMove && m.restoresMoves(m.seq())) {
 			w.snapshot(n, false)
 		}
 	}
@@ -288,7 +301,7 @@ func (w *world) rehearse() {
 // rehearseUpdate is like rehearse, for an update that has just started. It also checks that an
 // undeclared change is refused.
 func (w *world) rehearseUpdate() {
-	if !slices.ContainsFunc(w.Model.names(), w.showsChange) || w.on("background") {
+	if !slices.ContainsFunc(w.Model.names(), w.showsChange) {
 		w.rehearse()
 	} else if err := w.db.Rehearse(ctx); !isDivergence(err) {
 		w.fail("Rehearse accepts an undeclared change", "%v", err)
