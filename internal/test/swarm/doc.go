@@ -40,6 +40,9 @@
 // With "overtake", a game is compacted, unarchived, redacted or purged in the middle of a loop over
 // its records or states (overtake.go). The loop must skip nothing, or end with an error that is true.
 //
+// The passes of background retention are held during an operation, and run between operations
+// (retention.go). A call that should meet them uses whileRetaining, and then followRetention.
+//
 // # Releases and rollbacks
 //
 // The application has three major versions (program.go). With "rollback", Store.Migrate returns to
@@ -130,10 +133,12 @@
 //     record the states in which a kill may leave the game.
 //  4. If the feature adds something to read, compare it in check.go. If it may run concurrently
 //     with writes, add it to burst.player or burst.maintenance as well.
+//     To require a warning, call world.forgetWarnings before the call and expectWarning after it.
 //  5. Call world.use at the point where the feature has had an effect. The test fails if the seeds
 //     of CI never get there.
 //  6. Plant a bug in the feature, and check that -swarm.with finds it.
 //
 // When the library and the model disagree, the documentation decides which one is wrong. Do not
-// make the swarm avoid a bug: fix it, and use -swarm.without until then.
+// make the swarm avoid a bug: fix it, and use -swarm.without until then. Wherever the swarm skips a
+// combination or accepts several results, a comment must give the reason.
 package swarm

@@ -27,7 +27,8 @@ func (w *world) opNoticed(n name) {
 	defer os.RemoveAll(dir)
 	_, err := w.db.BackupFile(ctx, path)
 	w.must("BackupFile", err)
-	w.must("corrupt the file", corruptFile(path, func(id string) bool { return id == n.ID || w.on("hideids") }, true))
+	hit := func(id string) bool { return id == n.ID || w.on("hideids") }
+	w.must("corrupt the file", corruptFile(path, hit, "snapshots", "bases", "events"))
 
 	var log keptLog
 	db, err := sp.Open(path, &sp.Options{
