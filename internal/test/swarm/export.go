@@ -113,7 +113,9 @@ func (w *world) importTypo(typed bool) {
 		return
 	}
 	line := fmt.Appendf(nil, `{"kind":%q,"id":%q,"seq":%d,"event":"changed","data":{"typo":1}}`, w.kindName(first.Kind), first.ID, w.Model[first].seq()+1)
-	if _, err := w.runCommand(w.commandOptions(), line, typed, "import", w.path()); err == nil || !strings.Contains(err.Error(), "typo") {
+	_, err := w.runCommand(w.commandOptions(), line, typed, "import", w.path())
+	needsMigration := err != nil && w.Model[first].last().Version < w.Version && strings.Contains(err.Error(), "migrate it")
+	if !needsMigration && (err == nil || !strings.Contains(err.Error(), "typo")) {
 		w.fail("an import does not refuse an unknown field", "%s: %v", line, err)
 	}
 }
