@@ -252,8 +252,8 @@ func (l *ledger) read(m *machineState) {
 
 // substituteHead gives m a substitute for its corrupt head, so that a recovery can write to the
 // machine. The substitute has the seq of the latest event or snapshot stored under the machine
-// number. number is 0 if it could not be read from the corrupt head, and the substitute is then
-// empty.
+// number, corrupt or not. That must be the last seq that a load delivers, because the write expects
+// it. number is 0 if it could not be read from the corrupt head, and the substitute is then empty.
 func (l *ledger) substituteHead(m *machineState, number uint64) {
 	m.lost = true
 	l.damaged = true
@@ -261,25 +261,33 @@ func (l *ledger) substituteHead(m *machineState, number uint64) {
 		return
 	}
 	m.head = storedHead{number: number, trims: rand.Uint32(), edits: rand.Uint32()}
-	for _, t := range []*tree{&l.tx.events, &l.tx.snapshots} {
-		cur := t.cursor()
-		l.key = appendValueAfter(l.key[:0], number, engine.All)
-		k, v := cur.before(l.key)
-		for k != nil && !headerMatchesKey(k, v) && bytes.HasPrefix(k, l.key[:8]) { // skip the machine's corrupt keys
-			k, v = cur.prev()
+	if seq, ok := l.lastValue(&l.tx.events, number); ok {
+		r := blockReader{limit: l.opt.maxValue()}
+		if b, err := r.read(l.tx, number, seq); err == nil {
+			seq = b.Last
 		}
-		n, seq, _, ok := splitValueKey(k)
-		if !ok || n != number {
-			continue
-		}
-		if t == &l.tx.events {
-			r := blockReader{limit: l.opt.maxValue()}
-			if b, err := r.read(l.tx, number, seq); err == nil {
-				seq = b.Last
-			}
-		}
-		m.head.seq = max(m.head.seq, seq)
+		m.head.seq = seq
 	}
+	seq, ok := l.lastValue(&l.tx.snapshots, number)
+	if !ok && l.tx.bases.there() { // a lost base may have a copy
+		seq, _ = l.lastValue(&l.tx.bases, number)
+	}
+	m.head.seq = max(m.head.seq, seq)
+}
+
+// lastValue returns the seq in the key of a machine's last value in t, if it has one.
+func (l *ledger) lastValue(t *tree, number uint64) (seq uint64, found bool) {
+	cur := t.cursor()
+	l.key = appendValueAfter(l.key[:0], number, engine.All)
+	k, v := cur.before(l.key)
+	for bytes.HasPrefix(k, l.key[:8]) && !headerMatchesKey(k, v) && intact(v) { // skip the machine's corrupt keys
+		k, v = cur.prev()
+	}
+	n, seq, _, ok := splitValueKey(k)
+	if !ok || n != number {
+		return 0, false
+	}
+	return seq, true
 }
 
 // purge updates m and the counters for an accepted write that purges the machine.
