@@ -25,6 +25,7 @@ import (
 //   - the mirrors and, for Recover, the continuous backup.
 func (a *attempt) fallBack(ctx context.Context, res *StateResult, err error) (*LoadedState, error) {
 	f := failures{StateResult: res}
+	seen := a.out.LogVersion() // by the attempt that has failed
 	s, err := a.fromFile(ctx, &f, err)
 	if err == nil {
 		s.damaged = f.damaged
@@ -32,15 +33,14 @@ func (a *attempt) fallBack(ctx context.Context, res *StateResult, err error) (*L
 	if err == nil || a.Mode >= FileOnly {
 		return s, err
 	}
-	s, err = a.fromSources(ctx, res, a.log.Explain(ctx, f.seen, err))
+	s, err = a.fromSources(ctx, res, a.log.Explain(ctx, seen, err))
 	return s, a.db.MarkOutdated(ctx, a.Kind, a.ID, a.To == engine.All, err)
 }
 
 // failures collects the attempts of one read that did not reach its target.
 type failures struct {
 	*StateResult
-	seen    LogVersion // by the first of them
-	damaged []uint64   // the seqs of corrupt or missing snapshots
+	damaged []uint64 // the seqs of corrupt or missing snapshots
 }
 
 func (f *failures) add(a *attempt, err error) {
@@ -65,7 +65,6 @@ func (a *attempt) fromFile(ctx context.Context, f *failures, err error) (*Loaded
 		}
 		if first == nil {
 			first = err
-			f.seen = a.out.LogVersion()
 		}
 		if a.out.From == 0 { // There is no older snapshot.
 			break
@@ -125,8 +124,7 @@ func (a *attempt) skipUnreadable(ctx context.Context, snapTo uint64, err error) 
 	}
 	failed := a.out
 	state, secondErr := a.fromSnapshot(ctx, snapTo, attemptOptions{skipToFullState: true})
-	interrupted := IsOutage(secondErr) || errors.Is(secondErr, engine.ErrChanged) || ctx.Err() != nil
-	if secondErr == nil || interrupted {
+	if !IsUnreadable(secondErr) { // It has succeeded, or was interrupted.
 		return state, secondErr
 	}
 	a.out = failed // The first attempt got further.
