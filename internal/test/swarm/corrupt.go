@@ -77,7 +77,7 @@ func (w *world) opCorrupt(n name) {
 		}
 	})
 	// A continuous backup does not expect its file to be edited between two runs of the
-	// application.
+	// application. The model can neither repair nor purge the tally or an arena.
 	if fresh && repair && !w.on("continuous") && !(w.on("tally") && hit(tallyID)) && !(w.Arenas > 0 && hit("1")) {
 		w.repairAndPurge(victims)
 	} else {
@@ -92,8 +92,8 @@ const warnLostKey = "an erasable machine has a new key"
 
 // optionsForCorruption returns options that allow any warning.
 func (w *world) optionsForCorruption() *sp.Options {
-	o := w.options()
-	o.Logger, o.RetainEvery = slog.New(warningHandler{w, []string{""}}), -1
+	o := w.options(anyWarning)
+	o.RetainEvery = -1
 	return o
 }
 
@@ -113,7 +113,7 @@ func (w *world) checkLostKey(n name, hit func(id string) bool) {
 	delete(c.On, "retiredfield") // Its check counts on the heads.
 	c.db, err = sp.Open(path, &sp.Options{
 		Encryption: w.keys(), HideIDs: w.on("hideids"), KeyStore: keystore.Dir(keys), Strategy: w.setup.options().Strategy,
-		Archive: archive.Dir(filepath.Join(dir, "archive")), RetainEvery: -1, Logger: slog.New(warningHandler{c, []string{""}}),
+		Archive: archive.Dir(filepath.Join(dir, "archive")), RetainEvery: -1, Logger: slog.New(warningHandler{c, []string{anyWarning}}),
 	})
 	w.must("open a copy without heads", err)
 	defer func() { w.must("remove the copy", errors.Join(c.db.Close(), os.RemoveAll(dir))) }()

@@ -169,11 +169,19 @@ func (h warningHandler) Handle(_ context.Context, r slog.Record) error {
 // logMarker is the message that awaitLog sends through the log.
 const logMarker = "the log has caught up"
 
-// awaitLog waits until the handler has received all that the database has logged so far.
+// awaitLog waits until the handler has received all that the database has logged so far. The lines
+// are written in the background and in order, but a full queue drops them, so the marker is repeated.
 func (w *world) awaitLog() {
-	received := make(chan struct{})
-	bridge.Of(w.db).Logger().Warn(logMarker, "received", received) // It is written in the background, in order.
-	<-received
+	for range w.env.waitLimit / time.Second {
+		received := make(chan struct{})
+		bridge.Of(w.db).Logger().Warn(logMarker, "received", received)
+		select {
+		case <-received:
+			return
+		case <-time.After(time.Second):
+		}
+	}
+	w.fail("the log does not catch up", "the database must have a warningHandler")
 }
 
 // forgetWarnings must be called before a call whose warnings are checked, other than Open.

@@ -3,7 +3,6 @@ package swarm
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -26,19 +25,17 @@ func (w *world) checkLimits() {
 	if k == len(w.Strategies) || (!w.on("reruns") && !w.on("manytrades")) {
 		return
 	}
-	var log keptLog
-	o := w.options()
-	o.RetainEvery, o.Logger = -1, slog.New(&log)
+	o := w.options(anyWarning) // The clock jumps, and the model does not describe these games.
+	o.RetainEvery = -1
 	w.connect(ctx, w.path(), o)
 	if w.on("reruns") {
 		w.checkReruns(w.stores[k])
 	}
-	warnings := 0
+	w.expectWarning(warnSplit, false)
 	if w.on("manytrades") {
-		warnings = w.checkManyTrades(w.stores[k], w.kindName(k))
+		w.checkManyTrades(w.stores[k], w.kindName(k))
 	}
 	w.disconnect()
-	w.same("warnings of split transactions", "", warnings, log.count(warnSplit))
 }
 
 // addOne adds one piece of gold to a game in a transaction.
@@ -88,9 +85,8 @@ func (w *world) checkReruns(s store) {
 	w.use("reruns")
 }
 
-// checkManyTrades recovers a game to before about maxSearched transactions, and takes that back. It
-// returns the number of warnings that this must have logged.
-func (w *world) checkManyTrades(s store, kind string) (warnings int) {
+// checkManyTrades recovers a game to before about maxSearched transactions, and takes that back.
+func (w *world) checkManyTrades(s store, kind string) {
 	// Transactions from before an import are not searched, and the real clock dates an import.
 	w.now.Store(time.Now().Add(time.Hour).UnixMicro())
 	_, err := s.(eventStore).append("trader", move{Name: "add"})
@@ -110,11 +106,10 @@ func (w *world) checkManyTrades(s store, kind string) (warnings int) {
 	}
 	recoverTo := func(seq int) (joint int, others []string) {
 		w.now.Add(1)
+		w.forgetWarnings()
 		rep, err := s.Recover(ctx, "trader", sp.RecoverOptions{To: sp.AtSeq(uint64(seq))})
 		w.must("Recover", err)
-		if rep.Joint > 0 {
-			warnings++
-		}
+		w.expectWarning(warnSplit, rep.Joint > 0)
 		return rep.Joint, rep.Others
 	}
 
@@ -130,5 +125,4 @@ func (w *world) checkManyTrades(s store, kind string) (warnings int) {
 	joint, _ = recoverTo(1 + trades)
 	w.same("Recover: many reinstated transactions", trades, max(0, trades-maxSearched), joint)
 	w.use("manytrades")
-	return warnings
 }

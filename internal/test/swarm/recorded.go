@@ -56,7 +56,8 @@ func (m *machine) allRecorded() bool {
 }
 
 // mayUpdateAfterKill reports whether the update can be the first to open the file after a kill,
-// because no game needs a replay, whichever of its possible states it is in.
+// because no game needs a replay, whichever of its possible states it is in. Otherwise the new rule
+// would apply to the old moves, as docs/UNRECORDED.md states.
 func (w *world) mayUpdateAfterKill(possible map[name][]*machine) bool {
 	if !w.on("hotfix") || w.Updated {
 		return false
