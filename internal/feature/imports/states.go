@@ -156,9 +156,9 @@ func (d importer) startAt(seq uint64, s *record.Snapshot) error {
 			d.AddInitial(first.Version, first.Phase, s.Created, first.State)
 		}
 	}
-	// A rollback may have left newer fields. A compaction keeps them if the state is recorded.
-	mayBeRollback := s.Reason == record.Migrated || (s.Reason == record.SnapshotCompacted && k.Recorded)
-	handedBack := mayBeRollback && s.Version < k.PackedVersion && !s.Deleted && !k.Untyped()
+	// A rollback may have left newer fields. They may also be in a compacted recorded state, but to
+	// assume so would cost all archived games their stored labels.
+	handedBack := s.Reason == record.Migrated && s.Version < k.PackedVersion && !s.Deleted && !k.Untyped()
 	d.StartLogAt(record.Head{
 		Deleted:      s.Deleted,
 		Version:      s.Version,
