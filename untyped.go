@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core"
 	values "github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -16,105 +15,56 @@ import (
 
 // kindSpec describes k without its type parameter.
 func kindSpec[S any](k *Kind[S]) *core.KindSpec {
-	return &core.KindSpec{
-		Given:     reflect.ValueOf(k).Elem(),
-		StateType: reflect.TypeFor[S](),
-		Funcs:     kindFuncs(k),
-		Patched:   bridge.PatchedOf(k.Events[record.Changed]),
-
-		Name:          k.Name,
-		Version:       k.Version,
-		Migrations:    convertEach(k.Migrations, Migration.internal),
-		Snapshot:      config.SnapshotPolicy(k.Snapshot),
-		Retention:     config.RetentionPolicy(k.Retention),
-		Without:       k.Without,
-		FormerNames:   k.FormerNames,
-		Legal:         k.Legal,
-		Strategy:      k.Strategy,
-		Revisions:     k.Revisions,
-		OnConflict:    k.OnConflict,
-		Final:         k.Final,
-		FinalAsStored: k.FinalAsStored,
-		Erasable:      k.Erasable,
-		Recorded:      k.Recorded,
-		Normalized:    k.Normalized,
-	}
+	spec := specOf(k, reflect.TypeFor[S](), k.Events[record.Changed], k.Migrations)
+	setKindFuncs(&spec.Funcs, k)
+	return spec
 }
 
-// kindFuncs wraps the functions of k so that they take states, values and events as any.
-func kindFuncs[S any](k *Kind[S]) core.KindFuncs {
-	f := core.KindFuncs{
-		HasPhase:    k.Phase != nil,
-		HasValidate: k.Validate != nil,
-		StateIsDoc:  reflect.TypeFor[S]() == reflect.TypeFor[Doc](),
+// specOf does the part of kindSpec that is the same for all state types. kind is a *Kind[S].
+func specOf(kind any, state reflect.Type, changed any, migrations []Migration) *core.KindSpec {
+	spec := &core.KindSpec{
+		Given:      reflect.ValueOf(kind).Elem(),
+		StateType:  state,
+		Funcs:      core.KindFuncs{StateIsDoc: state == reflect.TypeFor[Doc](), ContentOf: contentOf},
+		Patched:    bridge.PatchedOf(changed),
+		Migrations: convertEach(migrations, Migration.internal),
+	}
+	copyFields(spec, kind)
+	return spec
+}
 
-		NewState: func() any { return new(State[S]) },
-		ValueOf:  func(st any) any { return &st.(*State[S]).Value },
-		SetHead:  func(st any, h *Head) { st.(*State[S]).Head = *h },
-		Head:     func(st any) *Head { return &st.(*State[S]).Head },
-		Initial: func(value any) {
-			if k.New != nil {
-				*value.(*S) = k.New()
-				return
-			}
-			var zero S
-			*value.(*S) = zero
-		},
-		Phase:    func(any) string { return "" },
-		Validate: func(any) error { return nil },
-		Check: func(ev, value any, m *Meta) (err error) {
-			c, ok := ev.(Checker[S])
-			if !ok {
-				return nil
-			}
-			defer values.Guard("Check", &err)
-			return c.Check(value.(*S), *m)
-		},
-		Apply: func(ev, value any, m *Meta) (err error) {
-			defer values.Guard("Apply", &err)
-			return ev.(Event[S]).Apply(value.(*S), *m)
-		},
-		Update: func(fn any, b core.Borrowed) error {
-			callback := fn.(func(*Machine[S]) error)
-			m := &Machine[S]{b}
-			return m.core.Run(callback == nil, func() error { return callback(m) })
-		},
-		View: func(fn, st any) (err error) {
-			defer values.Guard("the callback", &err)
-			return fn.(func(*State[S]) error)(st.(*State[S]))
-		},
-		ContentOf: contentOf,
-		Plain:     func(value any) any { return *value.(*S) },
-		Replaced:  func(st any) any { return &Replaced[S]{State: st.(*State[S]).Value} },
-		Unchanged: func() any { return new(Unchanged[S]) },
-	}
-	if k.Phase != nil {
-		f.Phase = func(value any) string { return k.Phase(value.(*S)) }
-	}
-	if k.Validate != nil {
-		f.Validate = func(value any) (err error) {
-			defer values.Guard("Validate", &err)
-			return k.Validate(value.(*S))
+// setKindFuncs wraps the functions of k so that they take states, values and events as any.
+func setKindFuncs[S any](f *core.KindFuncs, k *Kind[S]) {
+	setPointerFuncs(f, k.Phase, k.Validate, k.TimerActor, k.Resume, k.SnapshotWhen)
+	f.NewState = func() any { return new(State[S]) }
+	f.ValueOf = func(st any) any { return &st.(*State[S]).Value }
+	f.SetHead = func(st any, h *Head) { st.(*State[S]).Head = *h }
+	f.Head = func(st any) *Head { return &st.(*State[S]).Head }
+	f.Initial = func(value any) {
+		if k.New != nil {
+			*value.(*S) = k.New()
+			return
 		}
+		var zero S
+		*value.(*S) = zero
 	}
+	f.Update = func(fn any, b core.Borrowed) error {
+		callback := fn.(func(*Machine[S]) error)
+		m := &Machine[S]{b}
+		return m.core.Run(callback == nil, func() error { return callback(m) })
+	}
+	f.View = func(fn, st any) (err error) {
+		defer values.Guard("the callback", &err)
+		return fn.(func(*State[S]) error)(st.(*State[S]))
+	}
+	f.Plain = func(value any) any { return *value.(*S) }
+	f.Replaced = func(st any) any { return &Replaced[S]{State: st.(*State[S]).Value} }
+	f.Unchanged = func() any { return new(Unchanged[S]) }
 	if k.Timer != nil {
 		f.Timer = func(st any) (at time.Time, _ any, err error) {
 			defer values.Guard("Timer", &err)
 			at, ev := k.Timer(st.(*State[S]))
 			return at, ev, nil
-		}
-	}
-	if k.TimerActor != nil {
-		f.TimerActor = func(value any) (_ string, err error) {
-			defer values.Guard("TimerActor", &err)
-			return k.TimerActor(value.(*S)), nil
-		}
-	}
-	if k.Resume != nil {
-		f.Resume = func(value any, paused time.Duration) (err error) {
-			defer values.Guard("Resume", &err)
-			k.Resume(value.(*S), paused)
-			return nil
 		}
 	}
 	if k.Labels != nil {
@@ -123,9 +73,6 @@ func kindFuncs[S any](k *Kind[S]) core.KindFuncs {
 			return core.CheckLabels(k.Labels(&st.(*State[S]).Value))
 		}
 	}
-	if k.SnapshotWhen != nil {
-		f.SnapshotWhen = func(value any) bool { return k.SnapshotWhen(value.(*S)) }
-	}
 	if k.Merge != nil {
 		f.Merge = func(ancestor, mine, theirs any) (_ any, err error) {
 			defer values.Guard("Merge", &err)
@@ -133,7 +80,55 @@ func kindFuncs[S any](k *Kind[S]) core.KindFuncs {
 			return &merged, err
 		}
 	}
-	return f
+}
+
+// setPointerFuncs sets the functions that need only the type *S, which is V. The compiler generates
+// one copy of a generic function for all pointer types.
+//
+//go:noinline
+func setPointerFuncs[V any](
+	f *core.KindFuncs, phase func(V) string, validate func(V) error, timerActor func(V) string,
+	resume func(V, time.Duration), snapshotWhen func(V) bool,
+) {
+	f.Check = func(ev, value any, m *Meta) (err error) {
+		c, ok := ev.(interface{ Check(V, Meta) error }) // Checker[S]
+		if !ok {
+			return nil
+		}
+		defer values.Guard("Check", &err)
+		return c.Check(value.(V), *m)
+	}
+	f.Apply = func(ev, value any, m *Meta) (err error) {
+		defer values.Guard("Apply", &err)
+		return ev.(interface{ Apply(V, Meta) error }).Apply(value.(V), *m) // Event[S]
+	}
+	f.Phase = func(any) string { return "" }
+	if f.HasPhase = phase != nil; f.HasPhase {
+		f.Phase = func(value any) string { return phase(value.(V)) }
+	}
+	f.Validate = func(any) error { return nil }
+	if f.HasValidate = validate != nil; f.HasValidate {
+		f.Validate = func(value any) (err error) {
+			defer values.Guard("Validate", &err)
+			return validate(value.(V))
+		}
+	}
+	if timerActor != nil {
+		f.TimerActor = func(value any) (_ string, err error) {
+			defer values.Guard("TimerActor", &err)
+			return timerActor(value.(V)), nil
+		}
+	}
+	if resume != nil {
+		f.Resume = func(value any, paused time.Duration) (err error) {
+			defer values.Guard("Resume", &err)
+			resume(value.(V), paused)
+			return nil
+		}
+	}
+	if snapshotWhen != nil {
+		f.SnapshotWhen = func(value any) bool { return snapshotWhen(value.(V)) }
+	}
 }
 
 // contentOf reports whether event is one of the library's own. For a *Replaced[S], it also returns
@@ -162,6 +157,8 @@ func recordOf[S any](r AnyRecord) Record[S] {
 }
 
 // recordsOf applies recordOf to each record. It returns nil if there are none.
+//
+//go:noinline
 func recordsOf[S any](records []AnyRecord) (typed []Record[S]) {
 	for _, r := range records {
 		typed = append(typed, recordOf[S](r))
@@ -170,6 +167,8 @@ func recordsOf[S any](records []AnyRecord) (typed []Record[S]) {
 }
 
 // typedYield adapts the body of a loop over typed records to a source of untyped ones.
+//
+//go:noinline
 func typedYield[S any](yield func(Record[S], error) bool) func(AnyRecord, error) bool {
 	return func(r AnyRecord, err error) bool { return yield(recordOf[S](r), err) }
 }
