@@ -23,7 +23,7 @@ func TestKind_EveryFieldReachesAnyKind(t *testing.T) {
 }
 
 // sourcesInErase maps each field that Kind.erase sets to the field from which it is set. It knows
-// two forms: "F: k.F" in a literal, and "if f := k.F; ... { u.F = ... f ... }".
+// two forms: "F: k.F" and "F: convert(k.F)" in a literal.
 func sourcesInErase(t *testing.T) map[string]string {
 	file, err := parser.ParseFile(token.NewFileSet(), "kind.go", nil, parser.SkipObjectResolution)
 	require.NoError(t, err)
@@ -39,36 +39,19 @@ func sourcesInErase(t *testing.T) map[string]string {
 			if key, ok := n.Key.(*ast.Ident); ok {
 				sources[key.Name] = selectedField(n.Value)
 			}
-		case *ast.IfStmt:
-			read, reads := n.Init.(*ast.AssignStmt)
-			if !reads {
-				break
-			}
-			for _, statement := range n.Body.List {
-				if set, ok := statement.(*ast.AssignStmt); ok && mentions(set.Rhs[0], read.Lhs[0].(*ast.Ident).Name) {
-					sources[selectedField(set.Lhs[0])] = selectedField(read.Rhs[0])
-				}
-			}
 		}
 		return true
 	})
 	return sources
 }
 
-// selectedField returns F if e has the form x.F, and otherwise "".
+// selectedField returns F if e has the form x.F or f(x.F), and otherwise "".
 func selectedField(e ast.Expr) string {
+	if call, ok := e.(*ast.CallExpr); ok && len(call.Args) == 1 {
+		e = call.Args[0]
+	}
 	if s, ok := e.(*ast.SelectorExpr); ok {
 		return s.Sel.Name
 	}
 	return ""
-}
-
-// mentions reports whether e contains an identifier with the given name.
-func mentions(e ast.Expr, name string) bool {
-	for n := range ast.Preorder(e) {
-		if id, ok := n.(*ast.Ident); ok && id.Name == name {
-			return true
-		}
-	}
-	return false
 }

@@ -158,7 +158,7 @@ func (s *Store[T]) Send(id string, game *T, lock sync.Locker, send func()) {
 // If the stored game cannot be decoded into T, the error names the field and matches
 // savepoint.ErrShape. The other errors are the same as for [savepoint.Store.Load].
 func (s *Store[T]) Load(ctx context.Context, id string) (savepoint.State[*T], error) {
-	return typedState[T](s.untyped.load(ctx, id))
+	return typedState[*T](s.untyped.load(ctx, id))
 }
 
 // LoadOrCreate is like Load, but if the game does not exist or is deleted, it saves and returns the
@@ -168,7 +168,7 @@ func (s *Store[T]) Load(ctx context.Context, id string) (savepoint.State[*T], er
 // If several calls create a game concurrently, one of them succeeds, and the others load a copy of
 // it. The errors are the same as for Load and [Store.Save].
 func (s *Store[T]) LoadOrCreate(ctx context.Context, id string, create func() *T) (savepoint.State[*T], error) {
-	return typedState[T](s.untyped.loadOrCreate(ctx, id, func() any { return anyGame(create()) }))
+	return typedState[*T](s.untyped.loadOrCreate(ctx, id, func() any { return anyGame(create()) }))
 }
 
 // At returns a new copy of a game as it was at a point, such as [savepoint.AtSeq]. The errors are
@@ -176,7 +176,7 @@ func (s *Store[T]) LoadOrCreate(ctx context.Context, id string, create func() *T
 // savepoint.ErrNoPoint. Saving the copy restores that state, unless the game has changed since the
 // call.
 func (s *Store[T]) At(ctx context.Context, id string, p savepoint.Point) (savepoint.State[*T], error) {
-	return typedState[T](s.untyped.at(ctx, id, p))
+	return typedState[*T](s.untyped.at(ctx, id, p))
 }
 
 // Active loads the games that are neither deleted nor in a phase of Kind.Final, ordered by ID. Call
@@ -187,6 +187,8 @@ func (s *Store[T]) At(ctx context.Context, id string, p savepoint.Point) (savepo
 // After a release with a migration, Active waits until all finished games have been examined,
 // unless Kind.FinalAsStored is set. In the start function of package handover, that wait can make
 // the deploy time out.
+//
+//go:noinline
 func (s *Store[T]) Active(ctx context.Context) iter.Seq2[savepoint.State[*T], error] {
 	return func(yield func(savepoint.State[*T], error) bool) { s.untyped.active(ctx)(anyYield(yield)) }
 }
@@ -199,6 +201,8 @@ func (s *Store[T]) Active(ctx context.Context) iter.Seq2[savepoint.State[*T], er
 // them without that delay, so that Watch can yield them.
 //
 // The errors are the same as for [view.View.Watch].
+//
+//go:noinline
 func (s *Store[T]) Watch(ctx context.Context, id string) iter.Seq2[savepoint.State[*T], error] {
 	id = strings.Clone(id)
 	return func(yield func(savepoint.State[*T], error) bool) { s.untyped.watch(ctx, id)(anyYield(yield)) }
@@ -340,13 +344,16 @@ func anyGame[T any](game *T) any {
 	return game
 }
 
-// typedState converts the results of a load. After an error, the state has no game.
-func typedState[T any](state savepoint.State[any], err error) (savepoint.State[*T], error) {
-	game, _ := state.Value.(*T)
-	return savepoint.State[*T]{Head: state.Head, Value: game}, err
+// typedState converts the results of a load. G is *T. After an error, the state has no game.
+func typedState[G any](state savepoint.State[any], err error) (savepoint.State[G], error) {
+	game, _ := state.Value.(G)
+	return savepoint.State[G]{Head: state.Head, Value: game}, err
 }
 
-// anyYield returns a function that converts the results of a load, and passes them to yield.
-func anyYield[T any](yield func(savepoint.State[*T], error) bool) func(savepoint.State[any], error) bool {
-	return func(state savepoint.State[any], err error) bool { return yield(typedState[T](state, err)) }
+// anyYield returns a function that converts the results of a load, and passes them to yield. G is
+// *T. The compiler generates one copy for all pointer types, unless the function is inlined.
+//
+//go:noinline
+func anyYield[G any](yield func(savepoint.State[G], error) bool) func(savepoint.State[any], error) bool {
+	return func(state savepoint.State[any], err error) bool { return yield(typedState[G](state, err)) }
 }
