@@ -9,6 +9,6 @@ cd "$(dirname "$0")/.."
 
 go=${GO:-go}
 "$go" list -f '{{.Dir}}' ./... |
-	tr '\n' '\0' | xargs -0 bin/findtests '\blong\.(Sweep|Sample|Pick|Quick)\b|^func TestSwarm\(' |
+	tr '\n' '\0' | xargs -0 bin/findtests '\blong\.(Sweep|Sample|OneIn|Pick|Quick)\b|^func TestSwarm\(' |
 	tr '\n' '\0' | SAVEPOINT_LONG=$1 xargs -0 "$go" test -timeout "${TIMEOUT:-20m}" -vet=off -json | bin/testlog
 echo "not done: the benchmarks, and the long tests at full size (make long runs them)"

@@ -7,6 +7,8 @@
 package long
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"iter"
 	"math"
@@ -87,8 +89,16 @@ func Sample(t testing.TB, chosen bool) {
 	}
 }
 
-// Sweep skips t in a quick run. It is for tests that take seconds, because they have many cases or
-// build programs, and cannot be scaled down.
+// OneIn is like Sample for a large table whose cases are equally representative. It chooses about
+// one case in n, by a hash of the case's name, and all of them under the race detector.
+func OneIn(t testing.TB, n uint32) {
+	t.Helper()
+	sum := sha256.Sum256([]byte(t.Name()))
+	Sample(t, binary.BigEndian.Uint32(sum[:])%n == 0 || Race())
+}
+
+// Sweep skips t in a quick run. It is for tests that take far longer than most, because they have
+// many cases, need much data or build programs, and cannot be scaled down.
 func Sweep(t testing.TB) {
 	t.Helper()
 	if Quick() {

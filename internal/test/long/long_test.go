@@ -91,6 +91,33 @@ func TestQuick(t *testing.T) {
 	}
 }
 
+// named is a testing.TB with another name.
+type named struct {
+	testing.TB
+	name string
+}
+
+func (n named) Name() string { return n.name }
+
+func TestOneIn(t *testing.T) {
+	chosen := func() (n int) {
+		for i := range 400 {
+			if run(t, func(t testing.TB) { long.OneIn(named{t, fmt.Sprint("TestTable/", i)}, 4) }).skipped == "" {
+				n++
+			}
+		}
+		return n
+	}
+	t.Setenv(long.Variable, "0.005")
+	assert.Equal(t, 400, chosen())
+	t.Setenv(long.Variable, "")
+	if long.Race() {
+		assert.Equal(t, 400, chosen())
+	} else {
+		assert.InDelta(t, 100, chosen(), 25)
+	}
+}
+
 func TestVariable_Refused(t *testing.T) {
 	for _, value := range []string{"0", "-0", "-1", "1.0001", "10", "yes", "true", "NaN", "Inf", " 1", "1 "} {
 		t.Setenv(long.Variable, value)
