@@ -60,21 +60,21 @@ const PurgedMoves = 1100
 func HasBouts(release string) bool { return HasDuels(release) && release != "v0.8.0" }
 
 func (g *Games) registerBouts() (err error) {
-	if g.bouts, err = savepoint.Register(g.DB, boutKind); err != nil {
+	if storesOf(g).bouts, err = savepoint.Register(g.DB, boutKind); err != nil {
 		return err
 	}
 	winner := func(b *Bout) leaderboard.Player { return leaderboard.Player{ID: "player " + b.Winner, Name: b.Winner} }
-	if g.Board, err = leaderboard.New(g.bouts, winner, nil); err != nil {
+	if g.Board, err = leaderboard.New(storesOf(g).bouts, winner, nil); err != nil {
 		return err
 	}
-	g.scores = bridge.Of(g.DB).Store(scoreKind).(*savepoint.Store[leaderboard.Score])
-	g.markers = bridge.Of(g.DB).Store(markerKind).(*savepoint.Store[leaderboard.Marker])
+	storesOf(g).scores = bridge.Of(g.DB).Store(scoreKind).(*savepoint.Store[leaderboard.Score])
+	storesOf(g).markers = bridge.Of(g.DB).Store(markerKind).(*savepoint.Store[leaderboard.Marker])
 	return nil
 }
 
 // Move makes a move in a bout.
 func (g *Games) Move(ctx context.Context, id string) error {
-	_, err := g.bouts.Append(ctx, id, scored{})
+	_, err := storesOf(g).bouts.Append(ctx, id, scored{})
 	return err
 }
 
@@ -82,7 +82,7 @@ func (g *Games) Move(ctx context.Context, id string) error {
 func (g *Games) MoveTogether(ctx context.Context, ids ...string) error {
 	return g.DB.Update(ctx, func(tx *savepoint.Tx) error {
 		for _, id := range ids {
-			m, err := g.bouts.In(tx, id)
+			m, err := storesOf(g).bouts.In(tx, id)
 			if err != nil {
 				return err
 			}
@@ -96,7 +96,7 @@ func (g *Games) MoveTogether(ctx context.Context, ids ...string) error {
 
 // MoveTimes returns the times of the records of a bout.
 func (g *Games) MoveTimes(ctx context.Context, id string) (times []time.Time, _ error) {
-	for r, err := range g.bouts.Events(ctx, id, savepoint.EventRange{}) {
+	for r, err := range storesOf(g).bouts.Events(ctx, id, savepoint.EventRange{}) {
 		if err != nil {
 			return nil, err
 		}
@@ -111,7 +111,7 @@ func (g *Games) PlayBouts(ctx context.Context) error {
 	c := &script{Context: ctx}
 	moves := func(id string, n int) {
 		for batch := range slices.Chunk(slices.Repeat([]savepoint.Event[Bout]{scored{}}, n), 20) {
-			c.wrote(g.bouts.Update(ctx, id, func(m *savepoint.Machine[Bout]) error { return m.Append(batch...) }))
+			c.wrote(storesOf(g).bouts.Update(ctx, id, func(m *savepoint.Machine[Bout]) error { return m.Append(batch...) }))
 		}
 	}
 	c.did("transaction", g.MoveTogether(ctx, Traded, MovedOn, "first"))
@@ -123,19 +123,19 @@ func (g *Games) PlayBouts(ctx context.Context) error {
 	moves("purged", PurgedMoves)
 	moves("purged later", 1)
 
-	c.wrote(g.bouts.Append(ctx, "first", scored{"ann"}))
-	c.wrote(g.bouts.Append(ctx, "second", scored{"bob"}))
-	c.wrote(g.bouts.Append(ctx, "third", scored{"ann"}))
-	c.wrote(g.bouts.Append(ctx, "fourth", scored{"eve"}))
+	c.wrote(storesOf(g).bouts.Append(ctx, "first", scored{"ann"}))
+	c.wrote(storesOf(g).bouts.Append(ctx, "second", scored{"bob"}))
+	c.wrote(storesOf(g).bouts.Append(ctx, "third", scored{"ann"}))
+	c.wrote(storesOf(g).bouts.Append(ctx, "fourth", scored{"eve"}))
 	c.did("leaderboard", g.runBoard(ctx))
 	c.did("erase", g.Board.Erase(ctx, "player eve"))
-	c.wrote(g.bouts.Append(ctx, Uncounted, scored{"ann"}))
+	c.wrote(storesOf(g).bouts.Append(ctx, Uncounted, scored{"ann"}))
 
-	_, err := g.bouts.Compact(ctx, trimmed, savepoint.AtSeq(20))
+	_, err := storesOf(g).bouts.Compact(ctx, trimmed, savepoint.AtSeq(20))
 	c.did("compact", err)
-	c.did("purge", g.bouts.Purge(ctx, "purged"))
+	c.did("purge", storesOf(g).bouts.Purge(ctx, "purged"))
 	// The sweep runs in a later transaction than the removal that it follows.
-	c.did("purge", g.bouts.Purge(ctx, "purged later"))
+	c.did("purge", storesOf(g).bouts.Purge(ctx, "purged later"))
 	c.did("verification", bridge.Of(g.DB).VerifyNext(ctx))
 	return c.err
 }
@@ -186,7 +186,7 @@ func (g *Games) checkBounds(ctx context.Context) error {
 // checkTrimmed checks that the swept index still tells a reader that it has missed records.
 func (g *Games) checkTrimmed(ctx context.Context) error {
 	var before uint64
-	for r, err := range g.bouts.Events(ctx, SetBack, savepoint.EventRange{}) {
+	for r, err := range storesOf(g).bouts.Events(ctx, SetBack, savepoint.EventRange{}) {
 		if err != nil {
 			return err
 		}

@@ -117,7 +117,7 @@ func (g *Games) PlayDuels(ctx context.Context) error {
 	c := &script{Context: ctx}
 	for _, p := range duelPlans {
 		for i := range p.later {
-			c.wrote(g.duels.Append(ctx, p.id, struckTwice(p.move(p.early+i))))
+			c.wrote(storesOf(g).duels.Append(ctx, p.id, struckTwice(p.move(p.early+i))))
 		}
 	}
 	return c.err
@@ -139,10 +139,10 @@ func (g *Games) CheckDuels(ctx context.Context) (err error) {
 				points = 2
 			}
 			want.strike(p.move(i), points)
-			st, failed := g.duels.At(ctx, p.id, savepoint.AtSeq(uint64(i+1)))
+			st, failed := storesOf(g).duels.At(ctx, p.id, savepoint.AtSeq(uint64(i+1)))
 			expect(fmt.Sprint("move ", i+1), st.Value, failed)
 		}
-		st, failed := g.duels.Load(ctx, p.id)
+		st, failed := storesOf(g).duels.Load(ctx, p.id)
 		expect("latest state", st.Value, failed)
 	}
 	return err

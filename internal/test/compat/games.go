@@ -227,8 +227,16 @@ var newPurse = savepoint.Kind[Purse]{
 
 // Games is a database with its registered kinds.
 type Games struct {
-	DB      *savepoint.DB
-	Board   *leaderboard.Board        // of the bouts
+	DB    *savepoint.DB
+	Board *leaderboard.Board // of the bouts
+
+	// The *stores. With that type, each package that uses Games would compile all of them again.
+	stores any
+}
+
+func storesOf(g *Games) *stores { return g.stores.(*stores) }
+
+type stores struct {
 	tables  []*savepoint.Store[Table] // one per strategy, plus an erasable kind if there is a key store
 	rooms   *savepoint.Store[savepoint.Doc]
 	purses  *savepoint.Store[Purse]
@@ -258,16 +266,16 @@ func Open(dir string, o *savepoint.Options) (*Games, error) {
 
 // Register registers the kinds with db.
 func Register(db *savepoint.DB, erasable bool) (*Games, error) {
-	g := &Games{DB: db}
+	g := &Games{DB: db, stores: new(stores)}
 	if err := g.registerTables(erasable); err != nil {
 		return nil, err
 	}
 	var err, err2, err3, err4, err5 error
-	g.rooms, err = savepoint.Register(db, document.Kind("room"))
-	g.purses, err2 = savepoint.Register(db, newPurse)
-	g.matches, err3 = savepoint.Register(db, matchKind)
-	g.realms, err4 = keep.Register(db, realmKind)
-	g.duels, err5 = savepoint.Register(db, newDuel)
+	storesOf(g).rooms, err = savepoint.Register(db, document.Kind("room"))
+	storesOf(g).purses, err2 = savepoint.Register(db, newPurse)
+	storesOf(g).matches, err3 = savepoint.Register(db, matchKind)
+	storesOf(g).realms, err4 = keep.Register(db, realmKind)
+	storesOf(g).duels, err5 = savepoint.Register(db, newDuel)
 	return g, errors.Join(err, err2, err3, err4, err5, g.registerBouts())
 }
 
@@ -277,7 +285,7 @@ func (g *Games) registerTables(erasable bool) error {
 		if err != nil {
 			return err
 		}
-		g.tables = append(g.tables, s)
+		storesOf(g).tables = append(storesOf(g).tables, s)
 	}
 	if !erasable {
 		return nil
@@ -285,13 +293,13 @@ func (g *Games) registerTables(erasable bool) error {
 	k := tableKind("secret table", savepoint.Hybrid)
 	k.Erasable = true
 	s, err := savepoint.Register(g.DB, k)
-	g.tables = append(g.tables, s)
+	storesOf(g).tables = append(storesOf(g).tables, s)
 	return err
 }
 
 // Purge purges a machine of one of the Table kinds.
 func (g *Games) Purge(ctx context.Context, kind, id string) error {
-	for _, s := range g.tables {
+	for _, s := range storesOf(g).tables {
 		if s.Kind() == kind {
 			return s.Purge(ctx, id)
 		}

@@ -17,23 +17,23 @@ import (
 // snapshots, revisions, recoveries and its state at each point, and the order of all records.
 func (g *Games) Holds(ctx context.Context) (string, error) {
 	kinds := map[string]any{}
-	for _, s := range g.tables {
+	for _, s := range storesOf(g).tables {
 		kinds[s.Kind()] = holds(ctx, s)
 	}
-	kinds["room"], kinds["purse"] = holds(ctx, g.rooms), holds(ctx, g.purses)
-	if matches := holds(ctx, g.matches); len(matches) > 0 { // see HasMatches
+	kinds["room"], kinds["purse"] = holds(ctx, storesOf(g).rooms), holds(ctx, storesOf(g).purses)
+	if matches := holds(ctx, storesOf(g).matches); len(matches) > 0 { // see HasMatches
 		kinds["match"] = matches
 	}
 	if realms := g.holdsRealms(ctx); len(realms) > 0 { // see HasRealms
 		kinds["realm"] = realms
 	}
-	if duels := holds(ctx, g.duels); len(duels) > 0 { // see HasDuels
+	if duels := holds(ctx, storesOf(g).duels); len(duels) > 0 { // see HasDuels
 		kinds["duel"] = duels
 	}
-	if bouts := holds(ctx, g.bouts); len(bouts) > 0 { // see HasBouts
+	if bouts := holds(ctx, storesOf(g).bouts); len(bouts) > 0 { // see HasBouts
 		kinds["bout"] = bouts
-		kinds[scoreKind] = holds(ctx, g.scores)
-		kinds[markerKind] = holds(ctx, g.markers)
+		kinds[scoreKind] = holds(ctx, storesOf(g).scores)
+		kinds[markerKind] = holds(ctx, storesOf(g).markers)
 	}
 	var order []any
 	page, err := g.DB.Query(ctx, savepoint.Query{Limit: 10000})
@@ -52,12 +52,12 @@ func (g *Games) Holds(ctx context.Context) (string, error) {
 // Those are the states that a mirror contains.
 func (g *Games) Mirrored(ctx context.Context) (string, error) {
 	states := map[string]any{}
-	for _, s := range g.tables {
+	for _, s := range storesOf(g).tables {
 		mirrored(ctx, s, states)
 	}
-	mirrored(ctx, g.rooms, states)
-	mirrored(ctx, g.purses, states)
-	mirrored(ctx, g.duels, states)
+	mirrored(ctx, storesOf(g).rooms, states)
+	mirrored(ctx, storesOf(g).purses, states)
+	mirrored(ctx, storesOf(g).duels, states)
 	b, err := json.MarshalIndent(states, "", " ")
 	return string(b), err
 }
@@ -85,8 +85,8 @@ func holds[S any](ctx context.Context, s *savepoint.Store[S]) map[string]any {
 // patches. A later release may present both differently.
 func (g *Games) holdsRealms(ctx context.Context) map[string]any {
 	event := func(savepoint.Event[keep.Document]) any { return nil }
-	return holdsAs(ctx, g.realms.Machines(), event, func(id string, p savepoint.Point) (savepoint.Head, any, error) {
-		st, err := g.realms.At(ctx, id, p)
+	return holdsAs(ctx, storesOf(g).realms.Machines(), event, func(id string, p savepoint.Point) (savepoint.Head, any, error) {
+		st, err := storesOf(g).realms.At(ctx, id, p)
 		if err != nil {
 			return st.Head, nil, err
 		}
@@ -177,10 +177,10 @@ func said(err error) any {
 
 // Verify replays each machine, and returns an error for any difference from the stored states.
 func (g *Games) Verify(ctx context.Context) (err error) {
-	for _, s := range g.tables {
+	for _, s := range storesOf(g).tables {
 		err = errors.Join(err, verify(ctx, s))
 	}
-	return errors.Join(err, verify(ctx, g.rooms), verify(ctx, g.purses), verify(ctx, g.matches), verify(ctx, g.duels), verify(ctx, g.bouts), verify(ctx, g.realms.Machines()))
+	return errors.Join(err, verify(ctx, storesOf(g).rooms), verify(ctx, storesOf(g).purses), verify(ctx, storesOf(g).matches), verify(ctx, storesOf(g).duels), verify(ctx, storesOf(g).bouts), verify(ctx, storesOf(g).realms.Machines()))
 }
 
 func verify[S any](ctx context.Context, s *savepoint.Store[S]) (found error) {
@@ -200,15 +200,15 @@ func verify[S any](ctx context.Context, s *savepoint.Store[S]) (found error) {
 // Write appends an event to each machine, and retries an earlier write to each Table kind with the
 // same idempotency key.
 func (g *Games) Write(ctx context.Context) (err error) {
-	for _, s := range g.tables {
+	for _, s := range storesOf(g).tables {
 		h, again := s.Append(ctx, "long", joined{"bob"}, savepoint.By("system"), savepoint.Key(Repeated))
 		if again == nil && !h.Repeated {
 			again = fmt.Errorf("%s: the key of an earlier write is forgotten", s.Kind())
 		}
 		err = errors.Join(err, again, write(ctx, s, joined{"zoe"}, played{Card: "the last one"}))
 	}
-	err = errors.Join(err, write(ctx, g.matches, rolled{}), write(ctx, g.duels, struckTwice{Field: 47, Last: true}), write(ctx, g.bouts, scored{}), g.writeRealms(ctx))
-	return errors.Join(err, write(ctx, g.rooms, document.Update{Set: map[string]any{"seen": true}}), write(ctx, g.purses, paid{"copper", 1}))
+	err = errors.Join(err, write(ctx, storesOf(g).matches, rolled{}), write(ctx, storesOf(g).duels, struckTwice{Field: 47, Last: true}), write(ctx, storesOf(g).bouts, scored{}), g.writeRealms(ctx))
+	return errors.Join(err, write(ctx, storesOf(g).rooms, document.Update{Set: map[string]any{"seen": true}}), write(ctx, storesOf(g).purses, paid{"copper", 1}))
 }
 
 func write[S any](ctx context.Context, s *savepoint.Store[S], events ...savepoint.Event[S]) error {
@@ -233,11 +233,11 @@ func write[S any](ctx context.Context, s *savepoint.Store[S], events ...savepoin
 // Unarchive restores the logs of all tables, realms, duels and bouts from the archive, and returns the
 // number of segments.
 func (g *Games) Unarchive(ctx context.Context) (found int, err error) {
-	found, err = unarchive(ctx, g.realms.Machines())
-	n, err2 := unarchive(ctx, g.duels)
-	m, err3 := unarchive(ctx, g.bouts)
+	found, err = unarchive(ctx, storesOf(g).realms.Machines())
+	n, err2 := unarchive(ctx, storesOf(g).duels)
+	m, err3 := unarchive(ctx, storesOf(g).bouts)
 	found, err = found+n+m, errors.Join(err, err2, err3)
-	for _, s := range g.tables {
+	for _, s := range storesOf(g).tables {
 		n, err2 := unarchive(ctx, s)
 		found, err = found+n, errors.Join(err, err2)
 	}

@@ -77,7 +77,7 @@ func (g *Games) PlayMatches(ctx context.Context) error {
 	c := &script{Context: ctx}
 	play := func(id string, events ...savepoint.Event[Match]) {
 		for _, e := range events {
-			c.wrote(g.matches.Append(ctx, id, e))
+			c.wrote(storesOf(g).matches.Append(ctx, id, e))
 		}
 	}
 	play("dice", seated{"ann"}, seated{"bob"}, rolled{}, rolled{}, rolled{})
@@ -95,13 +95,13 @@ func (g *Games) PlayMatches(ctx context.Context) error {
 }
 
 func (g *Games) revert(ctx context.Context, id string, p savepoint.Point) error {
-	_, err := g.matches.Update(ctx, id, func(m *savepoint.Machine[Match]) error { return m.RevertTo(p) })
+	_, err := storesOf(g).matches.Update(ctx, id, func(m *savepoint.Machine[Match]) error { return m.RevertTo(p) })
 	return err
 }
 
 // projectThrough runs the projection until it has saved the position of the match's last record.
 func (g *Games) projectThrough(ctx context.Context, id string) error {
-	page, err := g.matches.Query(ctx, savepoint.Query{ID: id})
+	page, err := storesOf(g).matches.Query(ctx, savepoint.Query{ID: id})
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (g *Games) CheckMatches(ctx context.Context) error {
 
 func (g *Games) checkLabels(ctx context.Context) error {
 	var ids []string
-	for h, err := range g.matches.List(ctx, savepoint.ListOptions{Label: "player:bob"}) {
+	for h, err := range storesOf(g).matches.List(ctx, savepoint.ListOptions{Label: "player:bob"}) {
 		if err != nil {
 			return err
 		}
@@ -180,14 +180,14 @@ func (g *Games) checkProjection(ctx context.Context) error {
 
 func (g *Games) checkRedo(ctx context.Context) error {
 	for _, seq := range []uint64{3, 4} {
-		want, err := g.matches.At(ctx, "undone", savepoint.AtSeq(seq))
+		want, err := storesOf(g).matches.At(ctx, "undone", savepoint.AtSeq(seq))
 		if err != nil {
 			return err
 		}
 		if err := g.revert(ctx, "undone", savepoint.BeforeUndo()); err != nil {
 			return err
 		}
-		got, err := g.matches.Load(ctx, "undone")
+		got, err := storesOf(g).matches.Load(ctx, "undone")
 		if err != nil {
 			return err
 		}
@@ -203,11 +203,11 @@ func (g *Games) checkRedo(ctx context.Context) error {
 
 func (g *Games) checkTimer(ctx context.Context) error {
 	fired := func() (bool, error) {
-		s, err := g.matches.Load(ctx, "timed")
+		s, err := storesOf(g).matches.Load(ctx, "timed")
 		return s.Value.Timeouts == 1, err
 	}
 	if early, err := fired(); early || err != nil {
 		return errors.Join(errors.New("no timer is pending"), err)
 	}
-	return runUntil(ctx, g.matches.RunTimers, fired)
+	return runUntil(ctx, storesOf(g).matches.RunTimers, fired)
 }

@@ -34,15 +34,15 @@ func (c *script) wrote(_ savepoint.Head, err error) { c.did("write", err) }
 // database, so that the caller may kill the process instead.
 func Play(ctx context.Context, db *savepoint.DB, erasable bool) error {
 	c := &script{Context: ctx}
-	g := &Games{DB: db}
+	g := &Games{DB: db, stores: new(stores)}
 	if err := g.registerTables(erasable); err != nil {
 		return err
 	}
-	for _, s := range g.tables {
+	for _, s := range storesOf(g).tables {
 		c.play(s)
 	}
 	c.did("update of two machines", db.Update(ctx, func(tx *savepoint.Tx) error {
-		for _, s := range g.tables[:2] {
+		for _, s := range storesOf(g).tables[:2] {
 			m, err := s.In(tx, "both")
 			if err != nil {
 				return err
@@ -142,11 +142,11 @@ func (c *script) play(s *savepoint.Store[Table]) {
 // GoOn makes further writes after the database has been reopened with version 2 of the purse kind.
 func (g *Games) GoOn(ctx context.Context) error {
 	c := &script{Context: ctx}
-	for _, s := range g.tables {
+	for _, s := range storesOf(g).tables {
 		c.wrote(s.Append(ctx, "long", played{Card: "on the next day"}))
 	}
-	c.wrote(g.purses.Append(ctx, "used since", paid{"silver", 3}))
-	c.wrote(g.purses.Append(ctx, "of today", paid{"silver", 4}))
+	c.wrote(storesOf(g).purses.Append(ctx, "used since", paid{"silver", 3}))
+	c.wrote(storesOf(g).purses.Append(ctx, "of today", paid{"silver", 4}))
 	c.did("feed position", g.DB.SaveFeedPos(ctx, Reader, 20))
 	return c.err
 }
@@ -155,7 +155,7 @@ func (g *Games) GoOn(ctx context.Context) error {
 func (g *Games) Endless(ctx context.Context, wrote func()) error {
 	for {
 		for _, id := range []string{"mended", "compacted"} {
-			if _, err := g.tables[0].Append(ctx, id, played{Card: "one more"}); err != nil {
+			if _, err := storesOf(g).tables[0].Append(ctx, id, played{Card: "one more"}); err != nil {
 				return err
 			}
 			wrote()

@@ -195,11 +195,11 @@ func (c *script) playRealm(s *keep.Store[Realm], id string) *Realm {
 // CheckRealms verifies it.
 func (g *Games) PlayRealms(ctx context.Context) error {
 	c := &script{Context: ctx}
-	r := c.playRealm(g.realms, "at war")
+	r := c.playRealm(storesOf(g).realms, "at war")
 	advance(r)
-	c.wrote(g.realms.Save(ctx, "at war", r))
-	c.wrote(g.realms.Revert(ctx, "at war", r, savepoint.BeforeLast()))
-	c.wrote(g.realms.Machines().Fork(ctx, "at war", savepoint.AtSeq(uint64(len(moves))), "forked"))
+	c.wrote(storesOf(g).realms.Save(ctx, "at war", r))
+	c.wrote(storesOf(g).realms.Revert(ctx, "at war", r, savepoint.BeforeLast()))
+	c.wrote(storesOf(g).realms.Machines().Fork(ctx, "at war", savepoint.AtSeq(uint64(len(moves))), "forked"))
 	return c.err
 }
 
@@ -208,7 +208,7 @@ func (g *Games) PlayRealms(ctx context.Context) error {
 func (g *Games) CheckRealms(ctx context.Context) error {
 	c := &script{Context: ctx}
 	for n := 1; n <= len(moves); n++ {
-		st, err := g.realms.At(ctx, "at war", savepoint.AtSeq(uint64(n)))
+		st, err := storesOf(g).realms.At(ctx, "at war", savepoint.AtSeq(uint64(n)))
 		if err == nil {
 			err = sameRealm(st.Value, realmAfter(n))
 		}
@@ -216,7 +216,7 @@ func (g *Games) CheckRealms(ctx context.Context) error {
 	}
 
 	active := map[string]*Realm{}
-	for st, err := range g.realms.Active(ctx) {
+	for st, err := range storesOf(g).realms.Active(ctx) {
 		if err != nil {
 			return err
 		}
@@ -229,7 +229,7 @@ func (g *Games) CheckRealms(ctx context.Context) error {
 
 	want := realmAfter(len(moves))
 	advance(want)
-	c.wrote(g.realms.Revert(ctx, "at war", active["at war"], savepoint.BeforeUndo()))
+	c.wrote(storesOf(g).realms.Revert(ctx, "at war", active["at war"], savepoint.BeforeUndo()))
 	c.did("redo", sameRealm(active["at war"], want))
 
 	var mu sync.Mutex
@@ -241,7 +241,7 @@ func (g *Games) CheckRealms(ctx context.Context) error {
 		return nil
 	}
 	c.did("timer", runUntil(ctx,
-		func(ctx context.Context) error { return g.realms.RunTimers(ctx, expire) },
+		func(ctx context.Context) error { return storesOf(g).realms.RunTimers(ctx, expire) },
 		func() (bool, error) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -253,13 +253,13 @@ func (g *Games) CheckRealms(ctx context.Context) error {
 // writeRealms makes a move in each realm that is in play, and checks that it loads as it was saved.
 func (g *Games) writeRealms(ctx context.Context) error {
 	c := &script{Context: ctx}
-	for st, err := range g.realms.Active(ctx) {
+	for st, err := range storesOf(g).realms.Active(ctx) {
 		if err != nil {
 			return err
 		}
 		advance(st.Value)
-		c.wrote(g.realms.Save(ctx, st.ID, st.Value, savepoint.IfSeq(st.Seq)))
-		saved, err := g.realms.Load(ctx, st.ID)
+		c.wrote(storesOf(g).realms.Save(ctx, st.ID, st.Value, savepoint.IfSeq(st.Seq)))
+		saved, err := storesOf(g).realms.Load(ctx, st.ID)
 		if err == nil {
 			err = sameRealm(saved.Value, st.Value)
 		}
