@@ -21,7 +21,7 @@ import (
 
 // A roomHost is a server with one room.
 type roomHost[T any] struct {
-	*testing.T
+	T       *testing.T // not embedded, or its methods would be compiled for each room type
 	room    *T
 	path    string
 	store   *keep.Store[T]
@@ -53,8 +53,8 @@ func (h *roomHost[T]) repaired() string {
 	select {
 	case reload := <-h.reloads:
 		require.NoError(h.T, reload(h.room))
-	case <-time.After(5 * time.Second):
-		h.Fatal("Kind.Repaired was not called")
+	case <-long.Hung(h.T):
+		h.T.Fatal("Kind.Repaired was not called")
 	}
 	return h.logged()
 }
@@ -66,12 +66,12 @@ func (h *roomHost[T]) set(assignments ...string) string {
 }
 
 func (h *roomHost[T]) redact(fn func(*T)) string {
-	require.NoError(h.T, h.store.Redact(h.Context(), "r", func(r *T, _ *savepoint.Meta) error { fn(r); return nil }))
+	require.NoError(h.T, h.store.Redact(h.T.Context(), "r", func(r *T, _ *savepoint.Meta) error { fn(r); return nil }))
 	return h.repaired()
 }
 
 func (h *roomHost[T]) undo() string {
-	must(h.store.Revert(h.Context(), "r", h.room, savepoint.BeforeLast()))
+	must(h.store.Revert(h.T.Context(), "r", h.room, savepoint.BeforeLast()))
 	return h.logged()
 }
 
@@ -307,7 +307,7 @@ func TestRepaired_SetLeavesAnAccountsSyncMap(t *testing.T) {
 			}
 		}
 	})
-	for i := 0; i < 40 && !missed.Load(); i++ {
+	for i := 0; i < long.Pick(5, 40) && !missed.Load(); i++ {
 		assert.Empty(t, h.set("Round="+string(rune('1'+i%2))))
 	}
 	stop.Store(true)
