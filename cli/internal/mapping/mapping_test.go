@@ -1,4 +1,4 @@
-package mapping
+package mapping_test
 
 import (
 	"os"
@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/cli/internal/mapping"
 )
 
 func TestReadFile_LocatesErrors(t *testing.T) {
@@ -24,7 +26,7 @@ func TestReadFile_LocatesErrors(t *testing.T) {
 		`{"id":"a",`:                  "unexpected end of JSON",
 	} {
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
-		_, err := ReadFile(path)
+		_, err := mapping.ReadFile(path)
 		assert.ErrorContains(t, err, want, "%q", text)
 	}
 }

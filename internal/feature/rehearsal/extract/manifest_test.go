@@ -1,4 +1,4 @@
-package extract
+package extract_test
 
 import (
 	"testing"
@@ -8,12 +8,13 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/extract"
 )
 
 func TestReadManifest_UnknownFieldIsNotCorruption(t *testing.T) {
 	e := memory.New()
 	require.NoError(t, e.SetNote(t.Context(), "extract", []byte("\x81\xa5Later\x01")))
-	_, err := ReadManifest(t.Context(), e)
+	_, err := extract.ReadManifest(t.Context(), e)
 	assert.ErrorContains(t, err, "Later")
 	assert.NotErrorIs(t, err, engine.ErrCorrupt)
 }
