@@ -157,8 +157,9 @@ func usePage(s *savepoint.Store[ledger.State], id string, rep *savepoint.OpenRep
 // set, the file was closed. Otherwise it is a copy of an open file, with records in its journal.
 func pageFile(t *testing.T, pageSize int, clean bool) []byte {
 	path := filepath.Join(t.TempDir(), "game.db")
+	clock := dbtest.NewClock() // The time between two records affects their length.
 	play := func(journal int64, from, to int) *savepoint.DB {
-		db, s := ledger.Reopen(t, path, ledger.Kind(7), &savepoint.Options{Journal: journal, NoCompression: true})
+		db, s := ledger.Reopen(t, path, ledger.Kind(7), &savepoint.Options{Journal: journal, NoCompression: true, Now: clock.Now})
 		for i := from; i <= to; i++ {
 			for _, id := range pageIDs {
 				dbtest.Must(t)(s.Append(t.Context(), id, ledger.Entry(i)))
