@@ -226,7 +226,7 @@ func TestYear(t *testing.T) {
 			assert.Empty(t, v.log.String())
 		})
 		// The count can still include a goroutine that has just ended, or one that runs a cleanup.
-		for end := time.Now().Add(10 * time.Second); runtime.NumGoroutine() > idle && time.Now().Before(end); {
+		for ctx := long.Context(t); runtime.NumGoroutine() > idle && ctx.Err() == nil; {
 			time.Sleep(time.Millisecond)
 		}
 		assert.LessOrEqual(t, runtime.NumGoroutine(), idle, "goroutines after Close")
