@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // TestArchived_Notes checks that a command mentions archived records if it omits some, and only then.
@@ -100,6 +101,9 @@ func TestArchived_NoteInALargeDatabase(t *testing.T) {
 
 // TestArchived_NoGuessAfterAFullPass has more logs that start at a snapshot than a quick command examines.
 func TestArchived_NoGuessAfterAFullPass(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "games.db")
 	s := openClubs(t, path, clubs, savepoint.Options{Archive: archive.Dir(t.TempDir())})

@@ -36,6 +36,7 @@ func TestExternal_Missing(t *testing.T) {
 		}, "room/bob: its archived records up to 2 cannot be read"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "key" || name == "latest segment" || long.Race())
 			synctest.Test(t, func(t *testing.T) {
 				s := newSite(t, savepoint.Options{})
 				_, err := s.rooms.Snapshot(t.Context(), "bob", savepoint.Tag("final")) // This replaces the base.

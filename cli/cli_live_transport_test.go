@@ -119,6 +119,9 @@ var durations = regexp.MustCompile(` in [0-9][^:]*:| \(\d+ \w+ ago\)`)
 
 // TestLive_Busy runs all commands concurrently against a server that refuses half of the calls.
 func TestLive_Busy(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	r := relayed(t)
 	want := map[string]string{}
 	for _, line := range overSocket {

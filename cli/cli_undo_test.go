@@ -10,11 +10,13 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 func TestSet_ThePrintedUndoSurvivesAShell(t *testing.T) {
 	for _, shell := range []string{"bash", "zsh", "dash"} {
 		t.Run(shell, func(t *testing.T) {
+			long.Sample(t, shell == "bash" || long.Race())
 			if _, err := exec.LookPath(shell); err != nil {
 				t.Skip(err)
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -160,6 +161,9 @@ func TestLog_Versions(t *testing.T) {
 
 // TestLog_LinearCost counts allocations for a game whose state grows with every move.
 func TestLog_LinearCost(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	path := filepath.Join(t.TempDir(), "l.db")
 	db := openLogged(t, path, false)
 	s, err := keep.Register(db, keep.Kind[whist]{Name: "whist"})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 type diary struct {
@@ -47,6 +48,7 @@ func (w *heapWatcher) Write(p []byte) (int, error) {
 func reachableMiB() int {
 	var m runtime.MemStats
 	runtime.GC()
+	runtime.GC() // The first one leaves the contents of each sync.Pool, which depend on scheduling.
 	runtime.ReadMemStats(&m)
 	return int(m.HeapAlloc >> 20)
 }
@@ -54,6 +56,9 @@ func reachableMiB() int {
 // TestBatches_Memory runs the commands that hold records in batches on 25 MiB of saves, and on as
 // many bytes of changes. It must not run in parallel with other tests.
 func TestBatches_Memory(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	const days = 400
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "d.db")
 	kind := savepoint.Kind[diary]{Name: "diary", Recorded: true, Events: savepoint.Events[diary]{"passed": dayPassed{}}}

@@ -66,6 +66,7 @@ func TestFault_NewProcessFails(t *testing.T) {
 		"nil handler":        {next: release{Fault: nilHandler}, want: "start returned a nil handler", reopens: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "crash in start" || name == "rehearsal" || long.Race())
 			survives(t, c.old, func(h *host, old *server) {
 				c.next.Name = "new"
 				next := h.spawn(c.next)
@@ -90,6 +91,7 @@ func TestFault_UnreadableExtract(t *testing.T) {
 func TestFault_NewProcessIsStopped(t *testing.T) {
 	for _, step := range []string{"welcomed", "has listener", "opened"} {
 		t.Run(step, func(t *testing.T) {
+			long.Sample(t, step == "has listener" || long.Race())
 			survives(t, release{}, func(h *host, _ *server) {
 				next := h.spawn(release{Name: "new", PauseAt: step, Fault: hangInStart}).awaitStep(step)
 				next.cancel()
@@ -178,6 +180,9 @@ func TestFault_FrozenProcessCannotBeKilled(t *testing.T) {
 // A suspension delays the timeout of the new process, so the old one can give up first. If it
 // cannot kill the new process, it depends on that process to close the file.
 func TestFault_SuspendedProcessHangsAndCannotBeKilled(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	oldClock, newClock := make(chan struct{}), make(chan struct{})
 	handover.HoldClocks(t, shortTimeout, oldClock, newClock)
 	h := newHost(t)
@@ -214,6 +219,7 @@ func TestFault_FrozenRehearsalBlocksNothing(t *testing.T) {
 func TestFault_StartedSeveralTimes(t *testing.T) {
 	for _, running := range []bool{true, false} {
 		t.Run(fmt.Sprint("running=", running), func(t *testing.T) {
+			long.Sample(t, running || long.Race())
 			h := newHost(t)
 			stop := h.play()
 			if running {

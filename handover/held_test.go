@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/handover"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 const visit = "POST /visit HTTP/1.1\r\nHost: game\r\nContent-Length: 0\r\n\r\n"
@@ -155,6 +156,7 @@ func TestHTTP_HeldRequestKeepsItsForm(t *testing.T) {
 	} {
 		for _, path := range []string{"moved", "relayed"} {
 			t.Run(name+"/"+path, func(t *testing.T) {
+				long.OneIn(t, 3)
 				t.Parallel()
 				h := newHost(t)
 				r := release{Name: "old", routes: routesFunc("/form/", func(w http.ResponseWriter, r *http.Request) {

@@ -26,6 +26,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/handover"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // useTLS makes the host's clients use TLS with a client certificate, and returns the servers' side.
@@ -60,6 +61,7 @@ func withTLS(config *tls.Config) func(*handover.Options) {
 func forEachProtocol(t *testing.T, f func(t *testing.T, h *host, named func(string) release)) {
 	for _, protocol := range []string{"http1", "h2c", "tls-http1", "tls-http2"} {
 		t.Run(protocol, func(t *testing.T) {
+			long.Sample(t, protocol == "http1" || protocol == "tls-http2" || long.Race())
 			t.Parallel()
 			h := newHost(t)
 			client := new(http.Protocols)

@@ -44,7 +44,7 @@ func TestKill_AtEachStep(t *testing.T) {
 	for _, step := range slices.Concat(oldSteps, newSteps, []string{"postponed"}) {
 		for _, victim := range []string{"old", "new"} {
 			t.Run(step+"/"+victim, func(t *testing.T) {
-				long.Sample(t, step == "prepared" || step == "closed" || step == "started")
+				long.Sample(t, step == "closed" || ((step == "prepared" || step == "started") && long.Race()))
 				t.Parallel()
 				killAt(t, step, victim)
 			})

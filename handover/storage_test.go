@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/handover"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // deploy replaces old with r, and makes a move.
@@ -92,6 +93,7 @@ func TestStorage_ArchiveAndKeyStoreByURL(t *testing.T) {
 func TestStorage_BackupContinues(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
+			long.Sample(t, !strict || long.Race())
 			h, dir := newHost(t), t.TempDir()
 			r := release{Name: "old", Backup: backup.Options{URL: "file://" + dir, Strict: strict}}
 			old := h.run(r)

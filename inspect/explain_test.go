@@ -270,6 +270,7 @@ func TestExplain(t *testing.T) {
 		"view panics":       {then: (*past).addView, at: "6", as: "Ann", why: "computes this player's view", nearest: 5},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.OneIn(t, 3)
 			p := newPast(t)
 			p.play(c.strategy)
 			if c.then != nil {
@@ -349,6 +350,7 @@ func TestHealth_Inspector(t *testing.T) {
 	for corrupt, failures := range map[bool]int{false: 0, true: 12} {
 		for _, served := range []bool{false, true} {
 			t.Run(fmt.Sprintf("corrupt=%t,served=%t", corrupt, served), func(t *testing.T) {
+				long.Sample(t, corrupt == served)
 				p := newPast(t)
 				p.play(savepoint.Hybrid)
 				var event savepoint.Event[Table] = panickingBet{}

@@ -20,6 +20,7 @@ import (
 // TestPage_Silence takes the server of an open page down, brings it back, and closes its database.
 // The page reports each change, and a request made during the outage is eventually answered.
 func TestPage_Silence(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	node, err := exec.LookPath("node")
 	if err != nil {

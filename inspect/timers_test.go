@@ -20,6 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/inspect"
 	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -259,6 +260,7 @@ func TestDeadline_FullDisk(t *testing.T) {
 }
 
 func TestDeadline_ForgottenOutages(t *testing.T) {
+	long.Sweep(t)
 	inArena(t, func(a *arena) {
 		a.options.Engine = faulty.NewMemory(faulty.KeepOpen())
 		a.start()

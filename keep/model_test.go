@@ -13,6 +13,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -86,8 +87,11 @@ func (m *model) loaded(d *modelStruct) {
 // TestModel compares random calls on three structs with the table.
 func TestModel(t *testing.T) {
 	met := map[string]bool{}
-	for seed := range uint64(60) {
+	for seed := range long.Pick[uint64](12, 60) {
 		synctest.Test(t, func(t *testing.T) { playModel(t, seed, met) })
+	}
+	if long.Quick() { // So few seeds do not reach every row.
+		return
 	}
 	for row := range rows {
 		for _, op := range []string{"Save", "Go", "Send", "Revert", "Delete"} {

@@ -18,6 +18,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -316,7 +317,7 @@ func TestOwner_IsNotOverwritten(t *testing.T) {
 // After any series of calls that overlap, fail or are canceled, Send stores the game that the
 // database has, and none of the others that have had the ID.
 func TestOwner_RandomCalls(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range long.Pick[uint64](25, 100) {
 		withDens(t, nil, func(t *testing.T, s *dens) {
 			rng, calls := rand.New(rand.NewPCG(seed, 0)), fmt.Sprint("seed ", seed)
 			games, sent := []*den{{host: "0"}, {host: "1"}, {host: "2"}}, map[*den]bool{}

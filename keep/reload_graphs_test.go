@@ -77,7 +77,7 @@ func (w *circle) String() string {
 // After a repair, the room is either the stored game and the log says so, or what it was before
 // with only the repaired value changed.
 func TestRepaired_RandomGraphs(t *testing.T) {
-	for seed := range long.Seeds(t, long.N(t, long.Pick(2, 4), 200)) {
+	for seed := range long.Seeds(t, long.N(t, long.Pick(1, 4), 200)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r, count := rand.New(rand.NewPCG(seed, 1)), 0
 			fresh := func() *friend { count++; return &friend{Name: fmt.Sprint("n", count), Hand: []int{count, 1}} }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -72,6 +73,7 @@ func TestUnsaved_IsReportedUntilItEnds(t *testing.T) {
 						continue
 					}
 					t.Run(fmt.Sprint(name, " ", call, " ", end, " ", wait), func(t *testing.T) {
+						long.OneIn(t, 4)
 						withDens(t, map[string][]string{"": {"over"}}, func(t *testing.T, s *dens) {
 							d := s.playedDen()
 							text, remove := obstruct(s, d)
@@ -527,6 +529,7 @@ func TestSharing_IsLoggedOnceForEachField(t *testing.T) {
 		"one struct": {nil, func(n int, first *den) (string, *den) { return fmt.Sprint(n), first }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name != "their own")
 			withDens(t, nil, func(t *testing.T, s *dens) {
 				store := register(t, s.Machines().DB(), keep.Kind[den]{Name: "other", External: c.external})
 				first := &den{effect: new(sharedRules)}

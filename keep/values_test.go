@@ -30,6 +30,7 @@ import (
 	_ "time/tzdata"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -364,6 +365,7 @@ func TestSave_RejectsWhatWouldComeBackDifferent(t *testing.T) {
 }
 
 func TestSave_Limits(t *testing.T) {
+	long.Sweep(t)
 	var deep effect = bolt{}
 	for range 100_000 {
 		deep = sum{deep, nil}

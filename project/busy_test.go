@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/project"
 )
 
@@ -172,7 +173,7 @@ func (s *busyServer) playUntilDeferred(t *testing.T) {
 }
 
 func TestSave_OnABusyServer(t *testing.T) {
-	for batch, saves := range map[int]int{256: 25, 5: 100, 1: 500} {
+	for batch, saves := range long.Pick(map[int]int{256: 25}, map[int]int{256: 25, 5: 100, 1: 500}) {
 		bubble(t, "", func(t *testing.T) {
 			s := openBusy(t, savepoint.Options{}, scoreKind())
 			p := launch(t, s.db, project.Options{Batch: batch}, nil)

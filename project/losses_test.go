@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/project"
 )
@@ -39,6 +40,7 @@ func TestRun_EachLossOnce(t *testing.T) {
 	for _, where := range []string{"memory", "file", "erasable"} {
 		for _, batch := range []int{1, 256} {
 			t.Run(fmt.Sprint(where, " ", batch), func(t *testing.T) {
+				long.Sample(t, where == "memory" || (where == "file" && batch == 256))
 				ctx, path, k, o := t.Context(), filepath.Join(t.TempDir(), "scores.db"), scoreKind(), project.Options{Batch: batch}
 				if k.Erasable = where == "erasable"; where == "memory" {
 					path = savepoint.Memory
@@ -155,6 +157,7 @@ func TestRun_BackIntoSweptRange(t *testing.T) {
 // A machine that keeps only its latest records does not make the file grow, although a projection
 // has read them all.
 func TestRun_RemovedRecordsLeaveTheFile(t *testing.T) {
+	long.Sweep(t)
 	const records = 5000
 	db, s := open(t, filepath.Join(t.TempDir(), "scores.db"))
 	launch(t, db, project.Options{}, nil)
@@ -224,6 +227,7 @@ func TestRun_Purge(t *testing.T) {
 		assert.Equal(t, []string{"/1"}, catchUp(t, s, project.Options{}))
 	})
 	t.Run("bounded", func(t *testing.T) {
+		long.Sweep(t)
 		store, s := setup(t)
 		purge := func(n int) int {
 			for range n {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/view"
 )
 
@@ -70,6 +71,9 @@ func TestWatch_CopiesStayPrivate(t *testing.T) {
 
 // A game whose watchers are all waiting holds no copy of its state for them.
 func TestWatch_IdleHoldsNoCopy(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	const size = 16 << 20
 	heap := func() int64 {
 		runtime.GC()

@@ -86,7 +86,7 @@ func applied(t *testing.T, copied string, changes iter.Seq2[engine.Change, error
 // the file.
 func TestApply_Equivalence(t *testing.T) {
 	t.Parallel()
-	for seed := range long.Seeds(t, long.N(t, 2, 60)) {
+	for seed := range long.Seeds(t, long.N(t, long.Pick(1, 2), 60)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { applyHistory(t, rand.New(rand.NewPCG(seed, 1)), 40) })
 	}
 }

@@ -239,6 +239,7 @@ func TestPause(t *testing.T) {
 // TestCopyHold_EventsLost overflows the kernel's queue of open and close events while the engine
 // cannot read them.
 func TestCopyHold_EventsLost(t *testing.T) {
+	long.Sweep(t)
 	e := openAt(t, filepath.Join(t.TempDir(), "game.db"), config{})
 	limit, err := os.ReadFile("/proc/sys/fs/inotify/max_queued_events")
 	require.NoError(t, err)

@@ -144,7 +144,7 @@ func TestOpen_CopyForOriginal(t *testing.T) {
 	}
 	o := config{readOnly: true, journalBytes: 64 << 10}
 	results := map[string]int{}
-	for n := range long.N(t, 120, 20_000) {
+	for n := range long.N(t, long.Pick(40, 120), 20_000) {
 		first := rng.IntN(len(files))
 		file := files[first]
 		whole := n%4 == 0

@@ -116,6 +116,7 @@ func TestBackupStream_WritesLittle(t *testing.T) {
 	t.Parallel()
 	for name, o := range streamConfigs {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "journal")
 			e, written := openStreamed(t, o)
 			commitBolt(t, e, streamWrite("secret"))
 			checkpointAll(t, e)
@@ -153,7 +154,7 @@ func TestBackupStream_Overwritten(t *testing.T) {
 	t.Parallel()
 	for name, o := range streamConfigs {
 		t.Run(name, func(t *testing.T) {
-			long.Sample(t, name != "growing journal")
+			long.Sample(t, name == "journal")
 			e, written := openStreamed(t, o)
 			want := readStreamed(t, e)
 			var size int64

@@ -9,10 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // A limit of 64 MiB leaves 4 MiB for the memtables of all files with the default journal.
 func TestCheckpoint_FilesShareTheMemoryLimit(t *testing.T) {
+	long.Sweep(t)
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(64 << 20))
 	holding3MiB := func(journalMax int64) *Engine {
 		e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{journalBytes: 8 << 20, journalMaxBytes: journalMax})

@@ -20,6 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // indexSize returns the numbers of entries and pages in the index, whose pages must cover each
@@ -85,6 +86,7 @@ func requireDays(t *testing.T, e *Engine, days int) {
 func TestSweep_Bounded(t *testing.T) {
 	for name, o := range map[string]config{"direct": {}, "journal": {journalBytes: 1 << 20}, "keys": keyed(t, 1<<20, 1)} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "direct")
 			const days = 16
 			path := filepath.Join(t.TempDir(), "test.db")
 			for day := range uint64(days) {
@@ -166,6 +168,7 @@ func TestSweep_WritesDuringVacuum(t *testing.T) {
 	first := writeOf("a", 0, events)
 	for name, w := range map[string]engine.Write{"restore": restoreOf(first), "append": writeOf("a", events, 5)} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "append")
 			e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{})
 			commitBolt(t, e, first)
 			commitBolt(t, e, trimOf("a", events, events))

@@ -32,6 +32,7 @@ func TestNewestPage_Overwritten(t *testing.T) {
 		for mode, o := range map[string]config{"direct": {}, "journal": {journalBytes: 64 << 10}} {
 			for _, idle := range []bool{false, true} {
 				t.Run(name+"/"+mode+map[bool]string{true: "/idle"}[idle], func(t *testing.T) {
+					long.OneIn(t, 3)
 					path := sampleFile(t)
 					older, err := os.ReadFile(path)
 					require.NoError(t, err)
@@ -286,6 +287,7 @@ func TestFileName_Lost(t *testing.T) {
 			write := writes[next%len(writes)]
 			next++
 			t.Run(name+"/"+mode, func(t *testing.T) {
+				long.OneIn(t, 3)
 				top := movableFile(t)
 				e, err := openWith(filepath.Join(top, c.path), o)
 				require.NoError(t, err)

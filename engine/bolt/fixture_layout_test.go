@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
+
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // withFixedLayout makes the same transactions write the same pages in every run. A test that
@@ -73,6 +75,7 @@ func layoutOf(file []byte) (pages []string) {
 
 // TestFixtures_SameLayout creates each file twice that other tests corrupt by page or offset.
 func TestFixtures_SameLayout(t *testing.T) {
+	long.Sweep(t)
 	t.Parallel()
 	read := func(t *testing.T, path string) []byte {
 		file, err := os.ReadFile(path)

@@ -8,10 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // However fast a journal fills, only a lasting load makes it larger than smallJournal.
 func TestJournal_BurstStaysSmall(t *testing.T) {
+	long.Sweep(t)
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{journalBytes: smallJournal})
 	var steps []engine.Step
 	for m := range smallContent / bytesOfMachine {

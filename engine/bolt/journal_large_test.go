@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 func commitLarge(e *Engine, m string, seq uint64, n int) error {
@@ -112,6 +113,7 @@ func TestPieceSizes_SameJournal(t *testing.T) {
 
 // Segments of 3 MiB make a journal of 39 MiB, which is as close to the maximum as it can get.
 func TestLargeGroup_GrowthEnds(t *testing.T) {
+	long.Sweep(t)
 	e := openAt(t, filepath.Join(t.TempDir(), "t.db"), config{journalBytes: 6 << 20, journalMaxBytes: 40 << 20})
 	require.NoError(t, commitLarge(e, "b", 0, 1<<20))
 	growTo(t, e, 40<<20)

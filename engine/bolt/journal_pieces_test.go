@@ -79,6 +79,9 @@ func TestPieces(t *testing.T) {
 // after any of them, or after the swap, loses nothing, and the next process continues with the
 // journal that was in use.
 func TestJournal_GrowsInPieces(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	o := journalConfigs["Pieces"]
 	want := ""
 	path := filepath.Join(t.TempDir(), "test.db")

@@ -340,6 +340,7 @@ func TestVacuum_Damaged(t *testing.T) {
 func TestClose_GivesBack(t *testing.T) {
 	for name, fails := range map[string]int{"all writes": 0, "fails at the list": 1, "fails at a meta page": 2, "fails at the other": 3} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, fails < 2)
 			path := filepath.Join(t.TempDir(), "game.db")
 			e, err := openWith(path, config{})
 			require.NoError(t, err)

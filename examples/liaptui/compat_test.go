@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 var update = flag.Bool("update", false, "write the file of the present format again; never after a release")
@@ -32,6 +33,7 @@ func TestCompat_FilesOfEveryFormatOpen(t *testing.T) {
 	}
 	for _, format := range formats {
 		t.Run(format, func(t *testing.T) {
+			long.Sample(t, format == "format-2")
 			path := filepath.Join(t.TempDir(), "games.db")
 			f, err := os.Open(filepath.Join(compatDir, format+".db.gz"))
 			require.NoError(t, err)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // The result is the same whether the projection sees each step at once, or all of them at the end.
@@ -53,7 +54,10 @@ func TestRun_Histories(t *testing.T) {
 
 		"ann delete bob count mark compact": "ANN:1 BOB:1",
 	} {
-		t.Run(steps, func(t *testing.T) { checkHistory(t, setup{}, steps, want) })
+		t.Run(steps, func(t *testing.T) {
+			long.OneIn(t, 2)
+			checkHistory(t, setup{}, steps, want)
+		})
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/project"
 )
 
@@ -114,6 +115,7 @@ func TestRun_CountsWhatAnotherReleaseMissed(t *testing.T) {
 	for name, miss := range misses {
 		for how, interim := range map[string]setup{"skipped": {}, "SnapshotOnly": eventless()} {
 			t.Run(name+"/"+how, func(t *testing.T) {
+				long.Sample(t, name == "new")
 				synctest.Test(t, func(t *testing.T) {
 					path := sweptFile(t)
 					l := interim.openGames(t, path)
@@ -138,6 +140,7 @@ func TestPurge_CountsWhatAnotherProcessMissed(t *testing.T) {
 	for name, miss := range misses {
 		for how, purgeAfter := range map[string]time.Duration{"Purge": 0, "PurgeAfter": 2 * time.Hour} {
 			t.Run(name+"/"+how, func(t *testing.T) {
+				long.Sample(t, name == "new")
 				synctest.Test(t, func(t *testing.T) {
 					store := memory.New()
 					options := savepoint.Options{Engine: store.Share(), Shared: true}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // run starts Run, and returns the best players once it is idle. It needs a synctest bubble.
@@ -78,6 +79,7 @@ func TestRun_RollbackOfARenamedPhase(t *testing.T) {
 		"pass |":                         "",
 	} {
 		t.Run(steps, func(t *testing.T) {
+			long.OneIn(t, 3)
 			before, after, _ := strings.Cut(steps, "|")
 			newer := renamedPhase()
 			newer.Migrations[0].Down = unchanged

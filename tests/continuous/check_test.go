@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/internal/test/fakestore"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // restarted returns a backup of three generations that share one full copy, and the names of the
@@ -109,6 +110,9 @@ func (s *staleListing) List(ctx context.Context, prefix string) ([]string, error
 // TestCheck_DuringPrune lists the oldest full copy before a prune removes it, and the log while
 // the prune removes the segments that only this copy needed.
 func TestCheck_DuringPrune(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		target, needed := restarted(t)

@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/internal/test/fakestore"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // without returns a copy of a target without the objects whose names contain one of the texts.
@@ -160,6 +161,7 @@ func TestRestore_AbortiveGeneration(t *testing.T) {
 		"a purge":  {func(s *server) { require.NoError(s.t, s.Purge(s.t.Context(), "a")) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "a record" || long.Race())
 			synctest.Test(t, func(t *testing.T) {
 				s := newServer(t, 0)
 				s.start()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/internal/test/fakestore"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 )
 
@@ -107,6 +108,7 @@ func TestRestore_RolledBackDiskAfterFailedRead(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "an outage" || long.Race())
 			synctest.Test(t, func(t *testing.T) {
 				s := newServer(t, 0)
 				s.start()

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // killAfterStart runs a server and kills it. Only the start of its generation reaches the target.
@@ -62,6 +63,7 @@ func TestFollow_KilledBeforeFirstSegment(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "idle" || name == "a checkpoint" || long.Race())
 			synctest.Test(t, func(t *testing.T) {
 				f := newFleet(t, 0)
 				f.boot()
@@ -78,6 +80,9 @@ func TestFollow_KilledBeforeFirstSegment(t *testing.T) {
 // TestPrune_KeepsTheFollowedCopy lets the old server run on and prune, while the restored one has
 // not written a record yet.
 func TestPrune_KeepsTheFollowedCopy(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		old := newFleet(t, 0)

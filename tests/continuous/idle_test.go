@@ -59,6 +59,9 @@ func TestIdle_Cost(t *testing.T) {
 }
 
 func TestIdle_Restarts(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		path, target := filepath.Join(t.TempDir(), "games.db"), &fakestore.Bucket{}
@@ -123,7 +126,7 @@ func TestIdle_PurgedDataExpires(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			long.Sample(t, name == "last write" || name == "before a restart")
+			long.Sample(t, name == "last write" || (name == "before a restart" && long.Race()))
 			synctest.Test(t, func(t *testing.T) {
 				target := &fakestore.Memory{}
 				r := &run{t: t, path: filepath.Join(t.TempDir(), "games.db"), o: scheduled(target)}

@@ -150,6 +150,9 @@ func TestLog_LeaseLost(t *testing.T) {
 var batchTime = 65 * fakestore.DefaultDelay
 
 func TestJoin_SlowStore(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	t.Parallel()
 	simulateLog(t, 200*time.Millisecond, backup.Options{}, func(t *testing.T, s shipping) {
 		var behind time.Duration

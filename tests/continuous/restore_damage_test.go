@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // objectsIn returns the sorted names of the server's objects that contain dir.
@@ -56,6 +57,9 @@ func TestRestore_IncompleteSegmentBeforeOthers(t *testing.T) {
 // TestRestore_SkippedCopyIsReplaced checks that a file whose restore had to skip a corrupt full
 // copy begins with a new one, so that it does not depend on a backup that is known to be corrupt.
 func TestRestore_SkippedCopyIsReplaced(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 0)

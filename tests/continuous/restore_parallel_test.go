@@ -106,6 +106,9 @@ func TestRestore_JoinedMeanwhile(t *testing.T) {
 // TestRestore_PrunedMeanwhile replaces the only full copy, and prunes its log, after a restore has
 // listed them.
 func TestRestore_PrunedMeanwhile(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		live := &fakestore.Memory{}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // salvageWithJump destroys the meta pages of the stopped server's file and salvages it.
@@ -27,6 +28,7 @@ func TestRestore_BeforeJump(t *testing.T) {
 	t.Parallel()
 	for _, unsaved := range []string{"none", "before the salvage", "after the salvage"} {
 		t.Run(unsaved, func(t *testing.T) {
+			long.Sample(t, unsaved == "before the salvage" || long.Race())
 			synctest.Test(t, func(t *testing.T) {
 				s := newServer(t, 0)
 				s.start()
@@ -55,6 +57,9 @@ func TestRestore_BeforeJump(t *testing.T) {
 
 // TestRestore_HistoriesWithJump checks the description of a history that skipped positions.
 func TestRestore_HistoriesWithJump(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(t, 0)

@@ -248,7 +248,7 @@ func TestSchedule_Repairs(t *testing.T) {
 		"missing everything": {"", true, hour},
 	} {
 		t.Run(name, func(t *testing.T) {
-			long.Sample(t, name == "corrupt chunks" || name == "missing log")
+			long.Sample(t, name == "missing log" || (name == "corrupt chunks" && long.Race()))
 			synctest.Test(t, func(t *testing.T) {
 				target := newMetered()
 				g := openFilled(t, filepath.Join(t.TempDir(), "games.db"), 1024, scheduled(target))

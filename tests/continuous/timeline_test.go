@@ -350,6 +350,7 @@ func TestRestore_BeforeEdit(t *testing.T) {
 	t.Parallel()
 	for _, edit := range edits {
 		t.Run(edit.name, func(t *testing.T) {
+			long.Sample(t, edit.name == "purge" || edit.name == "redact" || long.Race())
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				s := newServer(t, 0)
@@ -542,6 +543,7 @@ func TestRestore_EditedAfterRollback(t *testing.T) {
 	t.Parallel()
 	for name, every := range map[string]time.Duration{"in the log": time.Hour, "in a full copy": 5 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "in the log" || long.Race())
 			synctest.Test(t, func(t *testing.T) {
 				s := newServer(t, 0)
 				s.opt.Backup.Every = every
@@ -579,6 +581,7 @@ func TestRestore_CopyInBetween(t *testing.T) {
 	t.Parallel()
 	for name, journal := range map[string][2]int64{"journal": {0, 0}, "no journal": {-1, -1}, "journal added": {-1, 0}, "journal removed": {0, -1}} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "journal" || long.Race())
 			synctest.Test(t, func(t *testing.T) {
 				s := newServer(t, journal[0])
 				s.start()

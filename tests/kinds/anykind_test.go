@@ -95,7 +95,10 @@ func TestStates_NotRegistered(t *testing.T) {
 		"plain": {}, "hidden ids": hidden, "a key for each": {KeyStore: keystore.Dir(t.TempDir())}, "archive": {Archive: archive.Dir(t.TempDir())},
 	} {
 		for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.SnapshotOnly} {
-			t.Run(fmt.Sprint(name, " ", strategy), func(t *testing.T) { showsStored(t, strategy, o) })
+			t.Run(fmt.Sprint(name, " ", strategy), func(t *testing.T) {
+				long.Sample(t, (name == "plain") == (strategy == savepoint.SnapshotOnly) && name != "hidden ids")
+				showsStored(t, strategy, o)
+			})
 		}
 	}
 }

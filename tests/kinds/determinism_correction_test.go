@@ -31,7 +31,7 @@ func savingsKind(major uint16, event savepoint.Event[savings]) savepoint.Kind[sa
 // TestRebuild_ThenGoingBack plays with a faulty Apply, corrects it, and then goes back and forth.
 // Every state must be the one that the correct Apply would have given from the start.
 func TestRebuild_ThenGoingBack(t *testing.T) {
-	for seed := range long.Seeds(t, long.N(t, 24, 2000)) {
+	for seed := range long.Seeds(t, long.N(t, long.Pick(6, 24), 2000)) {
 		rng, at := rand.New(rand.NewPCG(seed, 0)), dbtest.Somewhere(t)
 		var done, undone []int
 		coins := func() (sum int) {

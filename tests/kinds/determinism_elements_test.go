@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -57,6 +58,7 @@ func TestStateLimits_SmallEvent(t *testing.T) {
 		"nested":       {surveyed{Tiles: 1}, surveyed{Row: most + 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "nested")
 			dbtest.WithKind(t, savepoint.Memory, savepoint.Options{}, terrains, func(s *savepoint.Store[terrain]) {
 				for range 20 {
 					dbtest.AppendAll[terrain](t, s, "g", surveyed{})

@@ -51,6 +51,7 @@ func TestLargeState_SnapshotSpacing(t *testing.T) {
 		"disabled and yet slow": {size: largeQuarry, events: 200, kind: -1, takes: time.Millisecond, want: []uint64{0}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.OneIn(t, 3)
 			dbtest.Bubble(t, func(t *testing.T, _ context.Context) {
 				k := quarryKind(c.size)
 				k.Snapshot.Events = c.kind
@@ -104,7 +105,7 @@ func TestLargeState_FewPasses(t *testing.T) {
 		"View":            func(s store) { _ = s.View(ctx, "q", func(*savepoint.State[quarry]) error { return nil }) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			long.Sample(t, name == "alternating" || name == "Update" || long.Race())
+			long.Sample(t, name == "Update" || long.Race())
 			dbtest.Bubble(t, func(t *testing.T, _ context.Context) {
 				k := quarryKind(1 << 20)
 				k.Labels = func(*quarry) []string { return []string{"open"} }
@@ -233,6 +234,7 @@ func TestLargeState_MaxState(t *testing.T) {
 		"sudden growth near the limit": {size: 600_000, idle: 300, grow: 5000},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name != "steady growth" || long.Race())
 			dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
 				s := openQuarry(t, savepoint.Memory, &savepoint.Options{MaxState: limit}, quarryKind(c.size))
 				dig(t, s, c.idle, quarried{})

@@ -18,6 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -114,6 +115,7 @@ func newRaffleGame(t *testing.T) *raffleGame { return &raffleGame{t: t, seen: ma
 func TestNondeterministicApply_KeepsWhatWasSeen(t *testing.T) {
 	for _, strategy := range dbtest.Strategies {
 		t.Run(strategy.String(), func(t *testing.T) {
+			long.Sample(t, strategy == savepoint.Hybrid || long.Race())
 			synctest.Test(t, func(t *testing.T) {
 				ctx, dir, kind := t.Context(), t.TempDir(), raffleKind(strategy)
 				g, path := newRaffleGame(t), filepath.Join(dir, "game.db")

@@ -84,6 +84,7 @@ func TestNormalized_FalseIsReported(t *testing.T) {
 		for _, strategy := range dbtest.Strategies {
 			for _, size := range []int{100, largeQuarry} {
 				t.Run(fmt.Sprint(do, ",", strategy, ",", size), func(t *testing.T) {
+					long.OneIn(t, 4)
 					db, logged := openLogged(t)
 					k := quarryKind(size)
 					k.Strategy = strategy
@@ -137,6 +138,7 @@ func TestNormalized_FalseAndKilled(t *testing.T) {
 // A load does not keep more than a mebibyte of records in memory, but it must not replace them with
 // a state that encoding changes.
 func TestNormalized_FalseAndLongTail(t *testing.T) {
+	long.Sweep(t)
 	path, k := filepath.Join(t.TempDir(), "game.db"), quarryKind(largeQuarry)
 	k.Snapshot.Events = -1
 	s := openQuarry(t, path, nil, k)
@@ -193,7 +195,7 @@ func TestNormalized_FalseAndCompacted(t *testing.T) {
 func TestNormalized_LiveEqualsReplay(t *testing.T) {
 	seed := long.Seed(t)
 	dos := []string{"share a slice", "share a pointer", "set a zone", "store an int", "clean up"}
-	for round := range uint64(long.N(t, 12, 200)) {
+	for round := range uint64(long.N(t, long.Pick(4, 12), 200)) {
 		rng, store := rand.New(rand.NewPCG(seed, round)), memory.New()
 		for range 4 {
 			k := quarryKind(20_000)
@@ -358,6 +360,7 @@ func TestNormalized_DocumentEventsNeedNoWalk(t *testing.T) {
 func TestNormalized_FalseAndImported(t *testing.T) {
 	for do := range breaches {
 		t.Run(do, func(t *testing.T) {
+			long.Sample(t, do == "share a slice")
 			dir, k := t.TempDir(), quarryKind(largeQuarry)
 			original, imported := filepath.Join(dir, "original.db"), filepath.Join(dir, "imported.db")
 			s := openQuarry(t, original, nil, k)

@@ -23,7 +23,7 @@ func TestStore_Rebuild(t *testing.T) {
 	seed := long.Seed(t)
 	rng, ctx := rand.New(rand.NewPCG(seed, 1)), t.Context()
 	defer ledger.Factor.Store(0)
-	for i := range 12 {
+	for i := range long.Pick(4, 12) {
 		st := []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned}[i%3]
 		k := ledger.UnsteadyKind(1 + rng.IntN(20))
 		k.Strategy, k.Snapshot.OnClose = st, savepoint.On

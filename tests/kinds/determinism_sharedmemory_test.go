@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -99,6 +100,7 @@ func TestSharedMemory(t *testing.T) {
 		{"Row", 40, "new row"},
 	} {
 		t.Run(c.field, func(t *testing.T) {
+			long.OneIn(t, 3)
 			starting = newDepot()
 			path, want := dbtest.NewPath(t), newDepot()
 			require.NoError(t, taxed{}.Apply(&want, savepoint.Meta{}))
@@ -212,6 +214,7 @@ func TestSharedMemory_Migrations(t *testing.T) {
 
 // TestSharedMemory_RareBranch shares a row where the event has often made one of the same size.
 func TestSharedMemory_RareBranch(t *testing.T) {
+	long.Sweep(t)
 	for _, evicted := range []bool{false, true} {
 		starting = newDepot()
 		var log bytes.Buffer
@@ -234,6 +237,7 @@ func TestSharedMemory_RareBranch(t *testing.T) {
 // TestSharedMemory_CopiesOnlyTheField checks that an event which has once shared memory does not
 // examine all of a large state by reflection from then on, which allocates for each reference.
 func TestSharedMemory_CopiesOnlyTheField(t *testing.T) {
+	long.Sweep(t)
 	for field, tick := range map[string]string{"Row": "Row", "Stalls[0]": ""} {
 		starting = newDepot()
 		k := depots

@@ -23,6 +23,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -75,6 +76,7 @@ func tappedEngine() (*faulty.Memory, *traffic) {
 }
 
 func TestExtract_FollowsTheGamesInPlay(t *testing.T) {
+	long.Sweep(t)
 	cost := func(finished int) (reads, size int64) {
 		e, traffic := tappedEngine()
 		db, s := openRallies(t, savepoint.Memory, savepoint.Options{Engine: e, NoVerify: true})
@@ -135,6 +137,7 @@ func TestExtract_Keys(t *testing.T) {
 		"encrypted": {Encryption: keyFile("a"), HideIDs: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "erasable")
 			o.KeyStore, o.NoCompression = keystore.Dir(t.TempDir()), true
 			file := filepath.Join(t.TempDir(), "games.db")
 			db, s := openRallies(t, file, o, erasable)
@@ -219,6 +222,9 @@ func TestExtract_Histories(t *testing.T) {
 }
 
 func TestExtract_WhileGamesArePlayed(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.SnapshotOnly} {
 		o := savepoint.Options{Strategy: strategy}
 		db, s := openRallies(t, savepoint.Memory, o)

@@ -70,7 +70,7 @@ func TestMigrate_RestoreAfterACrash(t *testing.T) {
 		for _, way := range []string{"crash", "close"} {
 			for _, lazy := range []bool{true, false} {
 				t.Run(fmt.Sprint(st, " ", way, " lazy ", lazy), func(t *testing.T) {
-					long.Sample(t, lazy == (way == "crash"))
+					long.Sample(t, lazy == (way == "crash") && st == savepoint.Hybrid)
 					restoreAfter(t, rng, st, way == "crash", lazy)
 				})
 			}
@@ -156,6 +156,7 @@ func TestMigrate_RestoreWithNewMachines(t *testing.T) {
 	t.Parallel()
 	for _, st := range dbtest.Strategies {
 		t.Run(st.String(), func(t *testing.T) {
+			long.Sample(t, st == savepoint.Hybrid)
 			dbtest.OnEachPlace(t, func(t *testing.T, at dbtest.Place) { restoreWithNew(t, at, st) })
 		})
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 )
@@ -60,6 +61,7 @@ func TestMigration_EachPromise(t *testing.T) {
 	t.Parallel()
 	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned} {
 		t.Run(strategy.String(), func(t *testing.T) {
+			long.Sample(t, strategy == savepoint.Hybrid)
 			dbtest.OnEachPlace(t, func(t *testing.T, place dbtest.Place) { eachPromise(t, place, strategy) })
 		})
 	}

@@ -55,6 +55,7 @@ func TestMigrate_All(t *testing.T) {
 	t.Parallel()
 	for _, strategy := range dbtest.Strategies {
 		t.Run(strategy.String(), func(t *testing.T) {
+			long.Sample(t, strategy == savepoint.Hybrid)
 			dbtest.OnEachPlace(t, func(t *testing.T, place dbtest.Place) {
 				ctx := t.Context()
 				duelsV1(t, place, duelKindV1(strategy), 12)
@@ -226,6 +227,7 @@ func TestMigrate_DryRunOfTheNewestState(t *testing.T) {
 	for _, st := range dbtest.Strategies {
 		for _, crash := range []bool{true, false} {
 			t.Run(fmt.Sprint(st, " crash ", crash), func(t *testing.T) {
+				long.Sample(t, st == savepoint.Hybrid)
 				path := filepath.Join(t.TempDir(), "game.db")
 				file := func(o savepoint.Options) (string, *savepoint.Options) { return path, &o }
 				old, k := givenKind[squadV1](v1), givenKind[squad](v2)
@@ -285,6 +287,7 @@ func TestMigrate_ChecksThePast(t *testing.T) {
 		for _, event := range []string{"lap", ""} {
 			for _, st := range dbtest.EventStrategies {
 				t.Run(fmt.Sprint(bad.want, event, st), func(t *testing.T) {
+					long.OneIn(t, 3)
 					k := raceKind(st)
 					if event == "" { // the state that was saved
 						up := k.Migrations[0].Up
@@ -459,7 +462,7 @@ func TestMigrate_Back(t *testing.T) {
 	for i, strategy := range dbtest.Strategies {
 		for _, restore := range []bool{false, true} {
 			t.Run(fmt.Sprint(strategy, " restore ", restore), func(t *testing.T) {
-				long.Sample(t, restore == (i%2 == 0))
+				long.Sample(t, restore == (i%2 == 0) && i < 2)
 				dbtest.OnEachPlace(t, func(t *testing.T, place dbtest.Place) { migrateBack(t, place, strategy, restore) })
 			})
 		}

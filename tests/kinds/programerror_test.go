@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
@@ -48,6 +49,7 @@ func TestProgramError_EachFunction(t *testing.T) {
 			}
 			for _, events := range []int{1, 2, 3} { // the latest event returns an error or panics
 				t.Run(name+" "+strategy.String(), func(t *testing.T) {
+					long.OneIn(t, 4)
 					at, ctx := dbtest.Somewhere(t), t.Context()
 					good := tally.Kind("tally", strategy, savepoint.SnapshotPolicy{Events: -1, Every: -1, OnClose: savepoint.Off})
 					var want savepoint.State[tally.State]

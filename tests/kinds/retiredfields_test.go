@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -131,6 +132,7 @@ func TestRegister_RetiredFields(t *testing.T) {
 		"loss in keep":       {series{keptRelease[purse](0), keptRelease[coins](1)}, "SAVEPOINT_ACCEPT_LOSS_OF='purse:coins.Gold'"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.OneIn(t, 4)
 			path := filepath.Join(t.TempDir(), "games.db")
 			for i, r := range c.releases {
 				err := r.deploy(t, path, savepoint.Options{AcceptLostFields: true})

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/view"
@@ -78,6 +79,7 @@ func TestRules_ThePastIsTrueOrRefused(t *testing.T) {
 	for reader, read := range pastReaders {
 		for name, release := range releases {
 			t.Run(reader+"/"+name, func(t *testing.T) {
+				long.OneIn(t, 3)
 				c := openClub(t, playedClub(t), savepoint.Options{}, release)
 				_, err := read(c)
 				dbtest.AssertError(t, err, savepoint.ErrNoPoint, "the rules have changed", "Meta.Version")

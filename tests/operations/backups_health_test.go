@@ -20,6 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/document"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -166,6 +167,7 @@ func TestBackupHealth_TwoServers(t *testing.T) {
 		"later, idle":      {3*time.Hour + 3*time.Second, 75 * time.Second, false},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "started together" || long.Race())
 			synctest.Test(t, func(t *testing.T) {
 				target := backup.Dir(t.TempDir())
 				first := startWatched(t, filepath.Join(t.TempDir(), "games.db"), backup.Options{Target: target})

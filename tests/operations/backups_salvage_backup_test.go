@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/internal/storage/format"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/mirror"
 	"github.com/liap-tui/savepoint/salvage"
@@ -111,6 +112,7 @@ func TestSalvage_BackupsContinue(t *testing.T) {
 		"eras lost":     {damage: func(t *testing.T, path string) { destroy(t, path, format.TypeEra) }},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "records lost" || long.Race())
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				dir, k, o := t.TempDir(), ledger.Kind(10), &test.opt

@@ -14,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/internal/storage/format"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/ledger"
 )
 
@@ -41,6 +42,7 @@ func TestSalvage_ClockBehind(t *testing.T) {
 		"one run behind": {1, destroy},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "page lost" || long.Race())
 			dir, k := t.TempDir(), ledger.Kind(10)
 			path, daily := filepath.Join(dir, "game.db"), filepath.Join(dir, "daily.db")
 			o := &savepoint.Options{Backup: backup.Options{Target: backup.Dir(filepath.Join(dir, "backup"))}}
@@ -128,6 +130,7 @@ func TestSalvage_RestoredToBefore(t *testing.T) {
 	t.Parallel()
 	for name, lost := range map[string][]format.Type{"eras": {format.TypeEra}, "identity": {format.TypeFile}} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "identity" || long.Race())
 			synctest.Test(t, func(t *testing.T) {
 				k, path := ledger.Kind(10), filepath.Join(t.TempDir(), "game.db")
 				o := &savepoint.Options{Backup: backup.Options{Target: backup.Dir(t.TempDir())}}

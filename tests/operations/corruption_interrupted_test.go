@@ -87,7 +87,7 @@ func TestOutage_SameResult(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			long.Sample(t, name == "valid prefix" || name == "load from a mirror")
+			long.Sample(t, name == "load from a mirror")
 			run := func(outage *briefOutage) (result string, err error) {
 				k := tally.Kind("tally", savepoint.Hybrid, savepoint.SnapshotPolicy{Events: 2, Every: -1, OnClose: savepoint.Off})
 				o := savepoint.Options{NoVerify: true, NoRecoverAll: true, Logger: slog.New(slog.DiscardHandler)}

@@ -62,7 +62,7 @@ func TestRecover_ProgramAtFault(t *testing.T) {
 	seed := long.Seed(t)
 	rng, ctx := rand.New(rand.NewPCG(seed, 1)), t.Context()
 	defer brittleFault.n.Store(0)
-	for i := range 30 {
+	for i := range long.Pick(10, 30) {
 		st, n := []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned}[i%3], 2+rng.IntN(40)
 		bad := 1 + rng.IntN(n)
 		f := faulty.New(faulty.KeepOpen())

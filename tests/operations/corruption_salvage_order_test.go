@@ -54,7 +54,7 @@ func TestDamage_SalvageWriteOrder(t *testing.T) {
 	} {
 		for _, erasable := range []bool{false, true} { // erasable machines are copied without being read
 			t.Run(fmt.Sprintf("%s, erasable %t", c.name, erasable), func(t *testing.T) {
-				long.Sample(t, !erasable)
+				long.Sample(t, !erasable && c.name == "replaced snapshot")
 				path := filepath.Join(t.TempDir(), "game.db")
 				o := &savepoint.Options{Journal: 4 << 20, KeyStore: keystore.Dir(t.TempDir()), Now: func() time.Time { return time.Unix(1e9, 0) }}
 				k := ledger.Kind(1)

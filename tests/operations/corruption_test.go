@@ -256,6 +256,7 @@ func TestDamage_MovedRecords(t *testing.T) {
 		}, false, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.OneIn(t, 3)
 			k := ledger.Kind(5)
 			path := ledger.File(t, k, nil, 12, "a", "b")
 			c.do(t, path)

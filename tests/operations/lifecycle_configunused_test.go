@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/mirror"
 	"github.com/liap-tui/savepoint/savepointtest"
@@ -47,6 +48,7 @@ func TestOpen_UnusedVariable(t *testing.T) {
 		"KEY_STORE_URL":       {url(), savepoint.Options{KeyStore: keystore.Dir(t.TempDir())}},
 	} {
 		t.Run(variable, func(t *testing.T) {
+			long.Sample(t, variable == "BACKUP_URL")
 			t.Setenv(variable, c.value)
 			path := dbtest.NewPath(t)
 			plain, err := bolt.Open(dbtest.NewPath(t), nil)

@@ -104,6 +104,7 @@ func TestSynctest_SkipsAWeek(t *testing.T) {
 	t.Parallel()
 	for name, path := range dbtest.Engines {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "memory" || long.Race())
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { skipTime(t, path(t), savepoint.Options{}, 7*24*time.Hour) })
 		})
@@ -123,6 +124,7 @@ func TestSynctest_ManyBubbles(t *testing.T) {
 	t.Parallel()
 	for name, where := range dbtest.FeedEngines {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "memory" || name == "journal" || long.Race())
 			t.Parallel()
 			for range 2 {
 				synctest.Test(t, func(t *testing.T) {

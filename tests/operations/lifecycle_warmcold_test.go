@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/lobby"
@@ -59,7 +60,10 @@ func TestWarmStart_EqualsAColdStart(t *testing.T) {
 			return lobby.State{Players: l.Players, Started: l.Started}
 		})
 		run := func(name string, f func(*testing.T, context.Context)) {
-			t.Run(fmt.Sprint(strategy, "/", name), func(t *testing.T) { dbtest.Bubble(t, f) })
+			t.Run(fmt.Sprint(strategy, "/", name), func(t *testing.T) {
+				long.Sample(t, strategy == savepoint.Hybrid || long.Race())
+				dbtest.Bubble(t, f)
+			})
 		}
 		run("same release", func(t *testing.T, ctx context.Context) { compareStarts(t, ctx, savepoint.Options{}, first, first) })
 		run("encrypted", func(t *testing.T, ctx context.Context) {

@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -123,7 +124,7 @@ func TestRecover_NamesOnlyTheOtherSides(t *testing.T) {
 		"a xy ab -b":        "1",
 		paged:               "1 b",
 	} {
-		for _, at := range []dbtest.Place{inMemory(), dbtest.Places["file"](t), dbtest.Places["journal"](t)} {
+		for _, at := range []dbtest.Place{inMemory(), dbtest.Places["file"](t), dbtest.Places["journal"](t)}[:long.Pick(1, 3)] {
 			m := openMarket(t, at, 1)
 			m.play(script)
 			assert.Equal(t, want, m.recover("a", 1), script)

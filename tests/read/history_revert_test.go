@@ -26,6 +26,7 @@ func TestMachine_RevertTo(t *testing.T) {
 	t.Parallel()
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned} {
 		t.Run(st.String(), func(t *testing.T) {
+			long.Sample(t, st == savepoint.Hybrid)
 			seed := long.Seed(t)
 			rng, ctx := rand.New(rand.NewPCG(seed, 1)), t.Context()
 			k := ledger.Kind(7)

@@ -11,11 +11,15 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
 // A kind with many phases and no finished machine gets no advice.
 func TestRegister_NoAdviceWithoutFinished(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	path := filepath.Join(t.TempDir(), "bouts.db")
 	synctest.Test(t, func(t *testing.T) {
 		for start := range 2 {

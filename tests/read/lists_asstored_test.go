@@ -16,6 +16,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -274,6 +275,7 @@ func TestAsStored_Keep(t *testing.T) {
 }
 
 func TestAsStored_TheRehearsalWarns(t *testing.T) {
+	long.Sweep(t)
 	file, extract := filepath.Join(t.TempDir(), "db"), filepath.Join(t.TempDir(), "extract")
 	s := openBouts(t, file, largeBouts, noPasses, boutKind())
 	playBouts(t, s, "over")

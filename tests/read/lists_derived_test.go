@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -54,6 +55,7 @@ func TestDerived_LabelsAreComputedOnce(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "hybrid" || name == "shared")
 			var calls atomic.Int64
 			o, old, next := noPasses, boutKind(), shoutingKind(&calls)
 			change(&o, &old)
@@ -114,6 +116,9 @@ func TestDerived_TheSurveyResumes(t *testing.T) {
 }
 
 func TestDerived_TheSurveyStaysBehindAList(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	synctest.Test(t, func(t *testing.T) {
 		const more = 4000
 		b := agedBouts(t, boutKind())

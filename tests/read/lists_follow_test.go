@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/lobby"
 )
 
@@ -142,6 +143,7 @@ func TestListFollower_ResumesScan(t *testing.T) {
 
 // Purged machines that no List finds must not accumulate in the index.
 func TestListFollower_DropsPurgedMachines(t *testing.T) {
+	long.Sweep(t)
 	f := followRooms(t, lobby.Kind(0), lobby.Kind(0), 1)
 	for round := range 50 {
 		for i := range 100 {
@@ -187,7 +189,7 @@ func TestListFollower_OtherVersion(t *testing.T) {
 }
 
 func TestListFollower_Random(t *testing.T) {
-	for strategy := savepoint.Strategy(1); strategy <= 4; strategy++ {
+	for strategy := savepoint.Strategy(1); strategy <= long.Pick[savepoint.Strategy](1, 4); strategy++ {
 		f := followRooms(t, lobby.Kind(strategy), lobby.Kind(strategy), 0)
 		r := rand.New(rand.NewPCG(uint64(strategy), 1))
 		for range 8 {

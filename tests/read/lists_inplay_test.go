@@ -19,6 +19,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -187,6 +188,7 @@ func TestInPlay_AKindWithoutFinalSkipsDeletedMachines(t *testing.T) {
 }
 
 func TestInPlay_MorePhasesThanAFileCounts(t *testing.T) {
+	long.Sweep(t)
 	path := dbtest.NewPath(t)
 	s := openBouts(t, path, largeBouts, noPasses, boutKind())
 	playBouts(t, s, "over")

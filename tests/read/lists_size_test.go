@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -34,6 +35,7 @@ const manyBouts = 700
 
 // A migration reopens only the machine that sorts last.
 func TestSize_AMigrationReopensTheLastMachine(t *testing.T) {
+	long.Sweep(t)
 	last := finishedBout(manyBouts - 1)
 	aged := func(t *testing.T, large int64) *boutStore {
 		b := newBoutStore()

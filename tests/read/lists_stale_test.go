@@ -119,6 +119,7 @@ func TestList_Stale(t *testing.T) {
 	} {
 		for _, strategy := range dbtest.Strategies {
 			t.Run(fmt.Sprint(name, "/", strategy), func(t *testing.T) {
+				long.OneIn(t, 4)
 				ctx, path, k := t.Context(), dbtest.Engines["file"](t), lobby.Kind(strategy)
 				storeRooms(t, path, savepoint.Options{}, k, 4)
 				c.change(&k)

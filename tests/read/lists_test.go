@@ -150,7 +150,7 @@ func TestStore_List(t *testing.T) {
 	t.Parallel()
 	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.SnapshotOnly, savepoint.Versioned} {
 		t.Run(strategy.String(), func(t *testing.T) {
-			long.Sample(t, strategy == savepoint.Hybrid || strategy == savepoint.SnapshotOnly)
+			long.Sample(t, strategy == savepoint.Hybrid)
 			c, path, r := dbtest.NewClock(), filepath.Join(t.TempDir(), "game.db"), rand.New(rand.NewPCG(long.Seed(t), 1))
 			o := savepoint.Options{Now: c.Now}
 			db, s := lobby.Open(t, path, o, lobby.Kind(strategy))
@@ -201,6 +201,7 @@ func TestStore_List_Stores(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "shared")
 			c, r := dbtest.NewClock(), rand.New(rand.NewPCG(long.Seed(t), 1))
 			a, b := open(t, c)
 			defer b.DB().Close()

@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/counter"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/hoard"
@@ -389,6 +390,7 @@ func TestSnapshot_Spread(t *testing.T) {
 		older         []uint64
 	}{"default": {0, 0, []uint64{0, 1100, 2100}}, "options": {10, 0, []uint64{0}}, "kind": {0, 10, []uint64{0}}} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "default")
 			path := filepath.Join(t.TempDir(), "games.db")
 			var kept []uint64
 			for _, moves := range []int{2500, 1500} {

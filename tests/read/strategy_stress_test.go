@@ -26,7 +26,10 @@ import (
 func TestStress_AllVerbs(t *testing.T) {
 	for _, file := range []bool{false, true} {
 		for _, o := range []savepoint.Options{{}, {Queue: 2, Cache: savepoint.CacheOptions{Machines: 2}}} {
-			t.Run(fmt.Sprintf("file %v, queue %d", file, o.Queue), func(t *testing.T) { stress(t, file, o) })
+			t.Run(fmt.Sprintf("file %v, queue %d", file, o.Queue), func(t *testing.T) {
+				long.Sample(t, file == (o.Queue == 2) || long.Race())
+				stress(t, file, o)
+			})
 		}
 	}
 }
@@ -176,12 +179,8 @@ func stress(t *testing.T, file bool, o savepoint.Options) {
 	require.NoError(t, err)
 	require.Empty(t, rep.Failed)
 	require.NoError(t, db.Close())
-	for range 1_000_000 {
-		if runtime.NumGoroutine() <= before {
-			break
-		}
-		runtime.Gosched()
+	for runtime.NumGoroutine() > before { // The watchdog reports a goroutine that never ends.
+		time.Sleep(time.Millisecond)
 	}
-	require.LessOrEqual(t, runtime.NumGoroutine(), before)
 	require.Empty(t, f.Overlaps())
 }

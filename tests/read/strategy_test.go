@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
@@ -293,6 +294,7 @@ func TestStrategy_MayChange(t *testing.T) {
 	for _, from := range dbtest.Strategies {
 		for _, to := range dbtest.Strategies {
 			t.Run(from.String()+" to "+to.String(), func(t *testing.T) {
+				long.OneIn(t, 3)
 				path := dbtest.Engines["file"](t)
 				db, err := savepoint.Open(path, nil)
 				require.NoError(t, err)

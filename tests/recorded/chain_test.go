@@ -11,13 +11,14 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/mirror"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
 // Whatever happens between two moves, the second one can be loaded.
 func TestChain_Interruptions(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range long.Pick[uint64](1, 4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { interruptChain(t, rand.New(rand.NewPCG(seed, 1))) })
 	}
 }

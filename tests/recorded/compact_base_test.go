@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -122,6 +123,7 @@ func TestCompact_FullStateAsBase(t *testing.T) {
 			}
 			for to := uint64(3); to <= 13; to++ {
 				t.Run(fmt.Sprint(by, " ", restore, " ", to), func(t *testing.T) {
+					long.OneIn(t, 6)
 					ctx := t.Context()
 					dir := t.TempDir()
 					few := func(r *release) {

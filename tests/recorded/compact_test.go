@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -101,6 +102,7 @@ func TestCompact_SaysWhyItStopsShort(t *testing.T) {
 // Wherever one value is corrupt, a compaction to record 15 either refuses, or leaves every later state
 // as readable as it was. It refuses if the corruption is in what it removes or what confirms its base.
 func TestCompact_Corruption(t *testing.T) {
+	long.Sweep(t)
 	const base = 15
 	type place struct {
 		snapshot bool

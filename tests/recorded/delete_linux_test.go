@@ -9,11 +9,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
 // A deletion stores an unrecorded state, but not in the space that is reserved for deletions.
 func TestDelete_UnrecordedOnAFullDisk(t *testing.T) {
+	long.Sweep(t)
 	dir := t.TempDir()
 	if err := syscall.Mount("none", dir, "tmpfs", 0, "size=8m"); err != nil {
 		t.Skip("root only: mounting a small disk: ", err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/stretchr/testify/require"
 )
 
@@ -57,6 +58,7 @@ var deployEndings = map[string]func(*studio) *studio{
 func TestDeploy_Rehearsal(t *testing.T) {
 	for name, end := range deployEndings {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "running")
 			s := end(deployStudio(t).deploy(0, deployAdmin).join().roll(4))
 			for _, changed := range []rule{times(2), verifyRejecting} {
 				require.Contains(t, deployRehearse(s, newRelease(0, withRule(changed)), 1), "raise the minor version")

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -134,7 +135,10 @@ func TestFlood_Ticks(t *testing.T) {
 			return largeEvery(4-3*game)(game, step)
 		}},
 	} {
-		t.Run(name, func(t *testing.T) { assert.Len(t, w.warnings(t), 1) })
+		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "slow ticks" || name == "with a map")
+			assert.Len(t, w.warnings(t), 1)
+		})
 	}
 }
 
@@ -158,6 +162,9 @@ func TestFlood_OtherKindsGetNoWarning(t *testing.T) {
 		"a clock that stands still":  {steps: 500, pause: every(0), event: always(largeChange)},
 		"bursts":                     {steps: 400, pause: bursts, event: always(largeChange)},
 	} {
-		t.Run(name, func(t *testing.T) { assert.Empty(t, w.warnings(t)) })
+		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "bursts" || name == "a busy profile")
+			assert.Empty(t, w.warnings(t))
+		})
 	}
 }

@@ -99,6 +99,7 @@ func TestRedact_SideEffects_Forms(t *testing.T) {
 		"cards":         {func(g *redactTable) { g.Cards = []string{"Q", "K"}[slices.Index(names(g), host):][:1] }, "State.Cards"},
 	} {
 		t.Run(title, func(t *testing.T) {
+			long.OneIn(t, 3)
 			tables := redactOpen(t, redactPlay(t, guest, c.deal), redactKind)
 			err := tables.Redact(t.Context(), "g", []uint64{1}, func(r *savepoint.Record[redactTable]) error {
 				r.Event = redactMove{}

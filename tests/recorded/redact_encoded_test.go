@@ -132,6 +132,7 @@ func TestRedact_EncodedText(t *testing.T) {
 		}
 		for i, text := range c.texts {
 			t.Run(fmt.Sprint(title, " ", i), func(t *testing.T) {
+				long.OneIn(t, 6)
 				g := newLineGame(t, true)
 				if i > 0 { // The command needs a file of its own, which takes time.
 					g.kind.Recorded = i%2 == 0

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/stretchr/testify/require"
 )
 
@@ -122,6 +123,7 @@ func TestRedact_SideEffects_Games(t *testing.T) {
 	} {
 		for _, seq := range []uint64{2, 3} {
 			t.Run(fmt.Sprint(title, " in ", seq), func(t *testing.T) {
+				long.OneIn(t, 6)
 				redactClubRule, redactClubSeq = c.rule, seq
 				clubs := redactOpen(t, newStudio(t).path, savepoint.Kind[redactClub]{
 					Version: savepoint.V(1, 0, 0),

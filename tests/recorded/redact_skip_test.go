@@ -133,6 +133,7 @@ func TestRedact_WithdrawnRelease(t *testing.T) {
 		}, true},
 	} {
 		t.Run(title, func(t *testing.T) {
+			long.OneIn(t, 3)
 			s := newStudio(t).deploy(0, withLeaving).join().roll(2)
 			if !c.stays {
 				s.play(left{})

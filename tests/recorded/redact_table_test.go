@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/stretchr/testify/require"
 )
 
@@ -96,6 +97,7 @@ func TestRedact_OriginOfValues(t *testing.T) {
 		"bytes of an old rule":    {"Al", pack, pass, 47, "State.Blob may contain"},
 	} {
 		t.Run(title, func(t *testing.T) {
+			long.OneIn(t, 3)
 			path := redactPlay(t, c.name, c.then)
 			redactDeal = c.today
 			tables := redactOpen(t, path, redactKind)

@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/stretchr/testify/require"
 )
 
@@ -54,6 +55,7 @@ func TestRedact_WhileTheGameGoesOn(t *testing.T) {
 	} {
 		for _, recorded := range []bool{true, false} {
 			t.Run(fmt.Sprint(title, "/recorded=", recorded), func(t *testing.T) {
+				long.Sample(t, recorded == (title == "one move"))
 				changes := []change{snapshotsEvery(4), func(r *release) { r.kind.Recorded = recorded }}
 				s := newStudio(t).deploy(0, changes...).join().roll(15)
 				require.NoError(t, s.redactDuring(8, func() { meanwhile(s) }))

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -27,6 +28,7 @@ func TestBudget_AllMovesThatFit(t *testing.T) {
 	for name, mode := range sampleModes {
 		for _, finished := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, "/finished=", finished), func(t *testing.T) {
+				long.Sample(t, name == "unrecorded" && finished)
 				s := newStudio(t).deploy(0, mode, smallState, withToast, endsWithToast)
 				moves := 0
 				play := func(id, player string, rolls int) {
@@ -72,6 +74,7 @@ func TestBudget_RareEventOfAFinishedGame(t *testing.T) {
 	for name, mode := range map[string]change{"recorded": func(*release) {}, "unrecorded": unrecorded, "erasable": erasable} {
 		for _, boaster := range []int{0, games - 1} {
 			t.Run(fmt.Sprint(name, "/", boaster), func(t *testing.T) {
+				long.Sample(t, name == "unrecorded" && boaster == 0)
 				with := func(boast change) []change { return []change{mode, smallState, withToast, endsWithToast, boast} }
 				s := newStudio(t).deploy(0, with(withBoast)...)
 				for i, id := range rehearseIDs(games) {
@@ -104,6 +107,7 @@ func (uploaded) Apply(*dice, savepoint.Meta) error { return nil }
 
 // The first moves of a finished game are too large for an extract, which still has its last ones.
 func TestBudget_LargeFinishedGameKeepsItsScoring(t *testing.T) {
+	long.Sweep(t)
 	withUpload := func(r *release) { r.kind.Events["uploaded"] = uploaded{} }
 	s := newStudio(t).deploy(0, smallState, withUpload, withToast, endsWithToast)
 	for _, e := range slices.Repeat([]uploaded{{strings.Repeat("x", 1<<19)}}, 33) {

@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // toasted is a rare event, and toastedLouder the same event after a change.
@@ -123,6 +124,7 @@ func sampleRehearse(t *testing.T, path string, r *release) (rep findings.Report,
 func TestSample_KnownNondeterministicEvent(t *testing.T) {
 	for name, mode := range sampleModes {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "unrecorded")
 			s := newStudio(t).deploy(0, mode, withGamble).crowded(49)
 			luckDrifts.Store(false)
 			s.repeat("unnoticed", 1, joined{host}).repeat("unnoticed", 12, gambled{})
@@ -147,6 +149,7 @@ func TestSample_RareEventBesideARebuiltGame(t *testing.T) {
 	for name, mode := range sampleModes {
 		for _, later := range []int{5, 300} {
 			t.Run(fmt.Sprint(name, "/", later), func(t *testing.T) {
+				long.Sample(t, name == "recorded" && later == 5)
 				s := newStudio(t).deploy(0, mode, withToast).crowded(49)
 				s.repeat("g", 1, joined{host}).repeat("g", 250, rolled{}).repeat("g", 1, toasted{}).repeat("g", 400, rolled{})
 				s.repeat("rebuilt", 1, joined{host}).repeat("rebuilt", 10, toasted{}).repeat("rebuilt", 1, rolled{})
@@ -168,6 +171,7 @@ func TestSample_RareEventBesideARebuiltGame(t *testing.T) {
 
 // Version 1.1.0 was withdrawn. Its moves are excused, so they cannot stand for their event type.
 func TestSample_RareEventAfterAWithdrawnRelease(t *testing.T) {
+	long.Sweep(t)
 	s := newStudio(t).deploy(0, withToast).crowded(49)
 	s.repeat("g", 1, joined{host}).repeat("g", 1, toasted{}).repeat("g", 300, rolled{})
 	s.deploy(1, withToast).repeat("other", 1, joined{host}).repeat("other", 10, toasted{})
@@ -180,6 +184,7 @@ func TestSample_RareEventAfterAWithdrawnRelease(t *testing.T) {
 }
 
 func TestSample_CostWithPrunedSnapshots(t *testing.T) {
+	long.Sweep(t)
 	pruned := func(r *release) { r.kind.Snapshot.Keep = 1 }
 	for name, mode := range sampleModes {
 		t.Run(name, func(t *testing.T) {
@@ -203,6 +208,7 @@ func TestSample_CostWithPrunedSnapshots(t *testing.T) {
 
 // Only some moves of a finished game are replayed, so its length should not matter.
 func TestSample_LongFinishedGames(t *testing.T) {
+	long.Sweep(t)
 	s := newStudio(t).deploy(0, smallState, withToast, endsWithToast)
 	s.repeat("g", 1, joined{host})
 	rolls := slices.Repeat([]savepoint.Event[dice]{rolled{}}, 1000)
@@ -220,6 +226,7 @@ func TestSample_LongFinishedGames(t *testing.T) {
 
 // Each operation lies at the edge of the latest moves in one of the games.
 func TestSample_Edges(t *testing.T) {
+	long.Sweep(t)
 	compressed := func(r *release) { r.options.NoCompression = false }
 	for name, mode := range sampleModes {
 		t.Run(name, func(t *testing.T) {
@@ -268,6 +275,7 @@ func TestSample_Edges(t *testing.T) {
 
 // A move that is far from any snapshot is replayed only if its event type has no other.
 func TestSample_CostOfAnOldUnrecordedMove(t *testing.T) {
+	long.Sweep(t)
 	pruned := func(r *release) { r.kind.Snapshot.Keep = 1 }
 	s := newStudio(t).deploy(0, unrecorded, pruned, smallState, withToast)
 	s.repeat("g", 1, joined{host}).repeat("g", 1, toasted{}).repeat("g", 6250, rolled{})

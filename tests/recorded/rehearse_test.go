@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -92,6 +93,7 @@ func rehearseForgetful(g *dice, player string, die int) error {
 }
 
 func TestRehearse_CostIsIndependentOfAge(t *testing.T) {
+	long.Sweep(t)
 	extractSize := func(rolls int) int64 {
 		s := newStudio(t).deploy(0, withRule(rehearseForgetful))
 		s.playAtOnce("g", rolls, joined{host})
@@ -125,6 +127,7 @@ func TestRehearse_OnlyTheRunningMinorVersion(t *testing.T) {
 
 // The only boast lies far back in the game that was played least recently.
 func TestRehearse_RareEventInACrowd(t *testing.T) {
+	long.Sweep(t)
 	keys := keystore.Dir(t.TempDir())
 	erasable := func(r *release) {
 		r.kind.Erasable = true
@@ -184,6 +187,7 @@ func rehearseAgainst(victim string, rolls int) change {
 }
 
 func TestRehearse_EveryUnrecordedTail(t *testing.T) {
+	long.Sweep(t)
 	s := newStudio(t).deploy(0, unrecorded)
 	rehearseFill(s, []string{"g"}, 120, joined{guest})
 	rehearseFill(s, rehearseIDs(70), 90, joined{host})
@@ -194,6 +198,7 @@ func TestRehearse_EveryUnrecordedTail(t *testing.T) {
 }
 
 func TestRehearse_VerifyStaysComplete(t *testing.T) {
+	long.Sweep(t)
 	s := newStudio(t).deploy(0).crowded(49)
 	rehearseFill(s, []string{"g"}, 300, joined{host})
 	s.deploy(0, rehearseAgainst(host, 50))
@@ -205,6 +210,7 @@ func TestRehearse_VerifyStaysComplete(t *testing.T) {
 
 // The Rebuild lies between the boast and the latest moves, where the rehearsal replays nothing.
 func TestRehearse_RareEventBeforeARebuild(t *testing.T) {
+	long.Sweep(t)
 	s := newStudio(t).deploy(0, withBoast).crowded(49)
 	rehearseFill(s, []string{"g"}, 150, joined{host}, boasted{})
 	_, err := s.deploy(0, withLouder).Rebuild(t.Context(), "g", savepoint.RebuildOptions{})

@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -62,6 +63,7 @@ func TestCompact_RemovedField(t *testing.T) {
 		"an earlier tag":          {snapshot: true, tagged: true, followed: true, stays: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "with a snapshot" || name == "a record follows")
 			path, k := withoutBanner(t)
 			ctx, must := t.Context(), dbtest.Must(t)
 			options := newRelease(0).options

@@ -7,6 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/stretchr/testify/require"
 )
@@ -88,6 +89,7 @@ func TestRollback_EveryChange(t *testing.T) {
 	for ending := range deployEndings {
 		for minor := range uint16(2) {
 			t.Run(fmt.Sprint(ending, " 1.", minor), func(t *testing.T) {
+				long.Sample(t, ending == "stopped")
 				s := deployStudio(t).deploy(0, noParty).join().roll(1)
 				newer := rollbackPlay(s, rollbackKind(minor), rollbackRolled{}, rollbackCheered{}, rollbackRolled{}).DB()
 				switch ending {
@@ -128,6 +130,7 @@ func TestRollback_EveryChange(t *testing.T) {
 func TestRollback_OfTheSetting(t *testing.T) {
 	for name, end := range deployEndings {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "killed")
 			s := deployStudio(t).deploy(0, unrecorded).join().deploy(1, deployAdmin).roll(2)
 			s.revertTo(savepoint.AtSeq(3))
 			require.NotRegexp(t, rollbackLosses, rollbackTo(end(s), unrecorded))

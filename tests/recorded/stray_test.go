@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -188,6 +189,7 @@ func TestStrayChange_InAFunctionOfTheKind(t *testing.T) {
 	for _, function := range []string{"Check", "Phase", "Validate", "Labels", "Timer"} {
 		for name, play := range moves {
 			t.Run(function+"/"+name, func(t *testing.T) {
+				long.OneIn(t, 3)
 				dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
 					var strays atomic.Int64
 					s := newStudio(t).deploy(0, withStray(function, func(g *dice) {

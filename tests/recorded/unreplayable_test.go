@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -62,6 +63,7 @@ func TestUnreplayable_FinalScoring(t *testing.T) {
 	for name, end := range deployEndings {
 		for _, recorded := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", recorded: ", recorded), func(t *testing.T) {
+				long.Sample(t, name == "stopped")
 				mode := func(r *release) { r.kind.Recorded = recorded }
 				s := deployStudio(t).deploy(0, deployAdmin, mode, finalBonus(10)).join().roll(3)
 				dbtest.AppendAll[dice](t, s.Store, "in play", joined{host}, rolled{})

@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // An agedGame is a studio on an engine that counts the records that it delivers.
@@ -117,6 +118,7 @@ func TestUpkeep_ReadsAsManyRecordsAtAnyAge(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.OneIn(t, 3)
 			var read []int64
 			for _, moves := range []int{70, 710} {
 				withAgedGame(t, moves, func(g *agedGame) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -36,6 +37,7 @@ func TestRedact_RepairWithDroppedFields(t *testing.T) {
 	} {
 		for how, kind := range eventClubs() {
 			t.Run(name+"/"+how, func(t *testing.T) {
+				long.OneIn(t, 5)
 				path := dbtest.NewPath(t)
 				run := func(kind cli.Option, args ...string) string {
 					var out bytes.Buffer

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -195,6 +196,7 @@ func TestRedact_DroppedFieldsOfKeepGames(t *testing.T) {
 	for how, kind := range keptClubs() {
 		for name, c := range droppedCases() {
 			t.Run(how+"/"+name, func(t *testing.T) {
+				long.OneIn(t, 6)
 				r, ctx := newSalonRun(t), t.Context()
 				first := keep.Kind[club1]{Name: "salon", Labels: func(c *club1) []string { return strings.Fields(c.Mail) }}
 				if c.games {
@@ -229,6 +231,7 @@ func TestRedact_DroppedFieldsOfSavedStates(t *testing.T) {
 				continue
 			}
 			t.Run(how+"/"+name, func(t *testing.T) {
+				long.OneIn(t, 5)
 				r, ctx := newSalonRun(t), t.Context()
 				old := reopenWith(r, clubKind1)
 				var seqs []uint64

@@ -27,6 +27,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 	"github.com/liap-tui/savepoint/mirror"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
@@ -345,6 +346,7 @@ func TestRedact(t *testing.T) {
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned} {
 		for _, k := range []savepoint.Kind[ledger.State]{ledger.Kind(10), ledger.Erasable()} {
 			t.Run(fmt.Sprint(st, " ", k.Erasable), func(t *testing.T) {
+				long.Sample(t, k.Erasable == (st == savepoint.Hybrid) && st != savepoint.Versioned)
 				k.Strategy = st
 				dir, ctx := t.TempDir(), t.Context()
 				path := filepath.Join(dir, "game.db")

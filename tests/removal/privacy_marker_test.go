@@ -282,7 +282,7 @@ func (r *markerRun) decoded(id string) string {
 // redacts it, or purges the game. It must be gone from the file, the archive and the mirror, and nothing else may change.
 func TestRedact_Marker(t *testing.T) {
 	used := map[string]int{}
-	for seed := range long.Pick[uint64](8, 32) {
+	for seed := range long.Pick[uint64](3, 32) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			points = func() int { return 1 }
 			r := &markerRun{T: t, rng: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir(), ids: []string{"g"}, used: used}

@@ -61,6 +61,7 @@ func TestSalvage_Secrets(t *testing.T) {
 		})
 		for i, how := range []string{"a page, all keys", "a page, no keys", "a value, all keys", "a value, no keys"} {
 			t.Run(name+", "+how, func(t *testing.T) {
+				long.OneIn(t, 3)
 				b, at := bytes.Clone(sound), pick(r, values)
 				if i < 2 {
 					page := at / os.Getpagesize() * os.Getpagesize()

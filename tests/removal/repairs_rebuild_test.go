@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -43,6 +44,7 @@ func TestRebuild_KeepsTheRepair(t *testing.T) {
 		"nested paths":    {[]string{"Wins.Bob=7", `Wins={"Cyd":1}`}, func(l *league) { l.Wins = map[string]int{"Cyd": 1} }},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "name" || name == "nested paths")
 			s := newSite(t)
 			current.penalty = 1
 			s.play(won{annsName}, won{"Bob"})
@@ -118,6 +120,7 @@ func TestRebuild_NamesWhatItCannotCorrect(t *testing.T) {
 		}, rules{}, "version 1.0.0"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.OneIn(t, 4)
 			s := newSite(t)
 			s.play(won{annsName}, won{"Bob"})
 			c.repair(s)
@@ -161,6 +164,7 @@ func TestRebuild_UndoneRepair(t *testing.T) {
 		"and after a move":  {[]string{"Points[0]=25", "Points[0]=10", move, "Points[0]=40"}, 20, 40, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.OneIn(t, 4)
 			s := newSite(t)
 			s.play(won{annsName}, won{"Bob"})
 			for _, step := range c.steps {

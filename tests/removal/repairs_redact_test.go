@@ -13,6 +13,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -79,6 +80,7 @@ func TestRedact_FollowsTheRepair(t *testing.T) {
 		"moved":        {`Names=["Bob","Ann Example"]`, func(l *league) { l.Names = []string{"Bob", "gone"} }},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "moved" || name == "key")
 			s := newSite(t)
 			s.set(c.set)
 			s.set("Note=checked")
@@ -146,6 +148,7 @@ func TestRedact_ListsTheRepair(t *testing.T) {
 		"no paths":       func(s *site) { s.setWithoutPaths(func(l *league) { l.Points[0] = 14 }) },
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "new key" || name == "other field")
 			s := newSite(t)
 			repair(s)
 			before := s.load()

@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
@@ -43,6 +44,7 @@ func TestDefaultArchive_ReceivesAllRemovedRecords(t *testing.T) {
 			"MaxRecords": {MaxRecords: 5}, "MaxBytes": {MaxBytes: 200}, "MaxAge": {MaxAge: 1}, "Compact": {},
 		} {
 			t.Run(name+","+limit, func(t *testing.T) {
+				long.OneIn(t, 4)
 				path, o := dbtest.NewPath(t), savepoint.Options{Retention: p, RetainEvery: -1, Journal: -1}
 				c.set(t, &o, path)
 				s := dbtest.OpenKind(t, path, o, tally.Plain())

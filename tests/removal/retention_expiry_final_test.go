@@ -12,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/report"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
@@ -108,6 +109,7 @@ func TestPurgeAfter_ANewFinalPhaseOutlastsRestarts(t *testing.T) {
 }
 
 func TestPurgeAfter_ANewFinalPhaseInARollingDeploy(t *testing.T) {
+	long.Sweep(t)
 	withPausedGame(t, func(t *testing.T, r *releases) {
 		r.options.Shared = true
 		r.run(true, func(first *tallies) {

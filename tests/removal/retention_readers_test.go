@@ -28,6 +28,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/transfer"
 	"github.com/liap-tui/savepoint/inspect"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/internal/threshold"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/ledger"
@@ -302,6 +303,7 @@ func TestReaders_Disturbed(t *testing.T) {
 	for name, read := range readers {
 		for how, disturb := range disturbances {
 			t.Run(name+"/"+how, func(t *testing.T) {
+				long.OneIn(t, 16)
 				k := ledger.Kind(5)
 				k.Recorded = strings.HasSuffix(name, "untyped") || strings.HasSuffix(name, "-changes")
 				readWith := func(call int64) (r readResult, disturbed bool) {

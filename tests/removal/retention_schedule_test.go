@@ -75,9 +75,11 @@ func (v *server) records(t *testing.T, id string) (n int) {
 }
 
 func TestRetention_LongLimitsOnABusyServer(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	for name, p := range map[string]savepoint.RetentionPolicy{"MaxAge": {MaxAge: 120 * day}, "ArchiveAfter": {ArchiveAfter: 120 * day}} {
 		t.Run(name, func(t *testing.T) {
-			long.Sample(t, name == "ArchiveAfter" || long.Race())
 			synctest.Test(t, func(t *testing.T) {
 				v := newServer(p, "tally")
 				v.opt.Archive = dbtest.NewShelf()
@@ -114,6 +116,7 @@ func TestRetention_AgesAddUpOverRestarts(t *testing.T) {
 		"killed within a minute":                   {life: 45 * time.Second, late: 4 * time.Hour, killed: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "killed within a minute" || long.Race())
 			synctest.Test(t, func(t *testing.T) {
 				const limit = 4 * time.Hour
 				v := newServer(savepoint.RetentionPolicy{MaxAge: limit}, "tally")

@@ -74,6 +74,9 @@ func (s *soak) next(t *testing.T, stopped <-chan os.Signal) bool {
 // directory, an interrupt ends the run, and the next run continues with the file for the remaining
 // time.
 func TestVacuum_Soak(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	long.SkipOnWindows(t, "vacuums")
 	t.Parallel()
 	soak := newSoak(t)

@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -174,6 +175,7 @@ func TestRules_ASeekAppliesEachMoveOnce(t *testing.T) {
 				continue
 			}
 			t.Run(fmt.Sprint(name, "/", version), func(t *testing.T) {
+				long.OneIn(t, 3)
 				club, k := newDartsClub(t), countedDarts(0, countedThrow{})
 				club.serve(t, k, func(s store) { club.play(t, s, 620, countedThrow{Last: true}) })
 				k.Version, k.Migrations = version, dbtest.UnchangedUpTo(version.Major)
@@ -339,6 +341,7 @@ func TestUnarchive_AppliesNothingWithoutNeed(t *testing.T) {
 }
 
 func TestUnarchive_RedactReachesItsSnapshots(t *testing.T) {
+	long.Sweep(t)
 	club := archivedDarts(t)
 	club.serve(t, countedDarts(0, countedThrow{}), func(s *savepoint.Store[darts]) {
 		dbtest.Must(t)(s.Unarchive(t.Context(), "g"))

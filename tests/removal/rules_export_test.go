@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -44,6 +45,7 @@ func TestRules_ImportKeepsWhatWasPlayed(t *testing.T) {
 	for _, rule := range []savepoint.Event[darts]{tenfoldThrow{}, strictThrow{}, earlyThrow{}} {
 		for minor := range uint16(2) {
 			t.Run(fmt.Sprintf("%T/%d", rule, minor), func(t *testing.T) {
+				long.Sample(t, rule == tenfoldThrow{})
 				next := dartsKind(minor, rule)
 				next.Snapshot.Events = 2
 				path, notes := importDarts(t, lines, next)

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -98,6 +99,7 @@ func TestRules_RedactOfARewordedMessage(t *testing.T) {
 		"same rule, no spaces":          {"田中", japaneseThrow{}, japaneseThrow{}, "erasedさんは3点"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.OneIn(t, 3)
 			serveDarts(t, thrownThrice(t, c.who, c.old), dartsKind(1, c.next), nil, func(s *savepoint.Store[darts]) {
 				want := dbtest.Load(t, s, "g").Value
 				if err := forgetThrower(t, s, "g"); c.want == refused {

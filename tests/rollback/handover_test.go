@@ -26,6 +26,7 @@ import (
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/handover"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 var olderBinary = flag.String("older", "", "a test `binary` of server_test.go that was built with an earlier release of the library")
@@ -39,6 +40,9 @@ func migrate(t *testing.T, args ...string) (int, string) {
 
 // TestHandover follows the documented procedure while players and a timer move and new games begin.
 func TestHandover(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	path := filepath.Join(t.TempDir(), "games.db")
 	listener := must(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))
 	defer listener.Close()

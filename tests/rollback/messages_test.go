@@ -10,6 +10,7 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -30,7 +31,7 @@ func TestMessages_SettingOnlyIfItHelps(t *testing.T) {
 }
 
 func TestMessages_MigrateAbandons(t *testing.T) {
-	for _, version := range []sp.Version{v1, sp.V(1, 1, 0), v2} {
+	for _, version := range long.Pick([]sp.Version{v2}, []sp.Version{v1, sp.V(1, 1, 0), v2}) {
 		games, path := played(t, version)
 		previous, newer := cli.Kind(potKind(sp.Hybrid)), cli.Kind(jackpotKind(sp.Hybrid, version))
 		migrate := func(flag string, k cli.Option) string { return command(t, 0, []string{"migrate", path, flag}, k) }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -32,6 +33,7 @@ func TestPast_RepairWithoutASnapshot(t *testing.T) {
 			"States": func(t *testing.T, games *sp.Store[pot]) int { return append(chipsReplayed(t, games), noPoint)[1] },
 		} {
 			t.Run(name+"/"+reader, func(t *testing.T) {
+				long.OneIn(t, 3)
 				games := firstBets(t, 1, 1, 1)
 				repairPot(t, games, c.set)
 				require.True(t, must(games.DeleteSnapshot(t.Context(), "g", 3)))

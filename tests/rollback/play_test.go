@@ -16,6 +16,7 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -235,6 +236,7 @@ func TestKeep_ReloadWithoutTheSavedRecord(t *testing.T) {
 		for _, log := range []string{"complete", "compacted", "none"} {
 			for _, ready := range []bool{false, true} { // Down drops it.
 				t.Run(fmt.Sprint(name, "/", log, "/", ready), func(t *testing.T) {
+					long.OneIn(t, 4)
 					synctest.Test(t, func(t *testing.T) {
 						ctx, o := t.Context(), &sp.Options{Logger: slog.New(slog.DiscardHandler)}
 						if log == "none" {

@@ -13,6 +13,7 @@ import (
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/engine/bolt"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -116,6 +117,7 @@ func TestDeclared_OnlyByACompletedRollback(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "failed" || name == "dry run")
 			t.Parallel()
 			path := shortPath(t)
 			finish(t, served(t, path, doubling(sp.Hybrid)), "declared", doubleBet{5, "over"})
@@ -172,6 +174,7 @@ func TestDeclared_ReusedID(t *testing.T) {
 	for _, strategy := range []sp.Strategy{sp.Hybrid, sp.EventSourced} {
 		for _, n := range []int{5, 500} { // The previous release rejects the higher bet.
 			t.Run(fmt.Sprint(strategy, " ", n), func(t *testing.T) {
+				long.Sample(t, strategy == sp.Hybrid)
 				t.Parallel()
 				reuseIDs(t, strategy, n)
 			})

@@ -11,6 +11,7 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -102,6 +103,7 @@ func TestHistory_NextMigrationStartsFromTheOlderVersion(t *testing.T) {
 		live     bool
 	}{{sp.Hybrid, 0, true}, {sp.Hybrid, 10, true}, {sp.Hybrid, 10, false}, {sp.EventSourced, 0, true}, {sp.EventSourced, 10, true}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			long.OneIn(t, 2)
 			t.Parallel()
 			ctx, old := t.Context(), minorRolledBack(t, c.strategy, c.luck, c.live)
 			must(old.Append(ctx, "g", bet{N: 4}))

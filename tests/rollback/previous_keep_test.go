@@ -9,6 +9,7 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -42,6 +43,7 @@ func init() {
 func TestPrevious_Keep(t *testing.T) {
 	for _, version := range []sp.Version{v1, sp.V(1, 1, 0), v2} {
 		t.Run(fmt.Sprint(version), func(t *testing.T) {
+			long.Sample(t, version == v2)
 			t.Parallel()
 			ctx, path := t.Context(), shortPath(t)
 			previous, newer := keep.Kind[oldHand]{Name: "hand"}, keep.Kind[newHand]{Name: "hand", Version: version}

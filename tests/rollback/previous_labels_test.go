@@ -10,6 +10,7 @@ import (
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -30,6 +31,7 @@ func TestLabels_AfterARollback(t *testing.T) {
 			{phases: true}, {phases: true, large: true}, {large: true}, {phases: true, abandoned: true}, {phases: true, large: true, abandoned: true},
 		} {
 			t.Run(fmt.Sprintf("%v %+v", strategy, c), func(t *testing.T) {
+				long.OneIn(t, 5)
 				t.Parallel()
 				ctx, path := t.Context(), shortPath(t)
 				start := func(label string) *sp.Store[pot] {

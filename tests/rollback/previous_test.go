@@ -14,6 +14,7 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -133,6 +134,7 @@ func TestPrevious_EveryChange(t *testing.T) {
 	for _, strategy := range dbtest.Strategies {
 		for _, version := range []sp.Version{v1, sp.V(1, 1, 0), v2} {
 			t.Run(fmt.Sprint(strategy, " ", version), func(t *testing.T) {
+				long.Sample(t, strategy == sp.Hybrid && version == v2)
 				t.Parallel()
 				everyChange(t, potKind(strategy), jackpotKind(strategy, version))
 			})
@@ -249,7 +251,7 @@ func TestPrevious_AsksFirst(t *testing.T) {
 }
 
 func TestPrevious_Abandoned(t *testing.T) {
-	for _, version := range []sp.Version{v1, sp.V(1, 1, 0), v2} {
+	for _, version := range long.Pick([]sp.Version{v2}, []sp.Version{v1, sp.V(1, 1, 0), v2}) {
 		games, path := played(t, version)
 		rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
 		assert.Contains(t, rollBack(t, path, cli.Kind(potKind(sp.Hybrid))), "0 machines prepared")
@@ -505,7 +507,7 @@ func TestPrevious_DeletedGameWithANewRule(t *testing.T) {
 // The faulty release's form of a game that it has never written to must not replace the stored one.
 func TestPrevious_UntouchedGame(t *testing.T) {
 	type chipless struct{ Stage string }
-	for _, strategy := range dbtest.Strategies {
+	for _, strategy := range long.Pick(dbtest.Strategies[:1], dbtest.Strategies) {
 		ctx, previous := t.Context(), potKind(strategy)
 		faultyRule := potKind(strategy)
 		faultyRule.Events = sp.Events[pot]{"bet": doubleBet{}}

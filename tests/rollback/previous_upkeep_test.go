@@ -11,6 +11,7 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -30,6 +31,7 @@ func TestPrevious_SnapshotAndCompactKeepNewerFields(t *testing.T) {
 	for _, strategy := range dbtest.Strategies {
 		for _, version := range []sp.Version{v1, sp.V(1, 1, 0), v2} {
 			t.Run(fmt.Sprint(strategy, " ", version), func(t *testing.T) {
+				long.Sample(t, strategy == sp.Hybrid)
 				ctx, newer := t.Context(), jackpotKind(strategy, version)
 				path := handedBack(t, newer)
 				old := served(t, path, potKind(strategy))

@@ -10,6 +10,7 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -51,6 +52,7 @@ func TestRebuild_KeepsTheLossOfAField(t *testing.T) {
 		for _, version := range []sp.Version{sp.V(1, 2, 0), v2} {
 			for _, recorded := range []bool{false, true} {
 				t.Run(fmt.Sprint(name, " ", version, " ", recorded), func(t *testing.T) {
+					long.OneIn(t, 3)
 					games := served(t, lostJackpot(t, recorded, write), jackpotRelease(version, recorded, countedBet{}))
 					rep := must(games.Rebuild(t.Context(), "g", sp.RebuildOptions{}))
 					assert.Zero(t, rep.Rebuilt)

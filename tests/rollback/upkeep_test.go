@@ -186,6 +186,9 @@ func runScript(t *testing.T, strategy sp.Strategy, steps []string) {
 
 // The older release registers the kind, its retention runs, and it stops without serving.
 func TestUpkeep_RetentionOfAFailedStart(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	for _, policy := range []sp.RetentionPolicy{{MaxRecords: 1}, {MaxAge: time.Hour}, {PurgeAfter: 24 * time.Hour}, {MaxAge: time.Hour, PurgeAfter: 24 * time.Hour}} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
@@ -278,6 +281,7 @@ func TestUpkeep_DeletedDuringRollbackStaysDeleted(t *testing.T) {
 func TestUpkeep_RestoreOfAnUnplayedGame(t *testing.T) {
 	for _, up := range []string{"same", "fixed", "clock"} {
 		t.Run(up, func(t *testing.T) {
+			long.Sample(t, up == "fixed")
 			eachStrategy(t, func(t *testing.T, strategy sp.Strategy) {
 				ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
 				release := func(bonus int) *sp.Store[widerPurse] {

@@ -78,6 +78,7 @@ func TestCache_BytesDemoteThenEvict(t *testing.T) {
 // TestCache_BytesIncludeGarbage writes more machines than fit in the cache. Whatever GOGC is, the
 // cached machines may raise the garbage collector's heap goal by at most Cache.Bytes.
 func TestCache_BytesIncludeGarbage(t *testing.T) {
+	long.Sweep(t)
 	const limit = 16 << 20
 	for _, percent := range []int{50, 100} {
 		defer debug.SetGCPercent(debug.SetGCPercent(percent))

@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/source"
 	"github.com/liap-tui/savepoint/tests/internal/table"
@@ -93,6 +94,7 @@ func TestErrors_Prefix(t *testing.T) {
 
 // TestErrors_Prefix_Functions does the same with each function that returns an error.
 func TestErrors_Prefix_Functions(t *testing.T) {
+	long.Sweep(t)
 	s := table.Register(t, dbtest.Open(t, savepoint.Memory, nil))
 	calls := map[string]func(t *testing.T) error{
 		"Open": func(t *testing.T) error {

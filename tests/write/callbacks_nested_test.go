@@ -79,7 +79,7 @@ func TestNested_EveryVerbInEveryCallback(t *testing.T) {
 			name = c.name
 		}
 		t.Run(name, func(t *testing.T) {
-			long.Sample(t, n%3 == 0)
+			long.Sample(t, n%6 == 0 || (n%3 == 0 && long.Race()))
 			dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
 				refused := 0
 				for i, methods := 0, 1; i < methods; i++ {

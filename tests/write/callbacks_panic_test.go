@@ -29,7 +29,7 @@ func TestHost_FunctionsThatEnd(t *testing.T) {
 	for i, function := range nestFunctions {
 		for way, end := range ways {
 			t.Run(function+" "+way, func(t *testing.T) {
-				long.Sample(t, i%3 == 1 && (way == "panic") == (i%2 == 0))
+				long.Sample(t, i%3 == 1 && (way == "panic") == (i%2 == 0) && (i < 6 || long.Race()))
 				synctest.Test(t, func(t *testing.T) {
 					minute := func() (context.Context, func()) { return context.WithTimeout(context.Background(), time.Minute) }
 					reached := 0

@@ -90,6 +90,7 @@ func TestCommit_Failure_NothingAcknowledgedIsLost(t *testing.T) {
 	}
 	for name, fault := range faults {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "the disk is full" || name == "a step in doubt" || long.Race())
 			for first, strategy := range dbtest.Strategies {
 				for n := long.Pick(first, 0); n < 12; n += long.Pick(len(dbtest.Strategies), 1) {
 					for _, once := range []bool{true, false} {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/lobby"
 )
@@ -96,6 +97,7 @@ func TestKey_RepeatOfAnOlderUpdateOfSeveral(t *testing.T) {
 
 // TestKey_Memory measures the heap, so it must not run in parallel with other tests.
 func TestKey_Memory(t *testing.T) {
+	long.Sweep(t)
 	const machines, moves = 200, 40
 	used := func(keyed bool) (heap, estimate int64) {
 		s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{}, lobby.Kind(0))

@@ -84,6 +84,7 @@ func TestStore_Keys_TheLast256(t *testing.T) {
 func TestStore_Keys_OfOneLife(t *testing.T) {
 	for _, strategy := range dbtest.Strategies {
 		t.Run(strategy.String(), func(t *testing.T) {
+			long.Sample(t, strategy == savepoint.Hybrid || strategy == savepoint.SnapshotOnly)
 			seed := long.Seed(t)
 			r := rand.New(rand.NewPCG(seed, 0))
 			at, ctx := dbtest.Somewhere(t), t.Context()

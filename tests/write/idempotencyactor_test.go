@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -105,6 +106,7 @@ func writeAsAnn(t *testing.T, s passStore) {
 func TestKey_OfAnotherActor(t *testing.T) {
 	for _, strategy := range dbtest.Strategies {
 		t.Run(strategy.String(), func(t *testing.T) {
+			long.Sample(t, strategy == savepoint.Hybrid)
 			dbtest.OnEachPlace(t, func(t *testing.T, at dbtest.Place) {
 				k := passKind(strategy)
 				k.Snapshot.OnClose = savepoint.Off

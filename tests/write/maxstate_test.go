@@ -109,6 +109,7 @@ func TestMaxState_Passed(t *testing.T) {
 			"delete": func(s *savepoint.Store[heap]) error { _, err := s.Delete(t.Context(), "g"); return err },
 		} {
 			t.Run(fmt.Sprint(st, " ", name), func(t *testing.T) {
+				long.Sample(t, st == savepoint.Hybrid)
 				ctx, path, o := t.Context(), dbtest.Engines["file"](t), &savepoint.Options{MaxState: 20_000}
 				db := dbtest.Open(t, path, o)
 				k := heapKind(st)

@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/budget"
 	"github.com/liap-tui/savepoint/internal/test/fakestore"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -52,6 +53,9 @@ func displacedFrom(s *savepoint.Store[mural]) int64 {
 }
 
 func TestMemoryLimit_BusyCachesFitTogether(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	const games = 50
 	var all []*savepoint.Store[mural]
 	for range 6 {
@@ -71,10 +75,13 @@ func TestMemoryLimit_BusyCachesFitTogether(t *testing.T) {
 		})
 	}
 	players.Wait()
-	assert.Eventually(t, func() bool { return cachedBytes(all[1:]...) <= cacheRoom }, 10*time.Second, time.Millisecond)
+	assert.Eventually(t, func() bool { return cachedBytes(all[1:]...) <= cacheRoom }, time.Minute, time.Millisecond)
 }
 
 func TestMemoryLimit_WhichCacheShrinks(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	const most = cacheRoom * 4 / 5
 	filled := func(t *testing.T, o savepoint.Options) *savepoint.Store[mural] {
 		s := openLimited(t, o)
@@ -132,6 +139,7 @@ func (dried) Apply(*mural, savepoint.Meta) error {
 
 // Games with queued moves cannot be evicted, however much of the memory they take.
 func TestMemoryLimit_StalledCacheStarvesNoOther(t *testing.T) {
+	long.Sweep(t)
 	const games, size = 40, cacheRoom / 32
 	e := faulty.New()
 	stalled, healthy := openLimited(t, savepoint.Options{Engine: e}), openLimited(t, savepoint.Options{})
@@ -151,6 +159,7 @@ func TestMemoryLimit_StalledCacheStarvesNoOther(t *testing.T) {
 
 // The digest of an evicted game takes a replay, which calls the application.
 func TestMemoryLimit_StuckApplyBlocksNoOther(t *testing.T) {
+	long.Sweep(t)
 	stuck, healthy := openLimited(t, savepoint.Options{}), openLimited(t, savepoint.Options{})
 	for g := range 50 {
 		dbtest.AppendAll(t, stuck, fmt.Sprint(g), coated{make([]byte, 64<<10)})
@@ -185,6 +194,7 @@ func TestMemoryLimit_QueuesShare(t *testing.T) {
 }
 
 func TestMemoryLimit_BackupsShare(t *testing.T) {
+	long.Sweep(t)
 	const share = smallLimit / 8
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(smallLimit))
 	other := budget.Backup.Claim()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -70,6 +71,7 @@ func TestMaintenance_IsNotActivity(t *testing.T) {
 				continue
 			}
 			t.Run(name+"/"+strategy.String(), func(t *testing.T) {
+				long.OneIn(t, 4)
 				path, clock := filepath.Join(t.TempDir(), "games.db"), dbtest.NewClock()
 				o, began := savepoint.Options{Now: clock.Now, NoVerify: true}, clock.Now()
 				idle := func(s store) {

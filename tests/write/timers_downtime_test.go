@@ -22,6 +22,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/succession"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -161,6 +162,7 @@ func TestDowntime_Outages(t *testing.T) {
 	} {
 		for _, encrypted := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, "/encrypted=", encrypted), func(t *testing.T) {
+				long.OneIn(t, 3)
 				synctest.Test(t, func(t *testing.T) {
 					var o savepoint.Options
 					if encrypted {
@@ -343,6 +345,9 @@ func TestDowntime_Postponed(t *testing.T) {
 // think while it is down. With that many games the next start uses the stored list of games in
 // play.
 func TestDowntime_NoPlayerLosesATurn(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	lost := func(changes ...func(*savepoint.Kind[blitz])) (n int) {
 		synctest.Test(t, func(t *testing.T) {
 			const stopAt, outage = 30 * time.Second, 20 * time.Second

@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/counter"
 )
 
@@ -107,6 +108,9 @@ func TestStore_RunTimers_JumpBack(t *testing.T) {
 // Games leave the timer queue soon after they end, in whichever way, although their timers were a
 // week away. A game whose last write fails keeps its timer.
 func TestStore_RunTimers_ForgetsFinishedGames(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	const week = 7 * 24 * time.Hour
 	synctest.Test(t, func(t *testing.T) {
 		var failing atomic.Bool

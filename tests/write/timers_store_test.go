@@ -22,6 +22,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -260,6 +261,7 @@ func TestStore_RunTimers_Wrong(t *testing.T) {
 		}, 5000 + 3000, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
+			long.Sample(t, name == "no time" || name == "long ago" || name == "together" || long.Race())
 			dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
 				var log bytes.Buffer
 				db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, nil)), NoVerify: true})
@@ -294,6 +296,9 @@ func TestStore_RunTimers_Wrong(t *testing.T) {
 // TestStore_RunTimers_Many has the timer events of 2,000 machines rejected. The log shows some of
 // them and the number of others.
 func TestStore_RunTimers_Many(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
 		var log bytes.Buffer
 		db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, nil)), NoVerify: true})

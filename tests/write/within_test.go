@@ -277,6 +277,7 @@ func TestWithin_ALateDigestDoesNotHoldUpAGame(t *testing.T) {
 }
 
 func TestWithin_MemoryStaysWithinQueueBytes(t *testing.T) {
+	long.Sweep(t)
 	// It needs a process of its own, because earlier tests may release their memory at any time.
 	const child = "WITHIN_MEMORY_CHILD"
 	if os.Getenv(child) == "" {

@@ -18,6 +18,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // These tests check that real servers carry out the decisions of package startup.
@@ -243,7 +244,7 @@ func TestStart_EveryAnswerIsLost(t *testing.T) {
 }
 
 func TestStart_LateListing(t *testing.T) {
-	for _, missing := range []bool{false, true} {
+	for _, missing := range long.Pick([]bool{true}, []bool{false, true}) {
 		inStudio(t, func(t *testing.T, s *studio) {
 			a, b := s.server().start().play("g", 1), s.server()
 			a.stop()

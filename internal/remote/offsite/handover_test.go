@@ -14,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/internal/succession"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // handOver replaces the server's process, and returns how long writes were unavailable.
@@ -40,6 +41,7 @@ func (b *bucket) copies() int { return strings.Count(strings.Join(b.names(""), "
 func TestHandover_KeepsLeaseAndLog(t *testing.T) {
 	for _, mode := range []string{"url", "strict", "target"} {
 		t.Run(mode, func(t *testing.T) {
+			long.Sample(t, mode == "url")
 			inStudio(t, func(t *testing.T, s *studio) {
 				a := s.server()
 				standby := s.server()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 func fileURL(dir string) string { return "file:///" + strings.TrimPrefix(filepath.ToSlash(dir), "/") }
@@ -23,6 +24,7 @@ func TestOutage_LastHolderStarts(t *testing.T) {
 	for name, outage := range map[string]fault{"down": down, "hanging": hanging} {
 		for how, stop := range map[string]func(*server){"closed": (*server).stop, "crashed": (*server).crash} {
 			t.Run(name+"/"+how, func(t *testing.T) {
+				long.Sample(t, (name == "down") == (how == "crashed"))
 				inStudio(t, func(t *testing.T, s *studio) {
 					a := s.server().start().play("g", 1)
 					stop(a)

@@ -24,7 +24,11 @@ import (
 // TestList_Random compares lists with a filter over all machines. Writes land after the engine has
 // read a head and before the catalog gets it, and reads fail halfway.
 func TestList_Random(t *testing.T) {
-	for seed := range long.Seeds(t, long.N(t, 96, 3000)) {
+	rounds := 96
+	if long.Quick() && !long.Race() {
+		rounds = 24
+	}
+	for seed := range long.Seeds(t, long.N(t, rounds, 3000)) {
 		synctest.Test(t, func(t *testing.T) {
 			c := config{shared: seed&1 != 0, snapshotOnly: seed&6 == 0, large: []int64{2, 2, 1000}[seed%3]}
 			r := &randomRun{fake: newFake(t, c), Rand: rand.New(rand.NewPCG(seed, 1)), touched: map[string]bool{}}
@@ -41,6 +45,9 @@ func TestList_Random(t *testing.T) {
 
 // TestList_Random_Thresholds runs TestList_Random in processes with the lowest thresholds.
 func TestList_Random_Thresholds(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
 	lowest := threshold.Values{}
 	for _, th := range threshold.All() {
 		lowest[th.Name] = th.Lowest

@@ -20,6 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/test/compat"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // These tests open the files of compat.PlayRollback, whose rollbacks can still be canceled. They
@@ -110,6 +111,7 @@ func eachRollback(t *testing.T, test func(f *rollbackFile)) {
 	for _, path := range paths {
 		release := filepath.Base(filepath.Dir(filepath.Dir(path)))
 		t.Run(release, func(t *testing.T) {
+			long.Sample(t, path == paths[len(paths)-1])
 			f := &rollbackFile{T: t, dir: t.TempDir(), setAside: release == "v0.5.0"}
 			z, err := zip.OpenReader(path)
 			require.NoError(t, err)
