@@ -6,7 +6,4 @@ import (
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
-func TestMain(m *testing.M) {
-	long.SkipSyncs()
-	m.Run()
-}
+func TestMain(m *testing.M) { long.Run(m) }
