@@ -4,7 +4,11 @@ package recorded_test
 import (
 	"testing"
 
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
-func TestMain(m *testing.M) { dbtest.Main(m) }
+func TestMain(m *testing.M) {
+	long.KeepInMemory()
+	dbtest.Main(m)
+}
