@@ -1,3 +1,5 @@
+//go:build slow
+
 package cli
 
 // CommandNames returns the names of all commands, for the tests of package cli_test.

@@ -1,7 +1,8 @@
+//go:build slow
+
 package cli_test
 
 import (
-	"bytes"
 	"fmt"
 	"math/big"
 	"net"
@@ -53,13 +54,6 @@ func openBank(t *testing.T, o *savepoint.Options) (*savepoint.DB, *savepoint.Sto
 	_, err = s.Append(t.Context(), "a", deposit{big.NewInt(1000), netip.MustParseAddr("192.0.2.7"), net.HardwareAddr{0, 1, 2, 3, 4, 5}})
 	require.NoError(t, err)
 	return db, s
-}
-
-func runWith(t *testing.T, options []cli.Option, args ...string) (code int, output string) {
-	t.Helper()
-	var out bytes.Buffer
-	code = cli.Run(t.Context(), args, strings.NewReader(""), &out, &out, options...)
-	return code, strings.ReplaceAll(out.String(), `": `, `":`)
 }
 
 func TestText_Commands(t *testing.T) {

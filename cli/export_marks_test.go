@@ -1,3 +1,5 @@
+//go:build slow
+
 package cli_test
 
 import (
@@ -24,13 +26,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 // pay moves coins between two purses in one transaction, with two records for the payer.
 func pay(t *testing.T, s *savepoint.Store[purse], from, to string) {

@@ -6,11 +6,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	_ "time/tzdata"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/keep"
-	"github.com/stretchr/testify/require"
 )
 
 func tempFile(t testing.TB) string { return filepath.Join(t.TempDir(), "games.db") }
@@ -99,4 +102,66 @@ func reimport(t testing.TB, path string) string {
 	require.NoError(t, os.WriteFile(lines, []byte(command(t, "export", path)), 0o600))
 	command(t, "import", copied, lines)
 	return copied
+}
+
+// unsaved returns what the database's health says about games that are not saved.
+func (s *dens) unsaved() string {
+	for _, reason := range s.Machines().DB().Health().Reasons {
+		if reason.What == "unsaved_game" {
+			return reason.Text
+		}
+	}
+	return ""
+}
+
+func (s *dens) onRepair(fn func(id string, reload func(*den) error)) {
+	s.kind.Repaired = fn
+	s.Store = register(s.t, s.Machines().DB(), s.kind)
+}
+
+// playedDen returns a game whose host was ann, and is now "ann+".
+func (s *dens) playedDen() *den {
+	d := &den{host: "ann"}
+	s.send(d)
+	s.moves(d)
+	synctest.Wait()
+	return d
+}
+
+// repairs change the host of a playedDen back to ann.
+var repairs = map[string]func(s *dens){
+	"Recover": func(s *dens) {
+		must(s.Machines().Recover(s.t.Context(), "a", savepoint.RecoverOptions{To: savepoint.AtSeq(1)}))
+	},
+	"Redact": func(s *dens) {
+		require.NoError(s.t, s.Redact(s.t.Context(), "a", func(d *den, _ *savepoint.Meta) error { d.host = "ann"; return nil }))
+	},
+	"another copy": func(s *dens) {
+		d := load(s.t, s.Store, "a")
+		d.host = "ann"
+		save(s.t, s.Store, "a", d)
+	},
+	"a past state": func(s *dens) { save(s.t, s.Store, "a", must(s.At(s.t.Context(), "a", savepoint.AtSeq(1))).Value) },
+}
+
+type holder[V any] struct{ v V }
+
+type effect interface{ power() int }
+
+type bolt struct{ damage int }
+
+type heal struct{ target *Player }
+
+type sum struct{ left, right effect }
+
+func (b bolt) power() int { return b.damage }
+
+func (*heal) power() int { return 1 }
+
+func (s sum) power() int { return s.left.power() + s.right.power() }
+
+func init() {
+	savepoint.RegisterType("bolt", bolt{})
+	savepoint.RegisterType("heal", &heal{})
+	savepoint.RegisterType("sum", sum{})
 }

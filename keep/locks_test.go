@@ -1,3 +1,5 @@
+//go:build slow
+
 //lint:file-ignore U1000 The fields of the test types are used through reflection.
 
 package keep_test

@@ -1,3 +1,5 @@
+//go:build slow
+
 package keep_test
 
 import (
@@ -16,46 +18,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/keep"
 )
-
-// unsaved returns what the database's health says about games that are not saved.
-func (s *dens) unsaved() string {
-	for _, reason := range s.Machines().DB().Health().Reasons {
-		if reason.What == "unsaved_game" {
-			return reason.Text
-		}
-	}
-	return ""
-}
-
-func (s *dens) onRepair(fn func(id string, reload func(*den) error)) {
-	s.kind.Repaired = fn
-	s.Store = register(s.t, s.Machines().DB(), s.kind)
-}
-
-// playedDen returns a game whose host was ann, and is now "ann+".
-func (s *dens) playedDen() *den {
-	d := &den{host: "ann"}
-	s.send(d)
-	s.moves(d)
-	synctest.Wait()
-	return d
-}
-
-// repairs change the host of a playedDen back to ann.
-var repairs = map[string]func(s *dens){
-	"Recover": func(s *dens) {
-		must(s.Machines().Recover(s.t.Context(), "a", savepoint.RecoverOptions{To: savepoint.AtSeq(1)}))
-	},
-	"Redact": func(s *dens) {
-		require.NoError(s.t, s.Redact(s.t.Context(), "a", func(d *den, _ *savepoint.Meta) error { d.host = "ann"; return nil }))
-	},
-	"another copy": func(s *dens) {
-		d := load(s.t, s.Store, "a")
-		d.host = "ann"
-		save(s.t, s.Store, "a", d)
-	},
-	"a past state": func(s *dens) { save(s.t, s.Store, "a", must(s.At(s.t.Context(), "a", savepoint.AtSeq(1))).Value) },
-}
 
 func TestRepaired_ReachesTheRoom(t *testing.T) {
 	for name, repair := range repairs {

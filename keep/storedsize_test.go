@@ -1,3 +1,5 @@
+//go:build slow
+
 package keep_test
 
 import (

@@ -1,3 +1,5 @@
+//go:build slow
+
 //lint:file-ignore U1000 The fields of the test types are used through reflection.
 
 package keep_test
@@ -29,32 +31,13 @@ import (
 	"time"
 	_ "time/tzdata"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
-
-type holder[V any] struct{ v V }
-
-type effect interface{ power() int }
-
-type bolt struct{ damage int }
-
-type heal struct{ target *Player }
-
-type sum struct{ left, right effect }
-
-func (b bolt) power() int { return b.damage }
-func (*heal) power() int  { return 1 }
-func (s sum) power() int  { return s.left.power() + s.right.power() }
-
-func init() {
-	savepoint.RegisterType("bolt", bolt{})
-	savepoint.RegisterType("heal", &heal{})
-	savepoint.RegisterType("sum", sum{})
-}
 
 // hiddenCard has text methods for clients, which must not see the rank of a card that is face down.
 type hiddenCard struct{ rank int }

@@ -14,4 +14,4 @@ fi
 
 # Tests that start their own binary need the emulator too; see Self in internal/test/long.
 export GOOS=linux GOARCH=arm64 CGO_ENABLED=0 SAVEPOINT_TEST_EMULATOR=$qemu
-"${GO:-go}" test -timeout "${TIMEOUT:-20m}" -exec "$qemu" -vet=off -json "$@" | bin/testlog
+"${GO:-go}" test -timeout "${TIMEOUT:-20m}" -exec "$qemu" -tags slow -vet=off -json "$@" | bin/testlog

@@ -9,7 +9,9 @@ host=$("${GO:-go}" env GOOS)/$("${GO:-go}" env GOARCH)
 others=()
 for system in "$@"; do
 	echo "vet $system"
-	CGO_ENABLED=0 GOOS=${system%/*} GOARCH=${system#*/} "${GO:-go}" vet ./...
+	for tags in "" slow; do
+		CGO_ENABLED=0 GOOS=${system%/*} GOARCH=${system#*/} "${GO:-go}" vet -tags "$tags" ./...
+	done
 	[ "$system" = "$host" ] || others+=("$system")
 done
 echo "not done: tests on ${others[*]}: vetted only"

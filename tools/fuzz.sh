@@ -9,7 +9,7 @@ fuzztime=$1
 shift
 tools=$PWD/tools
 
-go_test() { "${GO:-go}" test -timeout "${TIMEOUT:-20m}" -vet=off "$@"; }
+go_test() { "${GO:-go}" test -timeout "${TIMEOUT:-20m}" -tags slow -vet=off "$@"; }
 
 # targets turns the output of go test -list into lines of the form "package name".
 targets() {
@@ -23,7 +23,7 @@ targets() {
 fuzz_module() (
 	cd "$1"
 	packages=$("$tools/packages.sh" Fuzz)
-	if ! list=$(xargs "${GO:-go}" test -vet=off -list '^Fuzz' <<<"$packages"); then
+	if ! list=$(xargs "${GO:-go}" test -tags slow -vet=off -list '^Fuzz' <<<"$packages"); then
 		echo "$list"
 		exit 1
 	fi

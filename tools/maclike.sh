@@ -33,5 +33,5 @@ ln -s private/var "$temp/var"
 # The overlay is in GOFLAGS, so that it also applies to the programs that tests build.
 bin/maclike . "$temp/overlay"
 flags="$("$go" env GOFLAGS) -overlay=$temp/overlay/overlay.json"
-TMPDIR=$temp/$folder GOTMPDIR='' GOFLAGS=$flags "${user[@]}" "$go" test -timeout "${TIMEOUT:-20m}" -vet=off -json "$@" | bin/testlog
+TMPDIR=$temp/$folder GOTMPDIR='' GOFLAGS=$flags "${user[@]}" "$go" test -timeout "${TIMEOUT:-20m}" -tags slow -vet=off -json "$@" | bin/testlog
 echo "not done: tests on macOS: only imitated"

@@ -21,7 +21,7 @@ large=(./cli ./inspect ./tests/boundary)
 selection='JSON|Import_EndsAt|Mapping|Action|Nested'
 
 run() {
-	"$go" test -timeout "${TIMEOUT:-20m}" -json "$@" | bin/testlog
+	"$go" test -timeout "${TIMEOUT:-20m}" -tags slow -json "$@" | bin/testlog
 }
 
 if ! "$go" version; then

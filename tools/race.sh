@@ -27,7 +27,7 @@ starts+='|^func Test(Stress_|Commit_Failure|Journal_(Conformance|Grows)|Vacuum_S
 starts+='|^func Test(Store_RunTimers_|Hooks_OwnTheirReports|Replica_|Cache_CountsSuddenGrowth|Compact_OlderRecords)'
 
 race() {
-	"${GO:-go}" test -timeout "${TIMEOUT:-20m}" -race -vet=off -json "$@" | bin/testlog
+	"${GO:-go}" test -timeout "${TIMEOUT:-20m}" -race -tags slow -vet=off -json "$@" | bin/testlog
 }
 
 if [ "${1:-}" = all ]; then

@@ -54,7 +54,7 @@ wineboot -i >/dev/null 2>&1
 users=$WINEPREFIX/drive_c/users/$(id -un)
 rm -rf "$users/Temp" && ln -s "$temp" "$users/Temp"
 export GOOS=windows CGO_ENABLED=0
-tests() { "$go" test -overlay "$out/overlay.json" -exec "$wine" -short -vet=off -json "$@" | bin/testlog; }
+tests() { "$go" test -overlay "$out/overlay.json" -exec "$wine" -short -tags slow -vet=off -json "$@" | bin/testlog; }
 tests -run '^Test' . ./internal/core ./internal/savepoint ./internal/feature/feed ./internal/service/hooks ./tests/boundary
 tests -run "$1|^Test(Windows_|Journal_Default|Reserve_FreeSpace|Fault_FullAtRemap)" ./engine/bolt
 tests -run '^TestWindows_' ./engine/bolt/internal/system ./internal/sys/atomicfile

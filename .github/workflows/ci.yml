@@ -1,4 +1,4 @@
-# Runs every step of `make check`, each in its own job, and `go test ./...` on macOS and Windows.
+# Runs every step of `make check`, each in its own job, and `go test -tags slow ./...` on macOS and Windows.
 name: CI
 
 on:
@@ -93,4 +93,4 @@ jobs:
         with:
           go-version: 1.26.x # go.mod names the first patch release
       - name: Run the tests
-        run: go test -timeout 40m ./...
+        run: go test -tags slow -timeout 40m ./...

@@ -1,10 +1,11 @@
+//go:build slow
+
 package bolt
 
 import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -57,31 +58,6 @@ func walked(t *testing.T, path string) (u engine.Usage) {
 		u.SystemPages -= b.Pages
 	}
 	return u
-}
-
-// usageWrites are writes to many machines whose events differ in size, from one
-// that shares a page with others to one of many pages.
-func usageWrites(seed uint64, n int) (all []engine.Write) {
-	r := rand.New(rand.NewPCG(seed, 1))
-	seqs := map[string]uint64{}
-	for range n {
-		id := fmt.Sprintf("machine %d", r.IntN(400))
-		size := 1 + r.IntN(300)
-		if r.IntN(50) == 0 {
-			size = r.IntN(60_000)
-		}
-		b := make([]byte, size)
-		for i := range b {
-			b[i] = byte(r.Uint32())
-		}
-		w := engine.Write{Machine: id, Kind: 1, Schema: 1, Expect: seqs[id], Seq: seqs[id] + 1, Events: []engine.Event{{Bytes: b}}, Head: []byte("head of " + id)}
-		if r.IntN(10) == 0 {
-			w.Snapshots = []engine.Snapshot{{Seq: w.Seq, Bytes: b}}
-		}
-		seqs[id]++
-		all = append(all, w)
-	}
-	return all
 }
 
 func TestBuckets_AsBboltFinds(t *testing.T) {

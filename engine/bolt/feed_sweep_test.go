@@ -1,8 +1,9 @@
+//go:build slow
+
 package bolt
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -136,21 +137,6 @@ func TestSweep_Vacuum(t *testing.T) {
 	require.Equal(t, 10*days+100+2, entries)
 	require.LessOrEqual(t, pages, 3)
 	requireDays(t, e, days)
-}
-
-// meddlingContext runs meddle between the first two rounds of sweepIndex.
-type meddlingContext struct {
-	context.Context
-	calls  int
-	meddle func()
-}
-
-func (c *meddlingContext) Err() error {
-	c.calls++
-	if c.calls == 2 {
-		c.meddle()
-	}
-	return nil
 }
 
 // restoreOf returns a write that restores the events of w, the first write to a file.

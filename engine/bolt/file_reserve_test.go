@@ -1,3 +1,5 @@
+//go:build slow
+
 package bolt
 
 import (
@@ -17,17 +19,6 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
-
-// removing returns a step of each kind that only removes something from machine m,
-// which is at seq.
-func removing(m string, seq uint64) map[string]engine.Step {
-	tombstone := writeOf(m, seq, 1)
-	tombstone.Deleted = true
-	trim := engine.Write{Machine: m, Kind: 1, Schema: 2, Expect: seq, Seq: seq, TrimTo: seq, Snapshots: []engine.Snapshot{{Seq: seq, Bytes: []byte("base")}}}
-	drop := engine.Write{Machine: m, Kind: 1, Schema: 2, Expect: seq, Seq: seq, Drop: []uint64{0}}
-	return map[string]engine.Step{"tombstone": stepOf(tombstone), "trim": stepOf(trim), "drop": stepOf(drop),
-		"purge": stepOf(engine.Write{Machine: m, Expect: seq, Purge: true})}
-}
 
 // TestReserve_Lacking checks that, while the disk has no space for the reserve, steps that add data
 // are rejected and steps that remove data are stored.
@@ -229,15 +220,6 @@ func TestReserve_GiveBack(t *testing.T) {
 	e.writing.Lock() // a group is committed, or Close waits for the checkpointer
 	defer e.writing.Unlock()
 	require.False(t, releaseIdleResources(e.journal))
-}
-
-// noise returns bytes that do not compress.
-func noise(rng *rand.Rand, n int) []byte {
-	b := make([]byte, n)
-	for i := range b {
-		b[i] = byte(rng.Uint32())
-	}
-	return b
 }
 
 // TestReserve_FreeSpace checks that, without preallocation, a nearly full disk rejects steps that

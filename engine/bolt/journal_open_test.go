@@ -1,3 +1,5 @@
+//go:build slow
+
 package bolt
 
 import (
@@ -36,23 +38,6 @@ func killedFile(t testing.TB, o config, groups int) (path, holds string) {
 	path = copyFile(t, e)
 	killBolt(e)
 	return path, holds
-}
-
-func holds(t testing.TB, e *Engine) string { return dump(t, e, []engine.LoadRange{everything}, true) }
-
-// journalIn returns where the journal of a file is, and its checkpointed LSN.
-func journalIn(t testing.TB, path string) *journalState {
-	t.Helper()
-	e, err := openWith(path, config{readOnly: true})
-	require.NoError(t, err)
-	defer func() { require.NoError(t, e.Close()) }()
-	var found fileState
-	require.NoError(t, checkFile(e.file, &e.opt, &found, new(engine.OpenReport)))
-	require.NoError(t, e.view(func(tx *txn) error { return found.read(tx) }))
-	if found.journal.there {
-		require.NoError(t, found.journal.locate(e))
-	}
-	return &found.journal
 }
 
 // TestJournal_Open: what a killed process left in the journal is stored in the

@@ -1,3 +1,5 @@
+//go:build slow
+
 package bolt
 
 import (
@@ -12,22 +14,6 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 )
-
-// busy writes n groups to a machine and returns its seq.
-func busy(t *testing.T, e *Engine, seq uint64, n int) uint64 {
-	t.Helper()
-	for range n {
-		require.NoError(t, commitSteps(e, stepOf(writeOf("a", seq, 1))))
-		seq++
-	}
-	return seq
-}
-
-func journalSize(e *Engine) int64 {
-	e.writing.Lock()
-	defer e.writing.Unlock()
-	return e.journal.place.size()
-}
 
 // TestJournal_Sizes: any size in the options becomes one that bbolt accepts as a value.
 func TestJournal_Sizes(t *testing.T) {

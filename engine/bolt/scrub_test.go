@@ -1,3 +1,5 @@
+//go:build slow
+
 package bolt
 
 import (
@@ -24,31 +26,6 @@ func scrubbedFile(t *testing.T, c config) (*Engine, string) {
 	path := t.TempDir() + "/test.db"
 	require.NoError(t, os.WriteFile(path, after, 0o600))
 	return openAt(t, path, c), path
-}
-
-// damageAt corrupts one byte for each occurrence of text in the file, until the test ends. from
-// maps the offset of an occurrence to the offset of the byte.
-func damageAt(t *testing.T, path string, text []byte, from func(at int64) int64) (n int) {
-	t.Helper()
-	b, err := os.ReadFile(path)
-	require.NoError(t, err)
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	require.NoError(t, err)
-	for at := 0; ; n++ {
-		i := bytes.Index(b[at:], text)
-		if i < 0 {
-			break
-		}
-		place := from(int64(at + i))
-		_, err := f.WriteAt([]byte{b[place] ^ 0xf4}, place)
-		require.NoError(t, err)
-		t.Cleanup(func() {
-			_, err := f.WriteAt(b[place:place+1], place)
-			require.NoError(t, err)
-		})
-		at += i + len(text)
-	}
-	return n
 }
 
 // firstBlock returns what the file has before the first block of events of a machine: its key, and

@@ -1,3 +1,5 @@
+//go:build slow
+
 package bolt
 
 import (
@@ -5,8 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
-	"math/rand/v2"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -19,39 +19,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
-
-// gameState returns bytes like those of an encoded state: words that all states of
-// the kind have, and some that only this one has.
-func gameState(kind uint32, machine string, seq uint64) []byte {
-	words := [][]string{
-		{"current_player", "required_piece_count", "turn_order", "captured_piles", "zero_declares_in_a_row"},
-		{"letters_on_the_rack", "words_on_the_board", "tiles_left_in_the_bag", "challenge_in_progress", "premium_squares"},
-	}[kind%2]
-	r := rand.New(rand.NewPCG(seq, uint64(crc32.ChecksumIEEE([]byte(machine)))))
-	var b []byte
-	for _, w := range words {
-		b = fmt.Appendf(b, "%s=%d,only-%s-%x;", w, r.IntN(9), machine, r.Uint64())
-	}
-	return b
-}
-
-// gameWrite returns a write of one event and a snapshot after it.
-func gameWrite(kind uint32, machine string, seq uint64) engine.Write {
-	w := writeOf(machine, seq-1, 1)
-	w.Kind = kind
-	w.Snapshots = []engine.Snapshot{{Seq: seq, Bytes: gameState(kind, machine, seq)}}
-	return w
-}
-
-// playGames writes seqs from to to of each of the machines.
-func playGames(t testing.TB, e *Engine, kind uint32, machines int, from, to uint64) {
-	t.Helper()
-	for seq := from; seq <= to; seq++ {
-		for m := range machines {
-			require.NoError(t, commitSteps(e, stepOf(gameWrite(kind, fmt.Sprintf("%d-%d", kind, m), seq))))
-		}
-	}
-}
 
 // readGames checks that each snapshot is either reported as corrupt or as it was written, and
 // returns the number of corrupt ones.

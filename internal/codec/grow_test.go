@@ -1,3 +1,5 @@
+//go:build slow
+
 //lint:file-ignore U1000 reflection reads the fields
 
 package codec_test

@@ -1,3 +1,5 @@
+//go:build slow
+
 package leaderboard
 
 import (
@@ -289,22 +291,6 @@ func TestRun_Crash(t *testing.T) {
 	l = openLeague(t, path)
 	assert.Equal(t, "ANN:4", l.best())
 	assert.Equal(t, "ANN:6", l.catchUp())
-}
-
-// openWithScores returns a league that calls see with each score that it loads or saves.
-func openWithScores(t *testing.T, s setup, path string, see func(*Score)) league {
-	l := s.openGames(t, path)
-	var err error
-	l.Board, err = New(l.duels, duelWinner, &Names{Scores: "unused", Markers: "marker", Projection: "leaderboard"})
-	require.NoError(t, err)
-	scores, _ := Kinds(nil)
-	scores.Validate = func(s *Score) error {
-		see(s)
-		return nil
-	}
-	l.scores, err = savepoint.Register(l.db, scores)
-	require.NoError(t, err)
-	return l
 }
 
 func TestRun_RestoreAndImport(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/engine/memory"
 )
 
 // A duel is a game of one move.
@@ -217,4 +219,40 @@ func (b *logBuffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.text.String()
+}
+
+// openWithScores returns a league that calls see with each score that it loads or saves.
+func openWithScores(t *testing.T, s setup, path string, see func(*Score)) league {
+	l := s.openGames(t, path)
+	var err error
+	l.Board, err = New(l.duels, duelWinner, &Names{Scores: "unused", Markers: "marker", Projection: "leaderboard"})
+	require.NoError(t, err)
+	scores, _ := Kinds(nil)
+	scores.Validate = func(s *Score) error {
+		see(s)
+		return nil
+	}
+	l.scores, err = savepoint.Register(l.db, scores)
+	require.NoError(t, err)
+	return l
+}
+
+// run starts Run, and returns the best players once it is idle. It needs a synctest bubble.
+func (l league) run() string {
+	go l.Run(l.ctx)
+	synctest.Wait()
+	return l.best()
+}
+
+// keptEngine keeps its data when the database is closed.
+type keptEngine struct{ *memory.Engine }
+
+func (keptEngine) Close() error { return nil }
+
+// duelFoul is duelWon with a changed rule: every move makes eve the winner.
+type duelFoul duelWon
+
+func (duelFoul) Apply(d *duel, _ savepoint.Meta) error {
+	d.Winner = "eve"
+	return nil
 }

@@ -1,3 +1,5 @@
+//go:build slow
+
 package leaderboard
 
 import (
@@ -14,13 +16,6 @@ import (
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
-
-// run starts Run, and returns the best players once it is idle. It needs a synctest bubble.
-func (l league) run() string {
-	go l.Run(l.ctx)
-	synctest.Wait()
-	return l.best()
-}
 
 // renamedPhase is version 2 of duelKind, which calls the final phase "finished".
 func renamedPhase() *savepoint.Kind[duel] {

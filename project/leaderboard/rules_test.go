@@ -1,3 +1,5 @@
+//go:build slow
+
 package leaderboard
 
 import (
@@ -11,19 +13,6 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
 )
-
-// keptEngine keeps its data when the database is closed.
-type keptEngine struct{ *memory.Engine }
-
-func (keptEngine) Close() error { return nil }
-
-// duelFoul is duelWon with a changed rule: every move makes eve the winner.
-type duelFoul duelWon
-
-func (duelFoul) Apply(d *duel, _ savepoint.Meta) error {
-	d.Winner = "eve"
-	return nil
-}
 
 func changedRule() *savepoint.Kind[duel] {
 	k := duelKind

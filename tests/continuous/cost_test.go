@@ -1,3 +1,5 @@
+//go:build slow
+
 package continuous_test
 
 import (
@@ -38,7 +40,7 @@ type costCase struct {
 // requests and bytes per hour, and the monthly price of the requests at $5 per million PUT or LIST
 // and $0.40 per million GET:
 //
-//	SAVEPOINT_LONG=1 go test ./tests/continuous -run 'TestCost$' -v
+//	SAVEPOINT_LONG=1 go test -tags slow ./tests/continuous -run 'TestCost$' -v
 func TestCost(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]costCase{

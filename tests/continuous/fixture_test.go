@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
+	"math/rand/v2"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -126,4 +128,33 @@ func restore(t testing.TB, target backup.Target, when backup.Moment) (string, ba
 		assert.Equal(t, told.expected.Load(), told.read.Load(), "objects for %v", when)
 	}
 	return path, r
+}
+
+// The tests in this file run on a fake clock, with the proportions of the default options.
+const (
+	hour = 100 * time.Millisecond
+	day  = 24 * hour
+	week = 7 * day
+)
+
+func scheduled(target backup.Target) savepoint.Options {
+	return savepoint.Options{
+		Backup: backup.Options{Target: target, Every: hour, KeepFor: week}, NoCompression: true, NoVerify: true,
+		Logger: slog.New(slog.DiscardHandler),
+	}
+}
+
+// fill adds games that take about the given number of KiB.
+func (g games) fill(t testing.TB, prefix string, kib int) {
+	t.Helper()
+	rng := rand.New(rand.NewPCG(uint64(kib), 0))
+	var last *savepoint.Ack
+	for i := range kib / 16 {
+		var text []byte
+		for range 512 {
+			text = fmt.Appendf(text, "%016x", rng.Uint64())
+		}
+		last = g.Go(context.Background(), fmt.Sprint(prefix, i), document.Transition{Action: "fill", Update: map[string]any{"text": string(text)}})
+	}
+	require.NoError(t, last.Err())
 }

@@ -1,11 +1,11 @@
+//go:build slow
+
 package continuous_test
 
 import (
 	"context"
 	"fmt"
 	"io/fs"
-	"log/slog"
-	"math/rand/v2"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -23,13 +23,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/test/fakestore"
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/report"
-)
-
-// The tests in this file run on a fake clock, with the proportions of the default options.
-const (
-	hour = 100 * time.Millisecond
-	day  = 24 * hour
-	week = 7 * day
 )
 
 // traffic is what has passed to and from a target.
@@ -75,28 +68,6 @@ func (m *metered) during(fn func()) traffic {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.used
-}
-
-func scheduled(target backup.Target) savepoint.Options {
-	return savepoint.Options{
-		Backup: backup.Options{Target: target, Every: hour, KeepFor: week}, NoCompression: true, NoVerify: true,
-		Logger: slog.New(slog.DiscardHandler),
-	}
-}
-
-// fill adds games that take about the given number of KiB.
-func (g games) fill(t testing.TB, prefix string, kib int) {
-	t.Helper()
-	rng := rand.New(rand.NewPCG(uint64(kib), 0))
-	var last *savepoint.Ack
-	for i := range kib / 16 {
-		var text []byte
-		for range 512 {
-			text = fmt.Appendf(text, "%016x", rng.Uint64())
-		}
-		last = g.Go(context.Background(), fmt.Sprint(prefix, i), document.Transition{Action: "fill", Update: map[string]any{"text": string(text)}})
-	}
-	require.NoError(t, last.Err())
 }
 
 // openFilled opens a file of the given size with a backup, half an hour after its first full copy.

@@ -1,10 +1,10 @@
+//go:build slow
+
 package kinds_test
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/big"
 	"math/rand/v2"
 	"net"
@@ -23,18 +23,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
-
-// openLogged opens an in-memory database. The returned function closes it and returns the logged
-// warnings and errors.
-func openLogged(t *testing.T) (*savepoint.DB, func() string) {
-	var log bytes.Buffer
-	handler := slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn})
-	db := dbtest.Open(t, savepoint.Memory, &savepoint.Options{Logger: slog.New(handler)})
-	return db, func() string {
-		require.NoError(t, db.Close())
-		return log.String()
-	}
-}
 
 // A scoresheet without moves cannot decode its own encoding.
 type scoresheet struct{ moves []string }

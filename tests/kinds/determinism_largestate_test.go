@@ -1,3 +1,5 @@
+//go:build slow
+
 package kinds_test
 
 import (
@@ -21,8 +23,6 @@ import (
 )
 
 // These tests run in bubbles, where an Apply takes no time unless it sleeps.
-
-const largeQuarry = 200_000 // a digest every 4,096 records
 
 func quarrySnapshots(t *testing.T, s *savepoint.Store[quarry]) (seqs []uint64) {
 	t.Helper()

@@ -1,3 +1,5 @@
+//go:build slow
+
 package kinds_test
 
 import (
@@ -5,12 +7,10 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -21,59 +21,10 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keystore"
 )
-
-// rehearsalOf returns the findings for the kinds that register adds.
-func rehearsalOf(t *testing.T, path string, o savepoint.Options, register func(*savepoint.DB) error) (rep findings.Report, err error) {
-	t.Helper()
-	o.ReadOnly, o.Logger = true, slog.New(slog.DiscardHandler)
-	db, err := savepoint.Open(path, &o)
-	if err != nil {
-		return rep, err
-	}
-	defer db.Close()
-	if err = register(db); err == nil {
-		err = bridge.Of(db).Rehearse(t.Context(), &rep)
-	}
-	return rep, err
-}
-
-func registering[S any](k savepoint.Kind[S]) func(*savepoint.DB) error {
-	return func(db *savepoint.DB) error {
-		_, err := savepoint.Register(db, k)
-		return err
-	}
-}
-
-// requireRehearsed checks that an unchanged release passes, and on how many machines.
-func requireRehearsed(t *testing.T, machines, skipped int, path string, o savepoint.Options, changes ...func(*rallyKind)) {
-	t.Helper()
-	rep, err := rehearsalOf(t, path, o, registering(newRallyKind(changes...)))
-	require.NoError(t, err)
-	require.Equal(t, machines, rep.Machines)
-	require.Len(t, rep.Skipped, skipped)
-}
-
-// traffic counts the machines that an engine reads and writes.
-type traffic struct{ read, written atomic.Int64 }
-
-// tappedEngine returns an engine that survives Close, and its traffic.
-func tappedEngine() (*faulty.Memory, *traffic) {
-	n := new(traffic)
-	return faulty.NewMemory(
-		faulty.KeepOpen(),
-		faulty.AfterLoad(func(string, engine.LoadRange) { n.read.Add(1) }),
-		faulty.BeforeScanned(func() error { n.read.Add(1); return nil }),
-		faulty.Fault{Commit: func(c faulty.Commit) error {
-			n.written.Add(int64(len(c.Steps)))
-			return c.Run()
-		}},
-	), n
-}
 
 func TestExtract_FollowsTheGamesInPlay(t *testing.T) {
 	long.Sweep(t)

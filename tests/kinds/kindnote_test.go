@@ -1,3 +1,5 @@
+//go:build slow
+
 package kinds_test
 
 import (
@@ -16,17 +18,6 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/table"
 )
-
-// given is an event that replaces a state of any type, and holds a second value of that type.
-type given[S any] struct{ To, Was S }
-
-func (e given[S]) Apply(s *S, _ savepoint.Meta) error { *s = e.To; return nil }
-
-// givenKind returns a kind with a state of any type.
-func givenKind[S any](version savepoint.Version, without ...string) savepoint.Kind[S] {
-	return savepoint.Kind[S]{Name: "purse", Version: version, Without: without, Snapshot: savepoint.SnapshotPolicy{OnClose: savepoint.Off},
-		Events: savepoint.Events[S]{"given": given[S]{}}}
-}
 
 // tryWith opens the place and registers the kind. It returns the state of machine "a", or the error
 // that rejected the kind.

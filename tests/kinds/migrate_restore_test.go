@@ -1,3 +1,5 @@
+//go:build slow
+
 package kinds_test
 
 import (
@@ -18,45 +20,6 @@ import (
 )
 
 //lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
-
-// raceV1 and race are the old and new versions of a state. The new one cannot be converted back,
-// because it keeps only the sum of the laps.
-type raceV1 struct {
-	Laps []int
-	Last string
-}
-
-type race struct{ Sum, Count int }
-
-type lapV1 struct{ Time int }
-
-func (e lapV1) Apply(r *raceV1, m savepoint.Meta) error {
-	r.Laps, r.Last = append(r.Laps, e.Time), fmt.Sprint(m.Actor, m.Seq, m.Time.UnixMicro())
-	return nil
-}
-
-type lap struct{ Time int }
-
-func (e lap) Apply(r *race, _ savepoint.Meta) error {
-	r.Sum, r.Count = r.Sum+e.Time, r.Count+1
-	return nil
-}
-
-func raceKindV1(st savepoint.Strategy) savepoint.Kind[raceV1] {
-	return savepoint.Kind[raceV1]{Name: "race", Strategy: st, Events: savepoint.Events[raceV1]{"lap": lapV1{}}}
-}
-
-// raceKind returns version 2 of the kind, which prunes every snapshot that it can.
-func raceKind(st savepoint.Strategy) savepoint.Kind[race] {
-	return savepoint.Kind[race]{Name: "race", Strategy: st, Version: v2, Events: savepoint.Events[race]{"lap": lap{}},
-		Snapshot: savepoint.SnapshotPolicy{Events: 1, Keep: 1},
-		Migrations: []savepoint.Migration{{From: v1, To: v2, Up: savepoint.StructMigration(func(o raceV1) (r race, _ error) {
-			for _, n := range o.Laps {
-				r.Sum, r.Count = r.Sum+n, r.Count+1
-			}
-			return r, nil
-		})}}}
-}
 
 // TestMigrate_RestoreAfterACrash plays with an old release that crashes or closes. The new release
 // migrates, lazily or in bulk, continues to play, optionally compacts, and rolls back without a

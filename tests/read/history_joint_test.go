@@ -1,3 +1,5 @@
+//go:build slow
+
 package read_test
 
 import (

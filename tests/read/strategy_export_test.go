@@ -1,3 +1,5 @@
+//go:build slow
+
 package read_test
 
 import (
@@ -16,9 +18,6 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/ledger"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
-
-// notThere matches the message for machines whose first records are not in the database.
-var notThere = regexp.MustCompile(`savepoint: .* (not|no longer) in the database.*\n`)
 
 // TestExport_EqualDatabase exports the databases that random operations produce, imports them into
 // new ones, and compares the two. The operations then continue on the imported database, and reuse

@@ -1,3 +1,5 @@
+//go:build slow
+
 package removal_test
 
 import (

@@ -1,3 +1,5 @@
+//go:build slow
+
 package removal_test
 
 import (
@@ -40,43 +42,6 @@ func archivedText(t *testing.T, a archive.Archive) (text string) {
 		}
 	}
 	return text
-}
-
-// hookedArchive is a directory archive that runs a function once, before or after a call.
-type hookedArchive struct {
-	archive.Archive
-	archive.Lister
-	beforePut, afterGet func()
-	deleteErr           error
-}
-
-func newHookedArchive(t *testing.T) *hookedArchive {
-	dir := archive.Dir(t.TempDir())
-	return &hookedArchive{Archive: dir, Lister: dir.(archive.Lister)}
-}
-
-func runOnce(fn *func()) {
-	if run := *fn; run != nil {
-		*fn = nil
-		run()
-	}
-}
-
-func (a *hookedArchive) Put(ctx context.Context, s *archive.Segment) error {
-	runOnce(&a.beforePut)
-	return a.Archive.Put(ctx, s)
-}
-
-func (a *hookedArchive) Get(ctx context.Context, kind, id string, to uint64, digest string) (*archive.Segment, error) {
-	defer runOnce(&a.afterGet)
-	return a.Archive.Get(ctx, kind, id, to, digest)
-}
-
-func (a *hookedArchive) DeleteSegment(ctx context.Context, s *archive.Segment) error {
-	if a.deleteErr != nil {
-		return a.deleteErr
-	}
-	return a.Lister.DeleteSegment(ctx, s)
 }
 
 // TestRewrite_AfterEachRead runs each rewrite after the first, second and every later engine read

@@ -1,7 +1,8 @@
+//go:build slow
+
 package removal_test
 
 import (
-	"reflect"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -10,23 +11,6 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
-
-// forgetThrower replaces the name in all throws of a game.
-func forgetThrower(t *testing.T, s *savepoint.Store[darts], id string) error {
-	var seqs []uint64
-	for r, err := range s.Events(t.Context(), id, savepoint.EventRange{}) {
-		if err == nil && r.Name == "throw" {
-			seqs = append(seqs, r.Seq)
-		}
-	}
-	return s.Redact(t.Context(), id, seqs, func(r *savepoint.Record[darts]) error {
-		event := reflect.New(reflect.TypeOf(r.Event)).Elem()
-		event.Set(reflect.ValueOf(r.Event))
-		event.FieldByName("Who").SetString("erased")
-		r.Event = event.Interface().(savepoint.Event[darts])
-		return nil
-	})
-}
 
 // TestRules_RedactChangesOnlyTheText redacts games whose moves now score otherwise, and have another
 // message. One of them was also played under the new rule.

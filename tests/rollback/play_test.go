@@ -1,3 +1,5 @@
+//go:build slow
+
 package rollback_test
 
 import (
@@ -350,19 +352,6 @@ func TestKeep_ReloadDoesNotUndoAChange(t *testing.T) {
 			})
 		}
 	}
-}
-
-// notedGame is oldGame with an added field.
-type notedGame struct {
-	Raises int
-	Note   string
-}
-
-type noted struct{ N int }
-
-func (e noted) Apply(g *notedGame, _ sp.Meta) error {
-	g.Raises, g.Note = g.Raises+e.N, "new"
-	return nil
 }
 
 // A major version that only renames an event has no Down that could remove an added field. Nor

@@ -1,3 +1,5 @@
+//go:build slow
+
 package rollback_test
 
 import (
@@ -8,18 +10,6 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 )
-
-type (
-	idleMove[S any] struct{ N int }
-
-	goldPurse  struct{ Gold int }
-	widerPurse struct{ Gold, Extra int }
-	coinPurse  struct {
-		Coins int `msgpack:"Coins,alias:Gold"`
-	}
-)
-
-func (idleMove[S]) Apply(*S, sp.Meta) error { return nil }
 
 // purseKind returns a release. Version 2 migrates only events.
 func purseKind[S any](v sp.Version, more ...sp.Migration) sp.Kind[S] {

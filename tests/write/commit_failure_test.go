@@ -1,3 +1,5 @@
+//go:build slow
+
 package write_test
 
 import (

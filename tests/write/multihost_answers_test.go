@@ -1,3 +1,5 @@
+//go:build slow
+
 package write_test
 
 import (
@@ -20,12 +22,6 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 	"github.com/liap-tui/savepoint/view"
-)
-
-type (
-	tallies      = *savepoint.Store[tally.State]
-	tallyMachine = *savepoint.Machine[tally.State]
-	keptRoom     struct{ Moves int }
 )
 
 var errNoResponse = fmt.Errorf("%w: %w", engine.ErrNothingStored, engine.ErrUnavailable)
@@ -189,14 +185,6 @@ func TestAnswers_FormerOwner(t *testing.T) {
 	}
 	assert.ErrorIs(t, err, savepoint.ErrStopped)
 }
-
-const engineTimeout = 3 * time.Second
-
-// impatient is an owned engine with a timeout.
-type impatient struct{ owned }
-
-// Timeout implements engine.Timeouter.
-func (impatient) Timeout() time.Duration { return engineTimeout }
 
 func openImpatient(t *testing.T) (tallies, *faulty.Memory, *memory.Owned) {
 	mine := memory.New().Own()

@@ -1,11 +1,14 @@
 // Command findtests selects tests by their source code. It prints the arguments for go test that
 // run them, one per line: a -run flag, and the directories of their packages.
 //
-// usage: findtests [-direct] REGEXP DIRECTORY...
+// usage: findtests [-direct] [-rest TAG] REGEXP DIRECTORY...
 //
 // A test is selected if REGEXP matches its source, or the source of a function, variable or type
 // in the package's test files that it uses, however indirectly. With -direct, only its own source
 // counts. Since there is one -run flag, a test of the same name in another listed package runs too.
+//
+// With -rest, it selects the tests that REGEXP does not select, in the files whose build constraint
+// names TAG. Build constraints are otherwise ignored.
 //
 // It fails if it finds no test, so that an outdated expression does not go unnoticed.
 package main
@@ -29,15 +32,16 @@ func main() {
 	log.SetFlags(0)
 	log.SetPrefix("findtests: ")
 	direct := flag.Bool("direct", false, "ignore the declarations that a test uses")
+	rest := flag.String("rest", "", "select the other tests in the files with this build `tag`")
 	flag.Parse()
 	if flag.NArg() < 2 {
-		log.Fatal("usage: findtests [-direct] REGEXP DIRECTORY...")
+		log.Fatal("usage: findtests [-direct] [-rest TAG] REGEXP DIRECTORY...")
 	}
 	re, err := regexp.Compile(flag.Arg(0))
 	if err != nil {
 		log.Fatal(err)
 	}
-	args, err := arguments(re, *direct, flag.Args()[1:])
+	args, err := arguments(re, *direct, *rest, flag.Args()[1:])
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -45,16 +49,23 @@ func main() {
 }
 
 // arguments returns the arguments for go test that run the selected tests in dirs.
-func arguments(re *regexp.Regexp, direct bool, dirs []string) ([]string, error) {
+func arguments(re *regexp.Regexp, direct bool, rest string, dirs []string) ([]string, error) {
 	var tests, packages []string
 	for _, dir := range dirs {
 		decls, err := declarations(dir)
 		if err != nil {
 			return nil, err
 		}
-		if found := selected(decls, re, direct); len(found) > 0 {
+		found := selected(decls, re, direct)
+		if rest != "" {
+			found = others(decls, rest, found)
+		}
+		if len(found) > 0 {
 			tests, packages = append(tests, found...), append(packages, dir)
 		}
+	}
+	if len(tests) == 0 && rest != "" {
+		return nil, fmt.Errorf("no other test has the tag %s", rest)
 	}
 	if len(tests) == 0 {
 		return nil, fmt.Errorf("no test matches %s", re)
@@ -68,7 +79,13 @@ type declaration struct {
 	name   string // for a method, the name of its receiver's type
 	source []byte
 	uses   map[string]bool // every identifier in the source, except the names after a dot
+	tags   []string        // the tags that the file's build constraint names
 }
+
+var (
+	buildLine = regexp.MustCompile(`(?m)^//go:build (.*)`)
+	buildTag  = regexp.MustCompile(`[\w.]+`)
+)
 
 // declarations parses the test files in dir.
 func declarations(dir string) ([]declaration, error) {
@@ -91,10 +108,14 @@ func declarations(dir string) ([]declaration, error) {
 		if err != nil {
 			return nil, err
 		}
+		var tags []string
+		if m := buildLine.FindSubmatch(text[:fset.Position(file.Package).Offset]); m != nil {
+			tags = buildTag.FindAllString(string(m[1]), -1)
+		}
 		add := func(name string, n ast.Node) {
 			if name != "_" {
 				source := text[fset.Position(n.Pos()).Offset:fset.Position(n.End()).Offset]
-				decls = append(decls, declaration{name, source, identifiers(n)})
+				decls = append(decls, declaration{name, source, identifiers(n), tags})
 			}
 		}
 		ast.Inspect(file, func(n ast.Node) bool {
@@ -165,7 +186,19 @@ func selected(decls []declaration, re *regexp.Regexp, direct bool) []string {
 			mark(d.name)
 		}
 	}
-	return slices.DeleteFunc(slices.Collect(maps.Keys(found)), func(name string) bool {
-		return name == "TestMain" || (!strings.HasPrefix(name, "Test") && !strings.HasPrefix(name, "Fuzz"))
-	})
+	return slices.DeleteFunc(slices.Collect(maps.Keys(found)), func(name string) bool { return !isTest(name) })
+}
+
+// others returns the names of the tests in the files with the given tag, except those in found.
+func others(decls []declaration, tag string, found []string) (names []string) {
+	for _, d := range decls {
+		if isTest(d.name) && slices.Contains(d.tags, tag) && !slices.Contains(found, d.name) {
+			names = append(names, d.name)
+		}
+	}
+	return names
+}
+
+func isTest(name string) bool {
+	return name != "TestMain" && (strings.HasPrefix(name, "Test") || strings.HasPrefix(name, "Fuzz"))
 }

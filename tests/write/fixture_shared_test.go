@@ -1,0 +1,22 @@
+package write_test
+
+import (
+	"time"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/tests/internal/tally"
+)
+
+type (
+	tallies      = *savepoint.Store[tally.State]
+	tallyMachine = *savepoint.Machine[tally.State]
+	keptRoom     struct{ Moves int }
+)
+
+const engineTimeout = 3 * time.Second
+
+// impatient is an owned engine with a timeout.
+type impatient struct{ owned }
+
+// Timeout implements engine.Timeouter.
+func (impatient) Timeout() time.Duration { return engineTimeout }
