@@ -167,6 +167,11 @@ func repeat(test string, seed uint64) string {
 	}
 	command = fmt.Sprintf("%s go test -count=1 -run '%s'", command, strings.Join(parts, "/"))
 	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, s := range info.Settings {
+			if s.Key == "-tags" {
+				command += " -tags " + s.Value
+			}
+		}
 		command += " " + strings.TrimSuffix(info.Path, ".test")
 	}
 	return "repeat it with: " + command

@@ -162,7 +162,8 @@ func TestSeeds_Repeat(t *testing.T) {
 		}
 	}
 	r.cleanup()
-	assert.Contains(t, r.logged, "SAVEPOINT_SEED=4 SAVEPOINT_LONG=0.5 go test -count=1 -run '^TestSome$/^of its \\(parts\\)$' github.com/liap-tui/savepoint/internal/test/long")
+	assert.Contains(t, r.logged, "SAVEPOINT_SEED=4 SAVEPOINT_LONG=0.5 go test -count=1 -run '^TestSome$/^of its \\(parts\\)$' ")
+	assert.Regexp(t, `\$' (-tags \S+ )?github.com/liap-tui/savepoint/internal/test/long\b`, r.logged)
 }
 
 // failing is a test that has failed.
