@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"testing"
 	"testing/synctest"
-	_ "time/tzdata"
 
 	"github.com/stretchr/testify/require"
 
