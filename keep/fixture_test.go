@@ -2,6 +2,7 @@ package keep_test
 
 import (
 	"bytes"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -163,4 +164,14 @@ func init() {
 	savepoint.RegisterType("bolt", bolt{})
 	savepoint.RegisterType("heal", &heal{})
 	savepoint.RegisterType("sum", sum{})
+}
+
+// problems returns the problems for which Register rejects a kind.
+func problems[T any](t *testing.T, db *savepoint.DB, k keep.Kind[T]) []string {
+	t.Helper()
+	k.Name = "game"
+	_, err := keep.Register(db, k)
+	kindErr, ok := errors.AsType[*savepoint.KindError](err)
+	require.True(t, ok, "Register returned %v", err)
+	return kindErr.Problems
 }

@@ -10,7 +10,6 @@ import (
 	"container/ring"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"image"
 	"io"
@@ -243,16 +242,6 @@ func TestTypes_External(t *testing.T) {
 
 	_, err := inMemory(t, k).Save(t.Context(), "g", &seated{hall: &hall{out: new(tabwriter.Writer), tables: map[string]*seated{}}})
 	assert.ErrorContains(t, err, "seated.hall leads to hall.tables, which holds other games that would be stored with this one: name this value in Kind.External too")
-}
-
-// problems returns the problems for which Register rejects a kind.
-func problems[T any](t *testing.T, db *savepoint.DB, k keep.Kind[T]) []string {
-	t.Helper()
-	k.Name = "game"
-	_, err := keep.Register(db, k)
-	kindErr, ok := errors.AsType[*savepoint.KindError](err)
-	require.True(t, ok, "Register returned %v", err)
-	return kindErr.Problems
 }
 
 func TestRegister_NamesEachProblemAndAWayOutThatWorks(t *testing.T) {
