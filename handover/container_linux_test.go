@@ -1,3 +1,5 @@
+//go:build slow
+
 package handover_test
 
 import (
