@@ -1,3 +1,5 @@
+//go:build slow
+
 //lint:file-ignore U1000 The fields of the test types are used through reflection.
 
 package keep_test
@@ -8,7 +10,6 @@ import (
 	"container/ring"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"image"
 	"io"
@@ -29,32 +30,13 @@ import (
 	"time"
 	_ "time/tzdata"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
-
-type holder[V any] struct{ v V }
-
-type effect interface{ power() int }
-
-type bolt struct{ damage int }
-
-type heal struct{ target *Player }
-
-type sum struct{ left, right effect }
-
-func (b bolt) power() int { return b.damage }
-func (*heal) power() int  { return 1 }
-func (s sum) power() int  { return s.left.power() + s.right.power() }
-
-func init() {
-	savepoint.RegisterType("bolt", bolt{})
-	savepoint.RegisterType("heal", &heal{})
-	savepoint.RegisterType("sum", sum{})
-}
 
 // hiddenCard has text methods for clients, which must not see the rank of a card that is face down.
 type hiddenCard struct{ rank int }
@@ -260,16 +242,6 @@ func TestTypes_External(t *testing.T) {
 
 	_, err := inMemory(t, k).Save(t.Context(), "g", &seated{hall: &hall{out: new(tabwriter.Writer), tables: map[string]*seated{}}})
 	assert.ErrorContains(t, err, "seated.hall leads to hall.tables, which holds other games that would be stored with this one: name this value in Kind.External too")
-}
-
-// problems returns the problems for which Register rejects a kind.
-func problems[T any](t *testing.T, db *savepoint.DB, k keep.Kind[T]) []string {
-	t.Helper()
-	k.Name = "game"
-	_, err := keep.Register(db, k)
-	kindErr, ok := errors.AsType[*savepoint.KindError](err)
-	require.True(t, ok, "Register returned %v", err)
-	return kindErr.Problems
 }
 
 func TestRegister_NamesEachProblemAndAWayOutThatWorks(t *testing.T) {
