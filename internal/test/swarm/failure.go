@@ -97,8 +97,22 @@ func (w *world) same(what string, where, want, got any) {
 		return
 	}
 	if a, b := fmt.Sprintf("%+v", want), fmt.Sprintf("%+v", got); a != b {
-		w.fail(what, "%v:\n want %.700s\n  got %.700s", where, a, b)
+		a, b = differingParts(a, b)
+		w.fail(what, "%v:\n want %s\n  got %s", where, a, b)
 	}
+}
+
+// differingParts shortens two long texts to the part from just before their first difference.
+func differingParts(a, b string) (string, string) {
+	const shown, before = 700, 200
+	common := 0
+	for common < min(len(a), len(b)) && a[common] == b[common] {
+		common++
+	}
+	if common > before && max(len(a), len(b)) > shown {
+		a, b = "..."+a[common-before:], "..."+b[common-before:]
+	}
+	return fmt.Sprintf("%.*s", shown, a), fmt.Sprintf("%.*s", shown, b)
 }
 
 // eventually waits until check returns nil.
