@@ -104,8 +104,10 @@ func (w *world) export(typed bool) []byte {
 // The file must have the schema.
 func (w *world) importTypo(typed bool) {
 	var first name
-	for n := range w.Model {
-		if w.keeps(n) && (first.ID == "" || n.ID < first.ID) {
+	for n, m := range w.Model {
+		// An import refuses any event for a game that is deleted or has another version.
+		takesEvents := m.missing() == nil && m.last().Version == w.Version
+		if w.keeps(n) && takesEvents && (first.ID == "" || n.ID < first.ID) {
 			first = n
 		}
 	}
@@ -113,9 +115,7 @@ func (w *world) importTypo(typed bool) {
 		return
 	}
 	line := fmt.Appendf(nil, `{"kind":%q,"id":%q,"seq":%d,"event":"changed","data":{"typo":1}}`, w.kindName(first.Kind), first.ID, w.Model[first].seq()+1)
-	_, err := w.runCommand(w.commandOptions(), line, typed, "import", w.path())
-	needsMigration := err != nil && w.Model[first].last().Version < w.Version && strings.Contains(err.Error(), "migrate it")
-	if !needsMigration && (err == nil || !strings.Contains(err.Error(), "typo")) {
+	if _, err := w.runCommand(w.commandOptions(), line, typed, "import", w.path()); err == nil || !strings.Contains(err.Error(), "typo") {
 		w.fail("an import does not refuse an unknown field", "%s: %v", line, err)
 	}
 }
