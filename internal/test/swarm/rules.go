@@ -91,6 +91,10 @@ func (s *setup) forgetUnconfirmed(m *machine) {
 				forgetScores(rescored)
 			}
 			rescored = nil
+			if m.copiesUnconfirmed(m.First+uint64(i)) && r != m.last() { // See snapshotTails.
+				rescored = append(rescored, r)
+				forgetScores(rescored)
+			}
 			continue
 		}
 		if r.Recorded {
@@ -113,6 +117,14 @@ func (s *setup) confirms(m *machine, seq uint64) bool {
 	copies := r.Reason == "migrated" && !r.WentBack && !r.Lossy && r.Version == s.Version
 	// The snapshot from before a migration may consist of events, and outlasts their records.
 	return copies && (seq > m.MaxBase+1 || m.record(seq-1).Version == r.Version)
+}
+
+// copiesUnconfirmed reports whether record seq is a rollback with Restore to a state with an unknown
+// score. Only the older version can encode that state, so the record may hold the moves that lead to
+// it. A read replays them, and has no more to compare the result with than a read of the original.
+func (m *machine) copiesUnconfirmed(seq uint64) bool {
+	r := m.record(seq)
+	return !r.Reinstated && m.restoresMoves(seq) && m.record(r.From).State.Extra.Score == unknown
 }
 
 func forgetScores(records []*record) {
