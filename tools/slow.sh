@@ -4,7 +4,7 @@
 #
 # usage: tools/slow.sh FRACTION
 #
-# FRACTION is the value of SAVEPOINT_LONG, which sets the number of seeds for the swarm test.
+# FRACTION is the value of SAVEPOINT_LONG.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

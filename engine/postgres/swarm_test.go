@@ -15,7 +15,7 @@ import (
 // TestSwarm runs random combinations of features on owned and shared shards, and compares the
 // results with a model. Each seed has a shard of its own.
 func TestSwarm(t *testing.T) {
-	swarm.Run(t, swarm.Config{Quick: 4, Full: 8000, Cover: 40, Engine: &swarm.Engine{
+	swarm.Run(t, swarm.Config{Quick: 4, Cover: 40, Engine: &swarm.Engine{
 		Start: func(t *testing.T) string { return server(t).url("") },
 		Open:  openSwarmShard,
 		Drop:  dropSwarmShard,

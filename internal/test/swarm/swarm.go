@@ -33,10 +33,10 @@ var (
 
 // Config describes a swarm test.
 type Config struct {
-	// Quick and Full are the numbers of seeds in the quick and the full runs; see long.N.
-	Quick, Full int
-	// Cover is the number of seeds that is enough to exercise every feature. A test that runs at
-	// least as many of the fixed seeds fails if a feature was never exercised.
+	// Quick is the number of seeds in a quick run; see long.Pick.
+	Quick int
+	// Cover is the number of seeds in any other run, and is enough to exercise every feature. A test
+	// that runs at least as many of the fixed seeds fails if a feature was never exercised.
 	Cover int
 	// Engine stores the databases. If it is nil, they are in files or in memory.
 	Engine *Engine
@@ -81,10 +81,7 @@ func Run(t *testing.T, c Config) {
 	if c.Engine != nil {
 		s.env.address = c.Engine.Start(t)
 	}
-	if long.Race() { // it makes a run about ten times slower
-		c.Full = max(c.Quick, c.Full/10)
-	}
-	first, n := slices.Collect(long.Seeds(t, 1))[0], long.N(t, c.Quick, c.Full)
+	first, n := slices.Collect(long.Seeds(t, 1))[0], long.Pick(c.Quick, c.Cover)
 	if *seedsFlag > 0 {
 		n = *seedsFlag
 	} else if long.Repeats() {

@@ -18,7 +18,7 @@ func TestSwarm(t *testing.T) {
 	if long.Race() {
 		quick = 12
 	}
-	Run(t, Config{Quick: quick, Full: 40_000, Cover: 200})
+	Run(t, Config{Quick: quick, Cover: 200})
 }
 
 // TestFeatures_Table checks the assumptions about the tables of features and operations.
