@@ -78,7 +78,9 @@ func manualPages(t *testing.T, root string) (pages []string) {
 	}
 	require.Contains(t, pages, "docs/cli.md")
 	// TestTutorial in tests/tutorial runs the tutorial's commands.
-	return slices.DeleteFunc(pages, func(page string) bool { return strings.HasPrefix(page, "bin/") || page == "docs/TUTORIAL.md" })
+	return slices.DeleteFunc(pages, func(page string) bool {
+		return strings.HasPrefix(page, "bin/") || strings.HasPrefix(page, ".github/") || page == "docs/TUTORIAL.md"
+	})
 }
 
 // pageCommand is a command on a page of the manual. If shown is set, the page includes its output.
