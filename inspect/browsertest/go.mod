@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.24.0
-	github.com/liap-tui/savepoint v0.0.0-20270104120413-c6073a6a9405
+	github.com/liap-tui/savepoint v0.0.0-20270104152525-871e208a10d9
 	github.com/stretchr/testify v1.12.1
 )
 
