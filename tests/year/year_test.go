@@ -189,6 +189,7 @@ func TestYear(t *testing.T) {
 		long.Sweep(t)
 	}
 	for seed := range long.Seeds(t, 1) {
+		ctx := long.Context(t) // It has a goroutine, which must count as idle.
 		idle := runtime.NumGoroutine()
 		synctest.Test(t, func(t *testing.T) {
 			v := &server{t: t, rand: rand.New(rand.NewPCG(seed, 0)), path: dbtest.NewPath(t), major: 1, removed: map[string]int{}}
@@ -226,7 +227,7 @@ func TestYear(t *testing.T) {
 			assert.Empty(t, v.log.String())
 		})
 		// The count can still include a goroutine that has just ended, or one that runs a cleanup.
-		for ctx := long.Context(t); runtime.NumGoroutine() > idle && ctx.Err() == nil; {
+		for runtime.NumGoroutine() > idle && ctx.Err() == nil {
 			time.Sleep(time.Millisecond)
 		}
 		assert.LessOrEqual(t, runtime.NumGoroutine(), idle, "goroutines after Close")
