@@ -64,7 +64,7 @@ func constantsOf(file *ast.File) (names []string) {
 // messagesOf returns the expressions in a file that become the messages of log records.
 func messagesOf(file *ast.File, pkg []*ast.File) (messages []ast.Expr) {
 	wrappers := logWrappers(pkg)
-	for n := range ast.Preorder(file) {
+	ast.PreorderStack(file, nil, func(n ast.Node, stack []ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.KeyValueExpr:
 			if lastName(n.Key) == "Failure" { // see task.Task
@@ -72,13 +72,38 @@ func messagesOf(file *ast.File, pkg []*ast.File) (messages []ast.Expr) {
 			}
 		case *ast.CallExpr:
 			if message := loggedBy(n); message != nil {
-				messages = append(messages, message)
+				if types.ExprString(message) != "message" || !slices.ContainsFunc(stack, takesMessage) {
+					messages = append(messages, message)
+				}
 			} else if i, wraps := wrappers[lastName(n.Fun)]; wraps && i < len(n.Args) {
 				messages = append(messages, n.Args[i])
 			}
 		}
-	}
+		return true
+	})
 	return messages
+}
+
+// takesMessage reports whether n is a function with a parameter named "message".
+func takesMessage(n ast.Node) bool {
+	switch n := n.(type) {
+	case *ast.FuncDecl:
+		return messageParameter(n.Type) >= 0
+	case *ast.FuncLit:
+		return messageParameter(n.Type) >= 0
+	}
+	return false
+}
+
+// messageParameter returns the position of the parameter named "message", or -1.
+func messageParameter(signature *ast.FuncType) int {
+	var names []string
+	for _, field := range signature.Params.List {
+		for _, name := range field.Names {
+			names = append(names, name.Name)
+		}
+	}
+	return slices.Index(names, "message")
 }
 
 // loggedBy returns the message if call is a call of a logger, and nil otherwise.
@@ -104,13 +129,7 @@ var messagePosition = map[string]int{
 func logWrappers(pkg []*ast.File) map[string]int {
 	wrappers := map[string]int{}
 	add := func(name string, signature *ast.FuncType, body ast.Node) {
-		var names []string
-		for _, field := range signature.Params.List {
-			for _, name := range field.Names {
-				names = append(names, name.Name)
-			}
-		}
-		i := slices.Index(names, "message")
+		i := messageParameter(signature)
 		if i < 0 {
 			return
 		}
@@ -155,9 +174,12 @@ func isConstant(e ast.Expr, pkg string, constants map[string]bool) bool {
 	case *ast.BinaryExpr:
 		return isConstant(e.X, pkg, constants) && isConstant(e.Y, pkg, constants)
 	case *ast.Ident:
-		return e.Name == "message" || constants[pkg+"."+e.Name]
+		return constants[pkg+"."+e.Name]
 	case *ast.SelectorExpr:
-		return constants[lastName(e.X)+"."+e.Sel.Name]
+		return e.Sel.Name == "Failure" || constants[lastName(e.X)+"."+e.Sel.Name] // messagesOf finds each Failure.
+	case *ast.CallExpr:
+		varies := func(arg ast.Expr) bool { return !isConstant(arg, pkg, constants) }
+		return types.ExprString(e.Fun) == "cmp.Or" && !slices.ContainsFunc(e.Args, varies)
 	}
 	return false
 }

@@ -138,8 +138,7 @@ func (g *Group) run(ctx context.Context, t *Task) {
 			continue
 		}
 		if err != nil && !g.Stopping() {
-			message := cmp.Or(t.Failure, "a background task has failed")
-			g.log.Warn(message, "task", t.Name, "error", err)
+			g.log.Warn(cmp.Or(t.Failure, "a background task has failed"), "task", t.Name, "error", err)
 		}
 		if t.Every <= 0 {
 			return
