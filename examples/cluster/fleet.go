@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"log"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -47,7 +47,7 @@ func (f *fleet) run(ctx context.Context) error {
 		if err == nil {
 			f.balance(ctx, share, free)
 		} else if ctx.Err() == nil {
-			log.Printf("the database is not responding: %v", err)
+			slog.Warn("the database is not responding", "error", err)
 		}
 		select {
 		case <-tick:
@@ -58,7 +58,7 @@ func (f *fleet) run(ctx context.Context) error {
 	defer cancel()
 	_, err := f.db.Exec(last, "DELETE FROM servers WHERE addr = $1", f.addr)
 	f.tasks.Wait()
-	log.Print("released all shards")
+	slog.Info("released all shards")
 	return err
 }
 
@@ -91,7 +91,7 @@ func (f *fleet) balance(ctx context.Context, share int, free []int) {
 	for _, waits := range []bool{true, false} { // release shards that are not open yet first
 		for n, s := range f.mine {
 			if len(f.mine) > share && waits == (s.games == nil) {
-				log.Printf("gives %s back", schema(n))
+				slog.Info("releasing a shard", "shard", schema(n))
 				delete(f.mine, n)
 				s.end()
 			}
@@ -112,13 +112,13 @@ func (f *fleet) take(ctx context.Context, n int) {
 	f.mine[n] = s
 	f.tasks.Go(func() {
 		err := s.own(f.url, postgres.Options{Shard: schema(n), Addr: f.addr, Lease: f.lease, Wait: f.lease}, func(games *savepoint.Store[game.Game]) {
-			log.Printf("serves %s", schema(n))
+			slog.Info("serving a shard", "shard", schema(n))
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			s.games = games
 		})
 		if err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, savepoint.ErrLocked) { // ErrLocked: another server was faster
-			log.Printf("%s: %v", schema(n), err)
+			slog.Warn("a shard is not served", "shard", schema(n), "error", err)
 		}
 		s.end()
 		f.mu.Lock()

@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"log"
+	"log/slog"
 	"net"
 	"net/http"
 	"time"
@@ -30,7 +30,7 @@ func serve(ctx context.Context, url, addr string, lease time.Duration) error {
 	server := &http.Server{Handler: mux}
 	go server.Serve(listener)
 	defer server.Close()
-	log.Printf("listening on %s", f.addr)
+	slog.Info("listening", "address", f.addr)
 	return f.run(ctx)
 }
 
@@ -49,7 +49,7 @@ func (f *fleet) connect(w http.ResponseWriter, r *http.Request) {
 	}
 	defer conn.CloseNow()
 	if err := talk(s.ctx, conn, room{s.games.Ref(id), id}); err != nil && s.ctx.Err() == nil {
-		log.Printf("game %s: %v", id, err)
+		slog.Warn("a connection has failed", "id", id, "error", err)
 	}
 }
 

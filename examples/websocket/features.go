@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"log"
+	"log/slog"
 	"net/http"
 
 	"github.com/liap-tui/savepoint"
@@ -91,7 +91,7 @@ func respond(w http.ResponseWriter, r *http.Request, result any, err error) {
 		http.Error(w, "this game does not exist", http.StatusNotFound)
 	default:
 		if r.Context().Err() == nil {
-			log.Printf("%s %q: %v", r.Method, r.URL.Path, err)
+			slog.Error("a request has failed", "method", r.Method, "path", r.URL.Path, "error", err)
 		}
 		http.Error(w, "the server cannot do this now; try again", http.StatusServiceUnavailable)
 	}

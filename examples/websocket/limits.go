@@ -1,7 +1,7 @@
 package main
 
 import (
-	"log"
+	"log/slog"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -36,7 +36,8 @@ func (q *quota) take(client string, factor int) (release func()) {
 	if q.all/factor >= q.total || (client != "" && q.used[client]/factor >= q.perClient) {
 		if time.Since(q.warned) > time.Minute {
 			q.warned = time.Now()
-			go log.Printf("%s or %[1]s_PER_CLIENT is reached: client %q uses %d of %d", q.setting, client, q.used[client], q.all)
+			go slog.Warn("a limit is reached; raise the setting, or its variant that ends in _PER_CLIENT",
+				"setting", q.setting, "client", client, "used_by_client", q.used[client], "used", q.all)
 		}
 		return nil
 	}

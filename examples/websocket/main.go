@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"log"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -56,7 +57,8 @@ func (s settings) serve(ctx context.Context, database *savepoint.Options) error 
 	err := handover.Serve(ctx, options, register, s.start)
 	// Only Serve can tell whether a busy port belongs to the previous release.
 	if s.privateMayMove && cannotListen(err, s.privateAddr) {
-		log.Printf("%s is taken, so the probes and the inspector get a free port; set PRIVATE_ADDR to choose one", s.privateAddr)
+		slog.Warn("the private address is taken, so the probes and the inspector get a free port; set PRIVATE_ADDR to choose one",
+			"address", s.privateAddr)
 		options.PrivateAddr = "localhost:0"
 		err = handover.Serve(ctx, options, register, s.start)
 	}
@@ -86,7 +88,7 @@ func register(db *savepoint.DB) (*savepoint.Store[Game], error) {
 func (s settings) start(ctx context.Context, games *savepoint.Store[Game]) http.Handler {
 	go func() {
 		if err := games.RunTimers(ctx); ctx.Err() == nil {
-			log.Print("the timers have stopped: ", err)
+			slog.Error("the timers have stopped", "error", err)
 		}
 	}()
 	go sweep(ctx, games, waitingPhase)

@@ -6,7 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
-	"log"
+	"log/slog"
 	"net/http"
 	"strconv"
 	"time"
@@ -53,7 +53,7 @@ func routes(ctx context.Context, games *savepoint.Store[Game], s settings) http.
 		if no, ok := errors.AsType[*savepoint.RefusedError](err); ok {
 			http.Error(w, no.Why.Error(), http.StatusBadRequest)
 		} else if err != nil {
-			log.Print(err)
+			slog.Error("a table cannot be opened", "error", err)
 			http.Error(w, "no table can be opened now; try again", http.StatusServiceUnavailable)
 		} else {
 			http.Redirect(w, r, "/?table="+id, http.StatusSeeOther)
@@ -65,7 +65,7 @@ func routes(ctx context.Context, games *savepoint.Store[Game], s settings) http.
 	shared := &site{games: games, views: tables.views, mux: mux, lobby: list, admitTable: admitTable}
 	for _, start := range features {
 		if err := start(ctx, shared); err != nil {
-			log.Print("starting a feature: ", err)
+			slog.Error("a feature cannot be started", "error", err)
 		}
 	}
 	return http.NewCrossOriginProtection().Handler(http.MaxBytesHandler(mux, maxRequest))

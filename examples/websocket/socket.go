@@ -6,7 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"log"
+	"log/slog"
 	"net/http"
 	"runtime/debug"
 	"slices"
@@ -84,7 +84,7 @@ func (s *sockets[S, V]) serve(w http.ResponseWriter, r *http.Request, id, player
 func runPart(stop context.CancelCauseFunc, part func() error) {
 	defer func() {
 		if p := recover(); p != nil {
-			log.Printf("panic in a connection: %v\n%s", p, debug.Stack())
+			slog.Error("a connection has panicked", "panic", p, "stack", string(debug.Stack()))
 			stop(nil)
 		}
 	}()
@@ -96,7 +96,7 @@ func (s *sockets[S, V]) watch(ctx context.Context, id, player string, views chan
 	for state, err := range s.views.Watch(ctx, id, player) {
 		if err != nil {
 			if ctx.Err() == nil && !isAny(err, savepoint.ErrClosed, savepoint.ErrNotFound, savepoint.ErrBadID) {
-				log.Printf("watching %q: %v", id, err)
+				slog.Warn("a game cannot be watched", "id", id, "error", err)
 			}
 			return err
 		}
@@ -122,7 +122,7 @@ func (s *sockets[S, V]) push(ctx context.Context, conn *websocket.Conn, views <-
 		case state = <-views:
 			data, err := json.Marshal(state.Value)
 			if err != nil {
-				log.Printf("encoding a view of %q: %v", state.ID, err)
+				slog.Error("a view cannot be encoded", "id", state.ID, "error", err)
 				return err
 			}
 			if bytes.Equal(data, sent) {
@@ -172,9 +172,9 @@ func (s *sockets[S, V]) move(ctx context.Context, id, player string, req request
 	if err == nil || ctx.Err() != nil || isAny(err, temporary...) {
 		return "", err
 	}
-	log.Printf("a move in %q: %v", id, err) // The text may reveal hidden state.
+	slog.Error("a move has failed", "id", id, "error", err) // The text may reveal hidden state.
 	if p, ok := errors.AsType[*savepoint.PanicError](err); ok {
-		log.Printf("%s", p.Stack)
+		slog.Error("the rules have panicked", "id", id, "stack", string(p.Stack))
 	}
 	return "the server cannot confirm this move", nil
 }

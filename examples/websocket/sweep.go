@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"log"
+	"log/slog"
 	"time"
 
 	"github.com/liap-tui/savepoint"
@@ -15,7 +15,7 @@ const abandonedAfter = 7 * 24 * time.Hour
 func sweep[S any](ctx context.Context, games *savepoint.Store[S], phase string) {
 	for hourly := time.Tick(time.Hour); ctx.Err() == nil; {
 		if err := deleteIdle(ctx, games, phase, time.Now().Add(-abandonedAfter)); err != nil && ctx.Err() == nil {
-			log.Print("deleting abandoned tables: ", err)
+			slog.Warn("abandoned tables could not be deleted", "error", err)
 		}
 		select {
 		case <-hourly:
