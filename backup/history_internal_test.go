@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -108,6 +109,14 @@ func (w *world) at(state []int, t time.Time) int {
 	return most
 }
 
+// lacksNext reports whether the first record after time t in the history of end was written without
+// a backup.
+func (w *world) lacksNext(end *continuous.Generation, t time.Time) bool {
+	state := w.has[end.Name]
+	n := w.at(state, t)
+	return n >= 0 && n < len(state) && !w.saved[state[n]]
+}
+
 // TestHistories_Random opens, copies and restores files at random, with and without a backup. The
 // histories must be the states in the backup that are not a prefix of another state. At each point
 // in time, a history must contain the records that it had then, and none from another history.
@@ -152,7 +161,7 @@ func TestHistories_Random(t *testing.T) {
 				if n <= 0 {
 					continue
 				}
-				if state := w.has[end.Name]; err != nil && n < len(state) && !w.saved[state[n]] {
+				if err != nil && w.lacksNext(end, at) {
 					require.ErrorIs(t, err, errGap, "seed %d: the time of the next record is not known", seed)
 					continue
 				}
@@ -162,7 +171,12 @@ func TestHistories_Random(t *testing.T) {
 					records = records[:to.until]
 				}
 				require.Equal(t, w.has[end.Name][:n], records, "seed %d: %s at %v", seed, end.Name, at)
-				if _, err = f.find(t.Context(), Moment{Time: at}); err != nil {
+				_, err = f.find(t.Context(), Moment{Time: at})
+				if errors.Is(err, errGap) { // The history that was being written then is another one.
+					require.True(t, to.parted, "seed %d", seed)
+					lacksNext := func(other *continuous.Generation) bool { return w.lacksNext(other, at) }
+					require.True(t, slices.ContainsFunc(f.Histories(), lacksNext), "seed %d", seed)
+				} else if err != nil {
 					require.ErrorAs(t, err, new(*HistoriesError), "seed %d", seed)
 				}
 			}
@@ -188,6 +202,24 @@ func TestHistories_Random(t *testing.T) {
 		}
 	}
 	assert.Positive(t, several)
+}
+
+// TestHistories_GapAfterTheBranch restores a time at which only one history was written, and had a
+// gap. The last state that it shares with a later history is older, and must not stand in for it.
+func TestHistories_GapAfterTheBranch(t *testing.T) {
+	w := newWorld(t, 1)
+	file := &worldFile{}
+	w.open(file, 3, true)
+	w.open(file, 1, true)
+	during := w.now
+	w.now = w.now.Add(time.Minute)
+	w.open(file, 2, false)
+	w.open(file, 1, true)
+	w.open(file.restored(3), 1, true)
+	f, err := newFinder(t.Context(), w.client)
+	require.NoError(t, err)
+	_, err = f.find(t.Context(), Moment{Time: during})
+	require.ErrorIs(t, err, errGap)
 }
 
 // TestHistories_BetweenOpenings checks the position at which a database was reopened, which is in
