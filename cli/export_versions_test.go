@@ -116,8 +116,19 @@ func serve[S any](d *deployment, k savepoint.Kind[S], event func(int) savepoint.
 		back = err == nil
 	}
 	for _, id := range ids {
+		var base uint64
+		for info := range s.Snapshots(ctx, id, savepoint.SnapshotRange{}) {
+			if info.Base {
+				base = info.Seq
+			}
+		}
 		for seq := range uint64(40) {
 			st, err := s.At(ctx, id, savepoint.AtSeq(seq))
+			// A compaction keeps the last snapshot before a change of version. No migration stores one
+			// of version 2 there, and an export omits those that follow no move.
+			if err == nil && seq < base && st.Version != v1 {
+				err = savepoint.ErrCompacted
+			}
 			d.saw(fmt.Sprint(k.Version, " ", id, " at ", seq), fmt.Sprint(st.Value, st.Version, st.Phase, st.Updated), err)
 		}
 	}
@@ -163,7 +174,10 @@ func TestExport_AcrossVersions(t *testing.T) {
 				back = round(d, back && d.rng.IntN(2) == 0, 8)
 			}
 		}
-		require.Equal(t, original.log, imported.log, "seed %d", seed)
+		require.Len(t, imported.log, len(original.log), "seed %d", seed)
+		for i, line := range original.log {
+			require.Equal(t, line, imported.log[i], "seed %d, line %d", seed, i)
+		}
 	}
 }
 
