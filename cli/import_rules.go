@@ -34,10 +34,14 @@ func (i *importer) noteDifference(ctx context.Context, m *importedMachine, l *js
 	switch {
 	case !l.Differs:
 		return nil
-	case l.HasState: // Nothing has to be declared, because no read applies that move.
+	case l.HasState:
 		m.contradicted = true
 		i.firstContradicted = cmp.Or(i.firstContradicted, l.Number)
-		return nil
+		// Only a verification applies that move, so the import need not fail if it cannot declare it.
+		if l.OtherRules || i.populated[m.named()] {
+			return nil
+		}
+		return i.declareRules(ctx, m, l.Time)
 	case l.OtherRules:
 		m.overridden = true
 		return nil
