@@ -3,7 +3,10 @@ package swarm
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -65,6 +68,10 @@ func (w *world) opExport(name) {
 	}
 	w.moments, w.positions, w.Imported = nil, map[place]uint64{}, w.Tick
 	w.changeTimeline()
+	// After an empty import, the application creates a new database, which knows of no earlier one.
+	if _, err := os.Stat(w.path()); errors.Is(err, fs.ErrNotExist) && w.on("project") {
+		w.post("project", posting{Rewind: true})
+	}
 	w.moveClock(1)
 	w.use("export")
 	w.open()
