@@ -21,9 +21,7 @@ func (w *world) checkCorrections() {
 		return
 	}
 	w.connectForCorrections()
-	for _, n := range games {
-		w.checkCorrection(n)
-	}
+	games = slices.DeleteFunc(games, func(n name) bool { return !w.checkCorrection(n) })
 	w.disconnect()
 	if games = slices.DeleteFunc(games, func(n name) bool { return !w.Model[n].allRecorded() }); len(games) == 0 {
 		return
@@ -99,7 +97,8 @@ func (s *setup) correctedScore(m *machine, seq uint64) int64 {
 }
 
 // checkCorrection rebuilds a game, and then goes back to a random state in each of the three ways.
-func (w *world) checkCorrection(n name) {
+// It reports whether the game was corrected.
+func (w *world) checkCorrection(n name) bool {
 	m, s := w.Model[n], w.stores[n.Kind]
 	check := func(what, id string, seq uint64, err error) {
 		w.must(what, err)
@@ -109,7 +108,11 @@ func (w *world) checkCorrection(n name) {
 		w.same(what+": score", m.place(n, seq), w.correctedScore(m, seq), st.Value.Extra.Score)
 	}
 	w.log("Rebuild corrects %v", n)
-	_, err := s.Rebuild(ctx, n.ID, sp.RebuildOptions{})
+	rep, err := s.Rebuild(ctx, n.ID, sp.RebuildOptions{})
+	if err == nil && slices.ContainsFunc(rep.Uncorrected, m.lostInRollback) && w.migratedLoss(m) {
+		w.checkRecordedPast(n)
+		return false
+	}
 	check("Rebuild", n.ID, m.seq(), err)
 	w.checkRecordedPast(n)
 
@@ -124,6 +127,19 @@ func (w *world) checkCorrection(n name) {
 	check("RevertTo across a Rebuild", n.ID, seq, err)
 	_, err = s.Recover(ctx, n.ID, sp.RecoverOptions{To: sp.AtSeq(seq)})
 	check("Recover across a Rebuild", n.ID, seq, err)
+	return true
+}
+
+// migratedLoss reports whether an older version has stored a game without the fields of a release
+// that was rolled back. Rebuild cannot find those fields in a migrated state, so it reports that
+// record, as docs/CAVEATS.md says.
+func (w *world) migratedLoss(m *machine) bool {
+	for seq := m.Base + 1; seq <= m.seq(); seq++ {
+		if r := m.record(seq); r.Upgrades && r.Version < w.Version && r.Version == m.record(seq-1).Version {
+			return true
+		}
+	}
+	return false
 }
 
 func (w *world) revertTo(n name, seq uint64) (sp.Head, error) {
