@@ -29,7 +29,8 @@ fuzz_module() (
 	fi
 	targets <<<"$list" | while read -r package name; do
 		echo "fuzz $package $name for $fuzztime"
-		go_test -run '^$' -fuzz "^$name\$" -fuzztime "$fuzztime" "$package" </dev/null
+		# By default, minimizing each new input may take a minute, which leaves little time for fuzzing.
+		go_test -run '^$' -fuzz "^$name\$" -fuzztime "$fuzztime" -fuzzminimizetime 1s "$package" </dev/null
 	done
 )
 
