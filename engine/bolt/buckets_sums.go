@@ -53,8 +53,8 @@ type sums struct {
 	known bool              // the field of has been loaded, and includes the transaction's changes
 }
 
-// errNoSums is returned for a write to a file whose checksums are missing. Opening a file for
-// writing creates them.
+// errNoSums is returned for a file whose checksums are missing. Opening a file for writing creates
+// them.
 var errNoSums = errors.New("the bucket checksums are missing")
 
 // read loads the stored checksums, unless they are loaded already.
@@ -66,6 +66,16 @@ func (s *sums) read(counters *tree) (err error) {
 		s.known = true
 	}
 	return err
+}
+
+// loadSums loads the checksums that a write has to update. Open has left them readable, so a failure
+// means that the file has been corrupted since, and that every later write would fail too.
+func (tx *txn) loadSums() error {
+	if err := tx.sums.read(&tx.counters); err != nil {
+		tx.unsound = true
+		return fmt.Errorf("%w: %w", engine.ErrCorrupt, err)
+	}
+	return nil
 }
 
 // The length of one stored checksum, and the maximum length of all of them.

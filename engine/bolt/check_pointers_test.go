@@ -275,6 +275,7 @@ func FuzzEngine_Pointers(f *testing.F) {
 	for _, seed := range file.Seeds() {
 		f.Add(seed)
 	}
+	f.Add([]byte("\x00\x0100")) // hides the checksums
 	f.Fuzz(func(t *testing.T, choices []byte) {
 		leavesMapped(t)
 		quiet := slog.New(slog.DiscardHandler)

@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 
@@ -17,6 +20,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
 // grownFile returns a closed file as it was, and as it is after more writes, of the same length.
@@ -290,5 +294,43 @@ func TestMachinesCheck_DamagedPage(t *testing.T) {
 	for _, o := range []config{partlyChecked, o} {
 		_, err = openWith(path, o)
 		require.ErrorIs(t, err, engine.ErrCorrupt)
+	}
+}
+
+// TestContent_ChecksumsLostWhileOpen hides or corrupts the stored checksums of an open file. No write
+// can succeed without them, so writing must stop.
+func TestContent_ChecksumsLostWhileOpen(t *testing.T) {
+	for name, offset := range map[string]int{"missing": len(countersSums) - 1, "corrupt": len(countersSums) + format.HeaderLen} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "test.db")
+			c := withFixedLayout(config{logger: slog.New(slog.DiscardHandler)})
+			e, err := openWith(path, c)
+			require.NoError(t, err)
+			commitBolt(t, e, writeOf("a", 0, 3))
+
+			var entry []byte
+			require.NoError(t, e.view(func(tx *txn) error {
+				entry = slices.Concat(countersSums, tx.counters.get(countersSums))
+				return nil
+			}))
+			b, err := os.ReadFile(path)
+			require.NoError(t, err)
+			at := bytes.Index(b, entry) + offset
+			file, err := os.OpenFile(path, os.O_WRONLY, 0)
+			require.NoError(t, err)
+			_, err = file.WriteAt([]byte{b[at] ^ 1}, int64(at))
+			require.NoError(t, errors.Join(err, file.Close()))
+
+			require.ErrorIs(t, commitSteps(e, stepOf(writeOf("a", 3, 1))), engine.ErrCorrupt)
+			require.ErrorIs(t, commitSteps(e, stepOf(writeOf("a", 3, 1))), engine.ErrStopped)
+			_ = e.Close() // It may report that writing has stopped.
+
+			_, err = Salvage(t.Context(), path, path+".salvaged", SalvageOptions{Logger: c.logger})
+			require.NoError(t, err)
+			e, err = openWith(path+".salvaged", c)
+			require.NoError(t, err)
+			commitBolt(t, e, writeOf("a", 3, 1))
+			require.NoError(t, e.Close())
+		})
 	}
 }

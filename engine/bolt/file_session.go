@@ -108,7 +108,7 @@ func (e *Engine) putSession(tx *txn) error {
 	if err != nil || len(payload) < countersLen {
 		return nil
 	}
-	if err := tx.sums.read(&tx.counters); err != nil {
+	if err := tx.loadSums(); err != nil {
 		return err
 	}
 	s := session{transaction: tx.id(), boot: e.opt.seams.bootID(), time: time.Now().UnixMicro(), recheck: e.checks.recheck.Load()}
