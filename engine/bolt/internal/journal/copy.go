@@ -108,24 +108,18 @@ func ScanCopy(f io.ReaderAt, r Range, id ID, salt Salt, checkpointed uint64) (*S
 // LSN above last when copying began. The argument before locates the copy's last record, and is the
 // zero Place if the copy has no records.
 //
-// A record disappears only if it is overwritten, so it is enough to look at the two places where
-// the next record could be: directly after the last record, and at the start of the next segment.
-// In addition, all other blocks must look like ring blocks, because the ring's pages may have been
-// freed and reused.
+// A record disappears only if it is overwritten, so it is enough to look at the places where
+// the next record could be. In addition, all other blocks must look like ring blocks, because the
+// ring's pages may have been freed and reused.
 func endsAfter(r *ring, f io.ReaderAt, before Place, last uint64) (bool, error) {
 	if r.Format != formatRing {
 		return false, nil
 	}
 	b := make([]byte, r.Segment)
 	blocks := uint64(r.Segments * r.Segment / Align)
-	segment := uint64(r.Segment / Align)
-	next := []uint64{0}
-	if before.LSN > 0 {
-		if err := readFull(f, b[:stampSize], before.Offset); err != nil {
-			return false, err
-		}
-		after := binary.BigEndian.Uint64(b[8:]) + uint64(Span(before.Length)/Align)
-		next = []uint64{after, (after + segment - 1) / segment * segment}
+	next, err := placesAfter(r, f, before)
+	if err != nil {
+		return false, err
 	}
 	for seg := range r.Segments {
 		if err := readFull(f, b, r.base+seg*r.Segment); err != nil {
@@ -147,6 +141,35 @@ func endsAfter(r *ring, f io.ReaderAt, before Place, last uint64) (bool, error) 
 		}
 	}
 	return true, nil
+}
+
+// placesAfter returns the block numbers at which the record after p can start: directly after p, and
+// at the start of the next segment. If Resume has repeated p in one of those places, the same two
+// places after the repetition count too. p is the zero Place if there is no record.
+func placesAfter(r *ring, f io.ReaderAt, p Place) ([]uint64, error) {
+	if p.LSN == 0 {
+		return []uint64{0}, nil
+	}
+	segment := uint64(r.Segment / Align)
+	after := func(start uint64) []uint64 {
+		end := start + uint64(Span(p.Length)/Align)
+		return []uint64{end, (end + segment - 1) / segment * segment}
+	}
+	var stamp [stampSize]byte
+	if err := readFull(f, stamp[:], p.Offset); err != nil {
+		return nil, err
+	}
+	places := after(binary.BigEndian.Uint64(stamp[8:]))
+	for _, n := range places {
+		block := n % (uint64(r.Segments) * segment)
+		if err := readFull(f, stamp[:], r.base+int64(block)*Align); err != nil {
+			return nil, err
+		}
+		if binary.BigEndian.Uint64(stamp[:]) == p.LSN && binary.BigEndian.Uint64(stamp[8:]) == n {
+			return append(places, after(n)...), nil
+		}
+	}
+	return places, nil
 }
 
 // stillFree examines one location in a copy where record last+1 could be. It reports whether that

@@ -181,3 +181,28 @@ func TestScanCopy_TakenOver(t *testing.T) {
 		require.True(t, s.CanResume(), "the later records have the same salt")
 	}
 }
+
+// TestScanCopy_AfterResume overwrites the record that follows the one which Resume has repeated.
+func TestScanCopy_AfterResume(t *testing.T) {
+	w := written(t, 1, 0)
+	s, _, err := w.check(w.disk, w.acked)
+	require.NoError(t, err)
+	w.resume(w.disk, s)
+	w.checkpoint(1)
+	isComplete := func(file []byte) bool {
+		s, end, err := ScanCopy(bytes.NewReader(file), w.r, w.id, w.salt, 1)
+		require.NoError(t, err)
+		require.Zero(t, s.Len())
+		return end.Complete
+	}
+	require.True(t, isComplete(w.disk.cache))
+
+	require.NoError(t, w.append("lost"))
+	copied, at := bytes.Clone(w.disk.cache), w.at(2)
+	for bytes.Equal(copied[at:at+Align], w.disk.cache[at:at+Align]) {
+		w.checkpoint(w.acked)
+		require.NoError(t, w.append("later"))
+	}
+	copy(copied[at:at+Align], w.disk.cache[at:])
+	require.False(t, isComplete(copied))
+}
