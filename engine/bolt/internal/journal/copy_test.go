@@ -3,6 +3,7 @@ package journal
 import (
 	"bytes"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -205,4 +206,24 @@ func TestScanCopy_AfterResume(t *testing.T) {
 	}
 	copy(copied[at:at+Align], w.disk.cache[at:])
 	require.False(t, isComplete(copied))
+}
+
+// TestScanCopy_IdleAfterResume copies a ring that nobody is writing. A torn record reaches beyond the
+// one that Resume has repeated, and its LSN then goes to a group that bypasses the ring.
+func TestScanCopy_IdleAfterResume(t *testing.T) {
+	w := written(t, 1, 0)
+	require.NoError(t, w.append(strings.Repeat("x", 2*Align)))
+	img, last := bytes.Clone(w.disk.cache), w.at(2)+2*Align
+	clear(img[last : last+Align]) // The power fails before the last block is written.
+	w.acked = 1
+	d := w.disk.after(img)
+	s, _, err := w.check(d, w.acked)
+	require.NoError(t, err)
+	w.resume(d, s)
+	w.bypass("large")
+
+	s, end, err := ScanCopy(w.disk, w.r, w.id, w.salt, w.checkpointed)
+	require.NoError(t, err)
+	require.Equal(t, w.acked, s.Last())
+	require.True(t, end.Complete)
 }
