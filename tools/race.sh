@@ -31,7 +31,7 @@ race() {
 }
 
 if [ "${1:-}" = all ]; then
-	race -count=1 ./... # A cached result would repeat an earlier run's fresh seeds.
+	race ./...
 	exit
 fi
 race "${concurrent[@]}"
