@@ -346,14 +346,44 @@ func (w *settling) plainSlice(f *settlePart, x slot) bool {
 // omit zeroes a field that is not stored.
 func (w *settling) omit(f *settlePart, x slot) error {
 	v := x.value(f.typ)
-	switch zero := v.IsZero() && !(v.CanFloat() && math.Signbit(v.Float())); { // reflect treats -0 as zero
-	case !w.keep && (!zero || f.lost):
+	switch {
+	case !w.keep && (f.lost || !isExactlyZero(v)):
 		x.clear(f.typ)
 		w.changed = true
-	case !zero:
+	case w.keep && !isExactlyZero(v):
 		return w.wouldChange("is not stored, and would be loaded as its zero value")
 	}
 	return nil
+}
+
+// isExactlyZero is like v.IsZero, which also accepts a -0 anywhere in v.
+func isExactlyZero(v reflect.Value) bool { return v.IsZero() && !hasNegativeZero(v) }
+
+// hasNegativeZero reports whether v, for which IsZero is true, contains a -0.
+func hasNegativeZero(v reflect.Value) bool {
+	switch v.Kind() {
+	case reflect.Float32, reflect.Float64:
+		return math.Signbit(v.Float())
+	case reflect.Complex64, reflect.Complex128:
+		return math.Signbit(real(v.Complex())) || math.Signbit(imag(v.Complex()))
+	case reflect.Struct:
+		for i := range v.NumField() {
+			if hasNegativeZero(v.Field(i)) {
+				return true
+			}
+		}
+	case reflect.Array:
+		for i := range v.Len() {
+			item := v.Index(i)
+			if item.CanInt() || item.CanUint() { // Such an array may be a large buffer.
+				return false
+			}
+			if hasNegativeZero(item) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (w *settling) pointer(p *settlePlan, x slot) error {

@@ -55,6 +55,20 @@ func TestSettle_Refuses(t *testing.T) {
 	assert.Greater(t, refused, 100)
 }
 
+// TestSettle_NegativeZeroNotStored puts a -0 deep into a field that is not stored, and is zero otherwise.
+func TestSettle_NegativeZeroNotStored(t *testing.T) {
+	var v struct {
+		N     int
+		Cache struct{ Speed [2]float64 } `msgpack:"-"`
+	}
+	s := codec.SettlerOf(reflect.TypeOf(v))
+	require.NoError(t, checkStrictly(s, &v))
+	v.Cache.Speed[1] = math.Copysign(0, -1)
+	require.ErrorContains(t, checkStrictly(s, &v), "is not stored")
+	require.NoError(t, s.Settle(&v))
+	require.False(t, math.Signbit(v.Cache.Speed[1]))
+}
+
 // settled generates a value of type typ, settles it, and compares it with the result of a round
 // trip. It returns the error from Settle.
 func settled(t *testing.T, seed uint64, typ reflect.Type, wild bool) error {
