@@ -185,7 +185,7 @@ func stillFree(r *ring, b []byte, place, before, last uint64) bool {
 	switch {
 	case lsn <= before: // from an earlier lap or an earlier Open, or never written
 		return true
-	case before == 0 && lsn <= last && !ok: // from an earlier Open
+	case lsn <= last && !ok: // from an earlier Open, as is a torn record whose LSN was used again
 		return true
 	case binary.BigEndian.Uint64(b[8:]) != place: // from a later lap, or another ring
 		return false
