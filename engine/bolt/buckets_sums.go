@@ -68,8 +68,8 @@ func (s *sums) read(counters *tree) (err error) {
 	return err
 }
 
-// loadSums loads the checksums that a write has to update. Open has left them readable, so a failure
-// means that the file has been corrupted since, and that every later write would fail too.
+// loadSums loads the checksums of a file that can be written. Open has left them readable, so a
+// failure means that the file has been corrupted since, and that every write would fail.
 func (tx *txn) loadSums() error {
 	if err := tx.sums.read(&tx.counters); err != nil {
 		tx.unsound = true

@@ -63,7 +63,11 @@ func (cc *contentChecks) bucket(ctx context.Context, e *Engine, i int, r *engine
 		before := c.bytes
 		err = withoutWrites(e, func() error {
 			return e.view(func(tx *txn) error {
-				if err := tx.sums.read(&tx.counters); err != nil {
+				if !e.opt.readOnly && e.diskFull == nil {
+					if err := tx.loadSums(); err != nil {
+						return err
+					}
+				} else if err := tx.sums.read(&tx.counters); err != nil {
 					return fmt.Errorf("%w: %w: open the file for writing", engine.ErrUnsupported, err)
 				}
 				t := tx.summed()[i]

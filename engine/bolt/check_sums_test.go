@@ -16,7 +16,6 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/test/long"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 
@@ -322,6 +321,11 @@ func TestContent_ChecksumsLostWhileOpen(t *testing.T) {
 			_, err = file.WriteAt([]byte{b[at] ^ 1}, int64(at))
 			require.NoError(t, errors.Join(err, file.Close()))
 
+			_, err = e.Check(t.Context())
+			require.ErrorIs(t, err, engine.ErrCorrupt)
+			if _, err = e.Vacuum(t.Context(), 0); !errors.Is(err, engine.ErrUnsupported) { // as on Windows
+				require.ErrorIs(t, err, engine.ErrCorrupt)
+			}
 			require.ErrorIs(t, commitSteps(e, stepOf(writeOf("a", 3, 1))), engine.ErrCorrupt)
 			require.ErrorIs(t, commitSteps(e, stepOf(writeOf("a", 3, 1))), engine.ErrStopped)
 			_ = e.Close() // It may report that writing has stopped.
@@ -334,31 +338,4 @@ func TestContent_ChecksumsLostWhileOpen(t *testing.T) {
 			require.NoError(t, e.Close())
 		})
 	}
-}
-
-// TestCheck_ChecksumsCorruptWhileOpen checks a file whose stored checksums were corrupted after Open.
-func TestCheck_ChecksumsCorruptWhileOpen(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "test.db")
-	e, err := openWith(path, withFixedLayout(config{logger: slog.New(slog.DiscardHandler)}))
-	require.NoError(t, err)
-	defer e.Close()
-	commitBolt(t, e, writeOf("a", 0, 3))
-
-	var entry []byte
-	require.NoError(t, e.view(func(tx *txn) error {
-		entry = slices.Concat(countersSums, tx.counters.get(countersSums))
-		return nil
-	}))
-	b, err := os.ReadFile(path)
-	require.NoError(t, err)
-	at := bytes.Index(b, entry) + len(entry) - 1
-	file, err := os.OpenFile(path, os.O_WRONLY, 0)
-	require.NoError(t, err)
-	_, err = file.WriteAt([]byte{b[at] ^ 1}, int64(at))
-	require.NoError(t, errors.Join(err, file.Close()))
-
-	_, err = e.Check(t.Context())
-	assert.ErrorIs(t, err, engine.ErrCorrupt)
-	_, err = e.Vacuum(t.Context(), 0)
-	assert.ErrorIs(t, err, engine.ErrCorrupt)
 }

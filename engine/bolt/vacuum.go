@@ -556,7 +556,9 @@ func (v *vacuum) finish(tx *txn, entries []memtable.Entry) error {
 				rest.add(k, b)
 			}
 		}
-		return sums.read(&old.counters)
+		err := old.loadSums()
+		sums = old.sums
+		return err
 	})
 	for i := 0; err == nil && i < rest.len(); i++ {
 		err = tx.counters.put(rest.at(i))
