@@ -117,7 +117,9 @@ func serve[S any](d *deployment, k savepoint.Kind[S], event func(int) savepoint.
 	}
 	for _, id := range ids {
 		var base uint64
+		tagged := map[uint64]bool{}
 		for info := range s.Snapshots(ctx, id, savepoint.SnapshotRange{}) {
+			tagged[info.Seq] = len(info.Tags) > 0
 			if info.Base {
 				base = info.Seq
 			}
@@ -126,7 +128,7 @@ func serve[S any](d *deployment, k savepoint.Kind[S], event func(int) savepoint.
 			st, err := s.At(ctx, id, savepoint.AtSeq(seq))
 			// A compaction keeps the last snapshot before a change of version. No migration stores one
 			// of version 2 there, and an export omits those that follow no move.
-			if err == nil && seq < base && st.Version != v1 {
+			if err == nil && seq < base && st.Version != v1 && !tagged[seq] {
 				err = savepoint.ErrCompacted
 			}
 			d.saw(fmt.Sprint(k.Version, " ", id, " at ", seq), fmt.Sprint(st.Value, st.Version, st.Phase, st.Updated), err)
@@ -274,6 +276,15 @@ func TestImport_SnapshotOnly(t *testing.T) {
 	assert.Equal(t, 3, code)
 	assert.Contains(t, errs, "SnapshotOnly strategy cannot store an event of version 1.0.0")
 	assert.NotContains(t, good(t, "export", path), `"id":"b"`)
+}
+
+// TestImport_OlderMachine offers a new event to a machine that has not been migrated.
+func TestImport_OlderMachine(t *testing.T) {
+	t.Parallel()
+	_, next, path := eventSourced(t)
+	code, _, errs := runAs(t, next, `{"kind":"purse","id":"a","seq":3,"event":"earned","data":{"Gold":1}}`, "import", path)
+	assert.Equal(t, 3, code)
+	assert.Contains(t, errs, "the machine is at version 1.0.0: migrate it")
 }
 
 // TestImport_NewerMachine checks that a binary does not import a machine that it could not load.

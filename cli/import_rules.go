@@ -34,14 +34,10 @@ func (i *importer) noteDifference(ctx context.Context, m *importedMachine, l *js
 	switch {
 	case !l.Differs:
 		return nil
-	case l.HasState:
+	case l.HasState: // Nothing has to be declared, because no read applies that move.
 		m.contradicted = true
 		i.firstContradicted = cmp.Or(i.firstContradicted, l.Number)
-		// Only a verification applies that move, so the import need not fail if it cannot declare it.
-		if l.OtherRules || i.populated[m.named()] {
-			return nil
-		}
-		return i.declareRules(ctx, m, l.Time)
+		return nil
 	case l.OtherRules:
 		m.overridden = true
 		return nil

@@ -87,20 +87,6 @@ func TestExport_RolledBack(t *testing.T) {
 	s.exportInto(text, 0).requireReplay(9).deploy(2, copyNextMajor).requireReplay(1)
 }
 
-// The rollback of a changed rule without a new version adds no record to a recorded game.
-func TestExport_RolledBackRule(t *testing.T) {
-	s := newStudio(t).deploy(0).join().roll(1).deploy(0, withRule(times(2))).roll(2).stop()
-	rollbackTo(s)
-	text := s.deploy(0).requireVerified().roll(1).exportText()
-	s.exportInto(text, 0).requireVerified().requireReplay(1)
-
-	// The import excuses no later move.
-	rep, err := s.exportInto(text, 0).roll(1).deploy(0, withRule(times(3))).Verify(t.Context(), "g")
-	require.NoError(t, err)
-	require.Len(t, rep.Divergences, 1)
-	require.EqualValues(t, 7, rep.Divergences[0].Seq)
-}
-
 func TestExport_OtherFields(t *testing.T) {
 	s := newStudio(t).deploy(0).join().roll(2)
 	text := strings.Replace(s.exportText(), `"recorded_state":{`, `"recorded_state":{"Added":1,`, 1)

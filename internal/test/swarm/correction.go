@@ -109,7 +109,10 @@ func (w *world) checkCorrection(n name) bool {
 	}
 	w.log("Rebuild corrects %v", n)
 	rep, err := s.Rebuild(ctx, n.ID, sp.RebuildOptions{})
-	if err == nil && slices.ContainsFunc(rep.Uncorrected, m.lostInRollback) && w.migratedLoss(m) {
+	if err == nil && slices.ContainsFunc(rep.Uncorrected, func(text string) bool { return w.namesMigratedLoss(m, text) }) {
+		st, err := s.load(n.ID)
+		w.must("Load", err)
+		w.same("Rebuild: trail", n, m.last().State.Core.Trail, st.Value.Core.Trail)
 		w.checkRecordedPast(n)
 		return false
 	}
@@ -130,16 +133,16 @@ func (w *world) checkCorrection(n name) bool {
 	return true
 }
 
-// migratedLoss reports whether an older version has stored a game without the fields of a release
-// that was rolled back. Rebuild cannot find those fields in a migrated state, so it reports that
-// record, as docs/CAVEATS.md says.
-func (w *world) migratedLoss(m *machine) bool {
-	for seq := m.Base + 1; seq <= m.seq(); seq++ {
-		if r := m.record(seq); r.Upgrades && r.Version < w.Version && r.Version == m.record(seq-1).Version {
-			return true
-		}
+// namesMigratedLoss reports whether an entry of report.Rebuild.Uncorrected names a record in which
+// an older version has stored a game without the fields of a release that was rolled back. Rebuild
+// cannot find those fields in a migrated state, as docs/CAVEATS.md says.
+func (w *world) namesMigratedLoss(m *machine, text string) bool {
+	seq, ok := m.rollbackNamedBy(text)
+	if !ok {
+		return false
 	}
-	return false
+	r := m.record(seq)
+	return r.Upgrades && r.Version < w.Version && r.Version == m.record(seq-1).Version
 }
 
 func (w *world) revertTo(n name, seq uint64) (sp.Head, error) {

@@ -60,6 +60,10 @@ func (w *world) opExport(name) {
 			m.record(seq).Unlogged = true
 		}
 		m.exported()
+		// An import declares other rules only for unrecorded moves; see docs/CAVEATS.md.
+		if w.wentBack() && slices.ContainsFunc(m.Records, func(r record) bool { return r.Recorded && w.rescores(&r) }) {
+			w.Undeclared = true
+		}
 		w.Model[n] = m
 	}
 	w.reread()

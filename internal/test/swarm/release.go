@@ -25,6 +25,8 @@ type release struct {
 	Version  int  // the major version
 	Updated  bool // it is the update
 	Previous int  // the version of the previous release, or 0 before the first update
+
+	Undeclared bool // an import has lost the declaration of the update's rule; see opExport
 }
 
 // newMoves are the moves that only the update makes, with the features that add them.
@@ -51,7 +53,7 @@ func (s *setup) wentBack() bool { return s.Previous > 0 && !s.Updated }
 
 // previous returns the setup of the previous release.
 func (s setup) previous() setup {
-	s.Version, s.Updated = s.Previous, false
+	s.Version, s.Updated, s.Undeclared = s.Previous, false, false
 	return s
 }
 

@@ -42,8 +42,8 @@ func (m *machine) hasForeign() bool {
 	return m != nil && slices.ContainsFunc(m.Records, func(r record) bool { return r.Foreign })
 }
 
-// hidesChange reports whether the release has a changed rule that its version does not declare.
-func (s *setup) hidesChange() bool { return s.has("newrule") && !s.on("minor") }
+// hidesChange reports whether the release may meet moves of another rule that nothing declares.
+func (s *setup) hidesChange() bool { return (s.has("newrule") && !s.on("minor")) || s.Undeclared }
 
 // mayDiverge reports whether the library may report that a replay of a game differs.
 func (s *setup) mayDiverge(m *machine) bool {
