@@ -2,7 +2,9 @@ package graph
 
 // This file chooses the home of a node among the references to it. Changing the home moves the
 // node's entire value in the document, which makes the patch large. So a node keeps its home for as
-// long as that reference exists.
+// long as that reference exists. The exception is a home that lies behind a claim of the last
+// priority: another reference may win first, and an unchanged graph then costs a patch. Waiting for
+// that claim would instead take elements out of their collections.
 
 // A place identifies where in the graph a reference is located, by its containing node and struct
 // field. It ignores slice indexes and map keys.

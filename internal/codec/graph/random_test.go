@@ -359,12 +359,14 @@ var noMeta = []byte{0x80}
 //
 //  1. the document is canonical, and decodes to an isomorphic graph;
 //  2. the patch from the previous document produces it;
-//  3. the unchanged graph, and the decoded one, encode to the same bytes;
+//  3. the unchanged graph, and the decoded one, encode to the same bytes, with the rare exception
+//     that home.go describes;
 //  4. Restore takes a decoded graph back to an earlier document;
 //  5. Restore takes back unsaved changes, whether the graph was last saved or loaded.
 func TestRandomGraphs(t *testing.T) {
 	codecs := []*Codec{New(reflect.TypeFor[world](), Options{}), New(reflect.TypeFor[world](), Options{Conversions: conversions})}
 	features, steps, rejected := map[string]int{"written in one pass": 0}, 0, 0
+	moved := map[string]bool{} // the steps after which an unchanged graph got other homes
 	for seed := range long.Seeds(t, long.N(t, long.Pick(6, 20), 1000)) {
 		c, m, ids := codecs[seed%2], newMutator(seed), new(Identities)
 		require.Empty(t, c.Problems())
@@ -402,7 +404,14 @@ func TestRandomGraphs(t *testing.T) {
 				for _, ids.misses = range []int{0, maxMisses + 1, 0} { // in one pass, and with a scan
 					again, err := c.Encode(nil, g, noMeta, ids)
 					require.NoError(t, err, where)
-					require.Equal(t, "<nil>", describePatch(doc, again), "%s, decoded: %t", where, g == got)
+					if bytes.Equal(doc, again) {
+						continue
+					}
+					moved[where] = true
+					require.LessOrEqual(t, len(moved), long.Pick(0, 1)+steps/2000, "%s, decoded: %t: %s", where, g == got, describePatch(doc, again))
+					same := new(world)
+					require.NoError(t, c.Decode(again, same, new(Identities)), where)
+					require.NoError(t, sameGraph(g, same, false), where)
 				}
 			}
 			if previous != nil && !bytes.Equal(previous, doc) {
@@ -422,6 +431,9 @@ func TestRandomGraphs(t *testing.T) {
 				features[key] += bytes.Count(doc, []byte(key))
 			}
 		}
+	}
+	if long.Repeats() { // One seed does not have every feature.
+		return
 	}
 	require.Less(t, rejected, steps/20)
 	for key, n := range features {
