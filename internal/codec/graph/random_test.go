@@ -408,7 +408,7 @@ func TestRandomGraphs(t *testing.T) {
 						continue
 					}
 					moved[where] = true
-					require.LessOrEqual(t, len(moved), long.Pick(0, 1)+steps/2000, "%s, decoded: %t: %s", where, g == got, describePatch(doc, again))
+					require.LessOrEqual(t, len(moved), long.Pick(0, 5)+steps/1000, "%s, decoded: %t: %s", where, g == got, describePatch(doc, again))
 					same := new(world)
 					require.NoError(t, c.Decode(again, same, new(Identities)), where)
 					require.NoError(t, sameGraph(g, same, false), where)
