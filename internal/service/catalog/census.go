@@ -3,6 +3,8 @@ package catalog
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -105,4 +107,40 @@ func (c *census) compare(k *Kind, settled map[phaseGroup]int64, sawWrites bool) 
 		}
 	}
 	return missing, unsurveyed
+}
+
+// membersInDoubt returns the groups of the members whose change by another process could mislead the
+// census of a set that is being loaded. If sawWrites is set, the feed vouches for all groups but the
+// final ones.
+func (s *playSet) membersInDoubt(sawWrites bool) map[string]phaseGroup {
+	if !s.kind.catalog.OthersWrite || s.ready.Load() {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	groups := map[string]phaseGroup{}
+	for id, m := range s.members {
+		if !m.unreadable && (!sawWrites || s.kind.Final[m.Phase]) {
+			groups[id] = m.phaseGroup
+		}
+	}
+	return groups
+}
+
+// groupsLeft reads the heads of some members again, and returns the groups that they have left.
+func (s *playSet) groupsLeft(ctx context.Context, groups map[string]phaseGroup) (left []phaseGroup, err error) {
+	if len(groups) == 0 {
+		return nil, nil
+	}
+	if _, err := s.reread(ctx, slices.Collect(maps.Keys(groups))); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, g := range groups {
+		if m, ok := s.members[id]; !ok || m.phaseGroup != g {
+			left = append(left, g)
+		}
+	}
+	return left, nil
 }

@@ -285,6 +285,7 @@ func (k *Kind) catchUp(ctx context.Context, s *playSet, machines int64) (complet
 	}
 	s.pos = last
 
+	inDoubt := s.membersInDoubt(caughtUp)
 	c, err := k.takeCensus(ctx, s)
 	if errors.Is(err, errCommitting) {
 		return false, nil
@@ -292,6 +293,17 @@ func (k *Kind) catchUp(ctx context.Context, s *playSet, machines int64) (complet
 		return false, err
 	}
 	missing, unsurveyed := c.compare(k, s.settled, caughtUp)
+	left, err := s.groupsLeft(ctx, inDoubt)
+	if err != nil {
+		return false, err
+	}
+	for _, g := range left { // The member that has left may have offset a machine outside the set.
+		if k.Final[g.Phase] {
+			unsurveyed = true
+		} else {
+			missing++
+		}
+	}
 	if missing > 0 && caughtUp && k.catalog.OthersWrite {
 		// Another process may have written machines during the census. Each of them can make two
 		// counts differ: the counts of its old and its new phaseGroup.

@@ -69,3 +69,32 @@ func TestPlaySet_WriteWhileOldNotesAreLoaded(t *testing.T) {
 	f.inPlay()
 	assert.Equal(t, []string{"g"}, f.list(annsLobby))
 }
+
+// A member leaves its group just before the engine counts, and so offsets a machine that the stored
+// IDs lack.
+func TestPlaySet_WriteOffsetsMissingMachine(t *testing.T) {
+	for name, g := range map[string]game{
+		"in play":  *waiting("ann"),
+		"reopened": {phase: "waiting", label: "ann", oldPhase: "over"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFake(t, config{shared: true, large: 2})
+			f.writeMany("over", 3, finishedGame)
+			f.write("member", &g)
+			require.Equal(t, []string{"member"}, f.list(Filter{InPlay: true}))
+			require.NoError(t, f.catalog.savePlay(t.Context(), false))
+			f.write("missing", &g)
+			for range 20 { // The feed is not worth reading.
+				f.write("over0000", &game{phase: "over"})
+			}
+			f.restart()
+			counts := 0
+			f.onCounts = func() {
+				if counts++; counts == 2 { // The census follows the count that decides on a set.
+					f.write("member", &game{phase: "over"})
+				}
+			}
+			assert.Equal(t, []string{"missing"}, f.list(Filter{InPlay: true}))
+		})
+	}
+}
