@@ -117,9 +117,9 @@ func serve[S any](d *deployment, k savepoint.Kind[S], event func(int) savepoint.
 	}
 	for _, id := range ids {
 		var base uint64
-		tagged := map[uint64]bool{}
+		optional := map[uint64]bool{}
 		for info := range s.Snapshots(ctx, id, savepoint.SnapshotRange{}) {
-			tagged[info.Seq] = len(info.Tags) > 0
+			optional[info.Seq] = info.Version != v1 && len(info.Tags) == 0
 			if info.Base {
 				base = info.Seq
 			}
@@ -128,7 +128,7 @@ func serve[S any](d *deployment, k savepoint.Kind[S], event func(int) savepoint.
 			st, err := s.At(ctx, id, savepoint.AtSeq(seq))
 			// A compaction keeps the last snapshot before a change of version. No migration stores one
 			// of version 2 there, and an export omits those that follow no move.
-			if err == nil && seq < base && st.Version != v1 && !tagged[seq] {
+			if seq < base && optional[seq] && (err == nil || errors.Is(err, savepoint.ErrNewer)) {
 				err = savepoint.ErrCompacted
 			}
 			d.saw(fmt.Sprint(k.Version, " ", id, " at ", seq), fmt.Sprint(st.Value, st.Version, st.Phase, st.Updated), err)
