@@ -223,6 +223,31 @@ func TestExport_OlderDeletion(t *testing.T) {
 	})
 }
 
+// TestAt_CompactedAfterNewerSnapshot reads a compacted point whose nearest snapshot is of a version
+// that was rolled back.
+func TestAt_CompactedAfterNewerSnapshot(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	old, next, path := eventSourced(t)
+	var tagged uint64
+	within(t, path, next, func(s *savepoint.Store[chest]) {
+		tagged = must(s.Append(ctx, "a", earned{10})).Seq
+		must(s.Snapshot(ctx, "a", savepoint.Tag("kept")))
+		must(s.Append(ctx, "a", earned{10}))
+		must(s.Migrate(ctx, savepoint.MigrateOptions{To: v1}))
+	})
+	within(t, path, old, func(s *savepoint.Store[tin]) {
+		for range 2 {
+			must(s.Append(ctx, "a", got{1}))
+		}
+		must(s.Compact(ctx, "a", savepoint.Latest()))
+		_, err := s.At(ctx, "a", savepoint.AtSeq(tagged))
+		assert.ErrorIs(t, err, savepoint.ErrNewer)
+		_, err = s.At(ctx, "a", savepoint.AtSeq(tagged+1))
+		assert.ErrorIs(t, err, savepoint.ErrCompacted)
+	})
+}
+
 // TestImport_KeepsVersions checks that an import by a later version, major or minor, stores nothing
 // of that version, whatever its snapshot policy is.
 func TestImport_KeepsVersions(t *testing.T) {

@@ -264,11 +264,14 @@ func (r *pointReader) seqOfRevision(ctx context.Context) (uint64, error) {
 // notKept returns the error for a point that could not be computed because the data it needs was
 // removed deliberately. It returns nil if err is nil or has another cause.
 func (r *pointReader) notKept(ctx context.Context, seq uint64, err error) error {
-	if err == nil || !core.MayFallBack(err) {
+	if err == nil || (!core.MayFallBack(err) && !errors.Is(err, savepoint.ErrNewer)) {
 		return nil
 	}
 	// The base may have moved since the point was resolved.
 	if err := r.loadHead(ctx); err != nil {
+		return nil
+	}
+	if !core.MayFallBack(err) && !r.removed(ctx, seq) { // The newer release could read it.
 		return nil
 	}
 	if seq >= r.head.Base {
@@ -278,6 +281,15 @@ func (r *pointReader) notKept(ctx context.Context, seq uint64, err error) error 
 		return r.noPoint("the SnapshotOnly strategy keeps only snapshots, and there is none at this point")
 	}
 	return archiving.CompactedError(ctx, r.StoredLog, r.head.Base)
+}
+
+// removed reports whether the state after record seq is known to have neither a record nor a snapshot.
+func (r *pointReader) removed(ctx context.Context, seq uint64) bool {
+	if seq >= r.head.Base {
+		return false
+	}
+	s, err := r.Snapshot(ctx, seq)
+	return s == nil && err == nil
 }
 
 // discarded returns an error if a recovery has discarded record seq.
