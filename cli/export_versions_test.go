@@ -20,6 +20,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/internal/test/long"
+	"github.com/liap-tui/savepoint/report"
 )
 
 //lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
@@ -73,6 +74,10 @@ func (d *deployment) saw(what string, result any, err error) {
 	d.log = append(d.log, fmt.Sprint(what, ": ", result))
 }
 
+// stopsEarly marks a compaction that could not compute a state of the other version, and so has
+// stopped at a snapshot.
+const stopsEarly = "stops at snapshot "
+
 // serve runs random operations with one version, reads every point of every machine, and may roll
 // back to version 1. It reports whether all machines are at version 1 afterwards.
 func serve[S any](d *deployment, k savepoint.Kind[S], event func(int) savepoint.Event[S], operations int) bool {
@@ -103,7 +108,10 @@ func serve[S any](d *deployment, k savepoint.Kind[S], event func(int) savepoint.
 		case 5:
 			_, err = s.Snapshot(ctx, id, savepoint.Tag("kept"))
 		case 6:
-			_, err = s.Compact(ctx, id, savepoint.AtSeq(uint64(2*n)))
+			var rep *report.Compact
+			if rep, err = s.Compact(ctx, id, savepoint.AtSeq(uint64(2*n))); err == nil && rep.Base < uint64(2*n) {
+				result = fmt.Sprint(stopsEarly, rep.Base)
+			}
 		case 7:
 			_, err = s.Migrate(ctx, savepoint.MigrateOptions{})
 		}
@@ -153,6 +161,7 @@ func TestExport_AcrossVersions(t *testing.T) {
 		}
 		return serve(d, next, func(n int) savepoint.Event[chest] { return earned{n} }, operations)
 	}
+	parted := 0
 	for seed := range long.Seeds(t, long.N(t, long.Pick(3, 12), 400)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		original := deployment{t: t, path: filepath.Join(t.TempDir(), "original.db"), rng: rng, now: time.Unix(1.8e9, 0)}
@@ -178,6 +187,12 @@ func TestExport_AcrossVersions(t *testing.T) {
 		}
 		require.Len(t, imported.log, len(original.log), "seed %d", seed)
 		for i, line := range original.log {
+			// An export omits the snapshots of full-state records, so such a compaction may stop earlier.
+			if line != imported.log[i] && strings.Contains(imported.log[i], stopsEarly) {
+				parted++
+				require.LessOrEqual(t, parted, long.Pick(0, 12), "seed %d, line %d", seed, i)
+				break
+			}
 			require.Equal(t, line, imported.log[i], "seed %d, line %d", seed, i)
 		}
 	}
