@@ -110,6 +110,7 @@ func (w *world) checkOvertaken(n name, old *machine, r logReader, next uint64, e
 	switch m := w.Model[n]; {
 	case m == nil && errors.Is(err, sp.ErrNotFound):
 	case m != nil && next <= m.Base && errors.Is(err, sp.ErrCompacted):
+	case m != nil && !w.hasLog(n) && errors.Is(err, sp.ErrUnsupported): // A write has dropped an earlier strategy's records.
 	case r.what == "States" && next <= old.seq() && w.endsStates(old, next, err):
 	default:
 		w.must(r.what+", disturbed", err)
