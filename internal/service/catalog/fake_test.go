@@ -69,6 +69,7 @@ type fake struct {
 	// These hooks may be nil.
 	onHead     func(id string) error // after the engine has read a head, and before it is delivered
 	onCounts   func()                // before the engine counts
+	onCounted  func()                // after the engine has counted
 	onDerived  func(id string)       // before Derive returns
 	onReopened func(id string)
 }
@@ -102,6 +103,9 @@ type hookedCounts struct {
 func (h hookedCounts) Counts(ctx context.Context) ([]engine.Count, error) {
 	if h.f.onCounts != nil {
 		h.f.onCounts()
+	}
+	if h.f.onCounted != nil {
+		defer h.f.onCounted()
 	}
 	return h.Memory.Counts(ctx)
 }

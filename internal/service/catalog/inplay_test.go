@@ -98,3 +98,69 @@ func TestPlaySet_WriteOffsetsMissingMachine(t *testing.T) {
 		})
 	}
 }
+
+// atCensus returns a hook that calls fn at the first census, which follows the count that decides on a set.
+func atCensus(fn func()) func() {
+	counts := 0
+	return func() {
+		if counts++; counts == 2 {
+			fn()
+		}
+	}
+}
+
+// A member finishes just before the engine counts, and an undo puts it back in play right after.
+func TestPlaySet_MemberLeavesAndReturns(t *testing.T) {
+	f := newFake(t, config{shared: true, large: 2})
+	f.writeMany("over", 3, finishedGame)
+	f.write("member", waiting("ann"))
+	require.Equal(t, []string{"member"}, f.list(Filter{InPlay: true}))
+	require.NoError(t, f.catalog.savePlay(t.Context(), false))
+	f.write("missing", waiting("ann"))
+	for range 20 { // The feed is not worth reading.
+		f.write("over0000", &game{phase: "over"})
+	}
+	f.restart()
+	f.onCounts = atCensus(func() { f.write("member", &game{phase: "over"}) })
+	f.onCounted = atCensus(func() { f.write("member", waiting("ann")) })
+	assert.Equal(t, []string{"member", "missing"}, f.list(Filter{InPlay: true}))
+}
+
+// The feed is read, but has no record of a game that a release with SnapshotOnly has written.
+func TestPlaySet_WriteHidesMachineOutsideFeed(t *testing.T) {
+	for _, busy := range []bool{false, true} {
+		f := newFake(t, config{shared: true, large: 2})
+		f.writeMany("over", 3, finishedGame)
+		f.write("member", waiting("ann"))
+		require.Equal(t, []string{"member"}, f.list(Filter{InPlay: true}))
+		require.NoError(t, f.catalog.savePlay(t.Context(), false))
+		c := f.next("missing", waiting("ann"))
+		c.steps[0].Writes[0].Events = nil
+		f.store(c)
+		f.restart()
+		if busy {
+			f.onCounts = func() { f.write("member", waiting("ann")) }
+		}
+		for i := range 3 {
+			assert.Equal(t, []string{"member", "missing"}, f.list(Filter{InPlay: true}), "busy: %t, list %d", busy, i)
+		}
+	}
+}
+
+// The feed has every write, so a move in a reopened game is no reason for another survey.
+func TestPlaySet_MoveInReopenedGameNeedsNoSurvey(t *testing.T) {
+	for _, busy := range []bool{false, true} {
+		f := newFake(t, config{shared: true, large: 2})
+		f.writeMany("over", 3, finishedGame)
+		f.writeMany("old", 20, game{phase: "over", oldPhase: "over"})
+		f.write("member", &game{phase: "waiting", label: "ann", oldPhase: "over"})
+		require.Equal(t, []string{"member"}, f.list(Filter{InPlay: true}))
+		require.NoError(t, f.catalog.savePlay(t.Context(), false))
+		f.restart()
+		if busy {
+			f.onCounts = atCensus(func() { f.write("member", waiting("ann")) })
+		}
+		n := f.headsRead(func() { assert.Equal(t, []string{"member"}, f.list(Filter{InPlay: true})) })
+		assert.Less(t, n, 20, "busy: %t", busy)
+	}
+}
