@@ -109,18 +109,62 @@ func (c *census) compare(k *Kind, settled map[phaseGroup]int64, sawWrites bool) 
 	return missing, unsurveyed
 }
 
-// membersInDoubt returns the groups of the members whose change by another process could mislead the
-// census of a set that is being loaded. If sawWrites is set, the feed vouches for all groups but the
-// final ones.
-func (s *playSet) membersInDoubt(sawWrites bool) map[string]phaseGroup {
-	if !s.kind.catalog.OthersWrite || s.ready.Load() {
-		return nil
+// surplus returns how many more machines are in the groups that are not final than the set and
+// settled explain. Unlike the result of compare, it stays the same if a member changes its phase.
+func (c *census) surplus(k *Kind, settled map[phaseGroup]int64) (surplus int64) {
+	for g, n := range c.outside {
+		if k.renames(g) && n > 0 {
+			n = max(n-settled[g], 0)
+		}
+		if !k.Final[g.Phase] {
+			surplus += n
+		}
 	}
+	return surplus
+}
+
+// mayAddToSurplus returns how many of the given machines can raise the surplus of a census by a write.
+func (s *playSet) mayAddToSurplus(ids []string) (n int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range ids {
+		if m, ok := s.members[id]; !ok || m.unreadable || s.kind.renames(m.phaseGroup) {
+			n++
+		}
+	}
+	return n
+}
+
+// censusAttempts limits how often takeSteadyCensus counts.
+const censusAttempts = 3
+
+// takeSteadyCensus is like takeCensus, and also returns the groups that members have left meanwhile.
+// Such a member offsets a machine outside the set, so it tries to get a census without any. That
+// matters only for a set that is being loaded while other processes write. If sawWrites is set, the
+// feed vouches for all groups but the final ones.
+func (k *Kind) takeSteadyCensus(ctx context.Context, s *playSet, sawWrites bool) (c census, left []phaseGroup, err error) {
+	for range censusAttempts {
+		var inDoubt map[string]phaseGroup
+		if k.catalog.OthersWrite && !s.ready.Load() {
+			inDoubt = s.membersIn(func(g phaseGroup) bool { return !sawWrites || k.Final[g.Phase] })
+		}
+		if c, err = k.takeCensus(ctx, s); err != nil || len(inDoubt) == 0 {
+			return c, nil, err
+		}
+		if left, err = s.groupsLeft(ctx, inDoubt); err != nil || len(left) == 0 {
+			break
+		}
+	}
+	return c, left, err
+}
+
+// membersIn returns the members whose group matches, with their groups.
+func (s *playSet) membersIn(matches func(phaseGroup) bool) map[string]phaseGroup {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	groups := map[string]phaseGroup{}
 	for id, m := range s.members {
-		if !m.unreadable && (!sawWrites || s.kind.Final[m.Phase]) {
+		if !m.unreadable && matches(m.phaseGroup) {
 			groups[id] = m.phaseGroup
 		}
 	}
@@ -129,9 +173,6 @@ func (s *playSet) membersInDoubt(sawWrites bool) map[string]phaseGroup {
 
 // groupsLeft reads the heads of some members again, and returns the groups that they have left.
 func (s *playSet) groupsLeft(ctx context.Context, groups map[string]phaseGroup) (left []phaseGroup, err error) {
-	if len(groups) == 0 {
-		return nil, nil
-	}
 	if _, err := s.reread(ctx, slices.Collect(maps.Keys(groups))); err != nil {
 		return nil, err
 	}

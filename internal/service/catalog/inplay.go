@@ -285,19 +285,14 @@ func (k *Kind) catchUp(ctx context.Context, s *playSet, machines int64) (complet
 	}
 	s.pos = last
 
-	inDoubt := s.membersInDoubt(caughtUp)
-	c, err := k.takeCensus(ctx, s)
+	c, left, err := k.takeSteadyCensus(ctx, s, caughtUp)
 	if errors.Is(err, errCommitting) {
 		return false, nil
 	} else if err != nil {
 		return false, err
 	}
 	missing, unsurveyed := c.compare(k, s.settled, caughtUp)
-	left, err := s.groupsLeft(ctx, inDoubt)
-	if err != nil {
-		return false, err
-	}
-	for _, g := range left { // The member that has left may have offset a machine outside the set.
+	for _, g := range left {
 		if k.Final[g.Phase] {
 			unsurveyed = true
 		} else {
@@ -314,7 +309,10 @@ func (k *Kind) catchUp(ctx context.Context, s *playSet, machines int64) (complet
 		if err != nil {
 			return false, err
 		}
-		missing -= 2 * int64(len(w.IDs))
+		// No write explains a machine that was stored without a record, as under SnapshotOnly.
+		if c.surplus(k, s.settled) <= s.mayAddToSurplus(w.IDs) {
+			missing -= 2 * int64(len(w.IDs))
+		}
 	}
 	if !s.ready.Load() {
 		s.setPartial(unsurveyed)

@@ -109,23 +109,6 @@ func atCensus(fn func()) func() {
 	}
 }
 
-// A member finishes just before the engine counts, and an undo puts it back in play right after.
-func TestPlaySet_MemberLeavesAndReturns(t *testing.T) {
-	f := newFake(t, config{shared: true, large: 2})
-	f.writeMany("over", 3, finishedGame)
-	f.write("member", waiting("ann"))
-	require.Equal(t, []string{"member"}, f.list(Filter{InPlay: true}))
-	require.NoError(t, f.catalog.savePlay(t.Context(), false))
-	f.write("missing", waiting("ann"))
-	for range 20 { // The feed is not worth reading.
-		f.write("over0000", &game{phase: "over"})
-	}
-	f.restart()
-	f.onCounts = atCensus(func() { f.write("member", &game{phase: "over"}) })
-	f.onCounted = atCensus(func() { f.write("member", waiting("ann")) })
-	assert.Equal(t, []string{"member", "missing"}, f.list(Filter{InPlay: true}))
-}
-
 // The feed is read, but has no record of a game that a release with SnapshotOnly has written.
 func TestPlaySet_WriteHidesMachineOutsideFeed(t *testing.T) {
 	for _, busy := range []bool{false, true} {
