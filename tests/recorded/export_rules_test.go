@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/liap-tui/savepoint"
 	"github.com/stretchr/testify/require"
 )
 
@@ -18,6 +19,8 @@ func TestExport_RolledBackRule(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, rep.Divergences, 1)
 	require.Contains(t, rep.Divergences[0].What, "differs from the recorded state, which stays")
+	_, err = s.exportInto(text, 0).Compact(t.Context(), "g", savepoint.Latest())
+	require.NoError(t, err)
 	imported.deploy(1).requireVerified().requireReplay(1)
 }
 

@@ -42,17 +42,20 @@ func (m *machine) hasForeign() bool {
 	return m != nil && slices.ContainsFunc(m.Records, func(r record) bool { return r.Foreign })
 }
 
-// hidesChange reports whether the release may meet moves of another rule that nothing declares.
-func (s *setup) hidesChange() bool { return (s.has("newrule") && !s.on("minor")) || s.Undeclared }
+// hidesChange reports whether the release has a changed rule that its version does not declare.
+func (s *setup) hidesChange() bool { return s.has("newrule") && !s.on("minor") }
+
+// meetsUndeclared reports whether a verification may meet moves of a rule that nothing declares.
+func (s *setup) meetsUndeclared() bool { return s.hidesChange() || s.Undeclared }
 
 // mayDiverge reports whether the library may report that a replay of a game differs.
 func (s *setup) mayDiverge(m *machine) bool {
-	return m != nil && s.hidesChange() && slices.ContainsFunc(m.Records, func(r record) bool { return s.rescores(&r) })
+	return m != nil && s.meetsUndeclared() && slices.ContainsFunc(m.Records, func(r record) bool { return s.rescores(&r) })
 }
 
 // mayStayInLog is like mayDiverge, for retention and Compact, which accept a game that has ended.
 func (s *setup) mayStayInLog(m *machine) bool {
-	return s.mayDiverge(m) && !m.last().Deleted && !s.finished(m.last().State)
+	return s.hidesChange() && s.mayDiverge(m) && !m.last().Deleted && !s.finished(m.last().State)
 }
 
 // isDivergence reports whether err says that a replay differs from what is stored.
@@ -62,7 +65,7 @@ func isDivergence(err error) bool {
 
 // reportsChange reports whether an undeclared change explains a reason of DB.Health.
 func (w *world) reportsChange(r report.HealthReason) bool {
-	return w.hidesChange() && (isRetention(r) || r.What == "divergence")
+	return (w.hidesChange() && isRetention(r)) || (w.meetsUndeclared() && r.What == "divergence")
 }
 
 // retentionError joins the errors of a pass of retention, except those that an undeclared change
