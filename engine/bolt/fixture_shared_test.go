@@ -130,9 +130,12 @@ func killBolt(e *Engine) {
 	defer e.open.Unlock()
 	e.closed = true
 	system.Unlock(e.file)
-	if !system.Replaceable && e.dead.Load() == nil { // A mapped file could not be truncated or removed.
+	if e.dead.Load() == nil {
+		// A long run would otherwise use up the user's inotify instances.
 		e.copies.end()
-		e.handle.close() // It writes nothing.
+		if !system.Replaceable { // A mapped file could not be truncated or removed.
+			e.handle.close() // It writes nothing.
+		}
 	}
 	e.file.Close()
 }
