@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../../
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20270104184801-4819579ffb67
+	github.com/liap-tui/savepoint v0.0.0-20270104191502-65fcf3ba918b
 	github.com/stretchr/testify v1.12.1
 )
 
