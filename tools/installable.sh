@@ -65,7 +65,7 @@ selected() {
 follow_readme() {
 	new_directory
 	sed -n '/^mkdir cards/,/^```$/p' "$host/README.md" | sed '$d; s/^mkdir cards && cd cards && //' >commands
-	grep -q "^go get $root " commands || fail "the README does not begin with the commands that install the library"
+	grep -qE "^go get $root( |$)" commands || fail "the README does not begin with the commands that install the library"
 	quietly bash -e commands
 	[ "$query" = latest ] || quietly "$go" get "$root@$query"
 	sed -n '/^<!-- from: examples.quickstart/,/^```$/p' "$host/README.md" | sed '1,2d; $d' >main.go
