@@ -356,7 +356,7 @@ func (w *settling) omit(f *settlePart, x slot) error {
 	return nil
 }
 
-// isExactlyZero is like v.IsZero, which also accepts a -0 anywhere in v.
+// isExactlyZero is like v.IsZero, but returns false if v contains a -0.
 func isExactlyZero(v reflect.Value) bool { return v.IsZero() && !hasNegativeZero(v) }
 
 // hasNegativeZero reports whether v, for which IsZero is true, contains a -0.

@@ -138,10 +138,10 @@ func (s *playSet) mayAddToSurplus(ids []string) (n int64) {
 // censusAttempts limits how often takeSteadyCensus counts.
 const censusAttempts = 3
 
-// takeSteadyCensus is like takeCensus, and also returns the groups that members have left meanwhile.
-// Such a member offsets a machine outside the set, so it tries to get a census without any. That
-// matters only for a set that is being loaded while other processes write. If sawWrites is set, the
-// feed vouches for all groups but the final ones.
+// takeSteadyCensus is like takeCensus, but counts again if a member leaves its group concurrently,
+// because that can hide a machine outside the set. It returns the groups that members have left
+// during the last attempt. This matters only for a set that is being loaded while other processes
+// write. If sawWrites is set, the feed has shown all writes, so only the final groups are checked.
 func (k *Kind) takeSteadyCensus(ctx context.Context, s *playSet, sawWrites bool) (c census, left []phaseGroup, err error) {
 	for range censusAttempts {
 		var inDoubt map[string]phaseGroup
