@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -146,4 +147,82 @@ func TestPlaySet_MoveInReopenedGameNeedsNoSurvey(t *testing.T) {
 		n := f.headsRead(func() { assert.Equal(t, []string{"member"}, f.list(Filter{InPlay: true})) })
 		assert.Less(t, n, 20, "busy: %t", busy)
 	}
+}
+
+// numbered returns a hook that calls fn with the IDs that writeMany gives to a prefix, one per call.
+func numbered(prefix string, fn func(id string)) func() {
+	i := -1
+	return func() {
+		i++
+		fn(fmt.Sprintf("%s%04d", prefix, i))
+	}
+}
+
+// The feed has no record of one game, and other games start or finish during every census.
+func TestPlaySet_TurnoverHidesMachineOutsideFeed(t *testing.T) {
+	for name, play := range map[string]func(f *fake){
+		"games finish": func(f *fake) {
+			f.onCounts = numbered("member", func(id string) { f.write(id, &game{phase: "over"}) })
+		},
+		"games start": func(f *fake) {
+			f.onCounted = numbered("new", func(id string) { f.write(id, waiting("ann")) })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFake(t, config{shared: true, large: 2})
+			f.writeMany("over", 3, finishedGame)
+			f.writeMany("member", 20, *waiting("ann"))
+			require.NoError(t, f.catalog.savePlay(t.Context(), false))
+			c := f.next("missing", waiting("ann"))
+			c.steps[0].Writes[0].Events = nil
+			f.store(c)
+			f.restart()
+			play(f)
+			for i := range 5 {
+				assert.Contains(t, f.list(Filter{InPlay: true}), "missing", "list %d", i)
+			}
+		})
+	}
+}
+
+// The feed has every write, and another reopened game gets its first move during every census.
+func TestPlaySet_MovesInManyReopenedGamesNeedNoSurvey(t *testing.T) {
+	f := newFake(t, config{shared: true, large: 2})
+	f.writeMany("old", 500, game{phase: "over", oldPhase: "over"})
+	f.writeMany("member", 10, game{phase: "waiting", label: "ann", oldPhase: "over"})
+	require.Len(t, f.list(Filter{InPlay: true}), 10)
+	require.NoError(t, f.catalog.savePlay(t.Context(), false))
+	f.restart()
+	f.onCounts = numbered("member", func(id string) { f.write(id, waiting("ann")) })
+	assert.Less(t, f.headsRead(func() { assert.Len(t, f.list(Filter{InPlay: true}), 10) }), 500)
+}
+
+// A member whose head is unreadable is not missing from the set.
+func TestPlaySet_UnreadableMemberNeedsNoScan(t *testing.T) {
+	for _, busy := range []bool{false, true} {
+		f := newFake(t, config{shared: true, large: 2})
+		f.writeMany("over", 500, finishedGame)
+		f.write("member", waiting("ann"))
+		f.write("unreadable", &game{phase: "waiting", corrupt: true})
+		f.inPlay()
+		if busy {
+			f.onCounts = func() { f.write("member", waiting("ann")) }
+		}
+		assert.Less(t, f.headsRead(func() { f.inPlay() }), 500, "busy: %t", busy)
+	}
+}
+
+// The feed is not worth reading, and a member changes its phase after every census.
+func TestPlaySet_BusyStartCostsLessThanTwoScans(t *testing.T) {
+	const finished, members = 500, 200
+	f := newFake(t, config{shared: true, large: 2})
+	f.writeMany("over", finished, finishedGame)
+	f.writeMany("member", members, *waiting("ann"))
+	require.NoError(t, f.catalog.savePlay(t.Context(), false))
+	for range 800 {
+		f.write("over0000", &game{phase: "over"})
+	}
+	f.restart()
+	f.onCounted = numbered("member", func(id string) { f.write(id, &game{phase: "playing"}) })
+	assert.Less(t, f.headsRead(func() { assert.Len(t, f.inPlay(), members) }), 2*(finished+members))
 }
