@@ -3,8 +3,6 @@ package catalog
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -15,10 +13,11 @@ const censusWait = 2 * time.Second // how long takeCensus waits for a running co
 // A census is the result of comparing a playSet with the engine's counts of machines per version
 // and phase. It shows whether the set lacks any machine in play.
 type census struct {
-	pos     uint64
-	outside map[phaseGroup]int64 // machines that are neither deleted nor in the set
-	partial bool                 // as in the set
-	corrupt bool                 // the engine has heads of an unknown kind
+	pos        uint64
+	outside    map[phaseGroup]int64 // machines that are neither deleted nor readable members of the set
+	unreadable int64                // members whose group is unknown
+	partial    bool                 // as in the set
+	corrupt    bool                 // the engine has heads of an unknown kind
 }
 
 var errCommitting = errors.New("a commit is taking too long")
@@ -72,7 +71,9 @@ func (c *census) take(ctx context.Context, k *Kind, s *playSet) (err error) {
 		if _, counted := c.outside[g]; !counted {
 			g.Phase = engine.OtherPhases
 		}
-		if !m.unreadable {
+		if m.unreadable {
+			c.unreadable++
+		} else {
 			c.outside[g]--
 		}
 	}
@@ -81,6 +82,8 @@ func (c *census) take(ctx context.Context, k *Kind, s *playSet) (err error) {
 }
 
 // compare returns how many machines are outside the playSet although they may be in play.
+// surplus is similar, but lets the groups offset each other, so it stays the same if a member moves
+// from one phase to another.
 // unsurveyed reports whether there are also machines that were stored as finished, but that a
 // migration may put back in play.
 //
@@ -89,7 +92,7 @@ func (c *census) take(ctx context.Context, k *Kind, s *playSet) (err error) {
 // migrated or purged since. Its count then proves nothing: if two machines have left the group and
 // an older version has added one, the new machine goes unnoticed. So a shortfall counts as missing
 // machines unless sawWrites is set, which means that all writes were seen in the feed.
-func (c *census) compare(k *Kind, settled map[phaseGroup]int64, sawWrites bool) (missing int64, unsurveyed bool) {
+func (c *census) compare(k *Kind, settled map[phaseGroup]int64, sawWrites bool) (missing, surplus int64, unsurveyed bool) {
 	for g, n := range c.outside {
 		renames := k.renames(g)
 		if renames && n > 0 {
@@ -102,25 +105,12 @@ func (c *census) compare(k *Kind, settled map[phaseGroup]int64, sawWrites bool) 
 		case n == 0:
 		case !k.Final[g.Phase]:
 			missing += max(n, -n)
+			surplus += n
 		case renames:
 			unsurveyed = true
 		}
 	}
-	return missing, unsurveyed
-}
-
-// surplus returns how many more machines are in the groups that are not final than the set and
-// settled explain. Unlike the result of compare, it stays the same if a member changes its phase.
-func (c *census) surplus(k *Kind, settled map[phaseGroup]int64) (surplus int64) {
-	for g, n := range c.outside {
-		if k.renames(g) && n > 0 {
-			n = max(n-settled[g], 0)
-		}
-		if !k.Final[g.Phase] {
-			surplus += n
-		}
-	}
-	return surplus
+	return missing, surplus, unsurveyed
 }
 
 // mayAddToSurplus returns how many of the given machines can raise the surplus of a census by a write.
@@ -135,53 +125,16 @@ func (s *playSet) mayAddToSurplus(ids []string) (n int64) {
 	return n
 }
 
-// censusAttempts limits how often takeSteadyCensus counts.
-const censusAttempts = 3
-
-// takeSteadyCensus is like takeCensus, but counts again if a member leaves its group concurrently,
-// because that can hide a machine outside the set. It returns the groups that members have left
-// during the last attempt. This matters only for a set that is being loaded while other processes
-// write. If sawWrites is set, the feed has shown all writes, so only the final groups are checked.
-func (k *Kind) takeSteadyCensus(ctx context.Context, s *playSet, sawWrites bool) (c census, left []phaseGroup, err error) {
-	for range censusAttempts {
-		var inDoubt map[string]phaseGroup
-		if k.catalog.OthersWrite && !s.ready.Load() {
-			inDoubt = s.membersIn(func(g phaseGroup) bool { return !sawWrites || k.Final[g.Phase] })
-		}
-		if c, err = k.takeCensus(ctx, s); err != nil || len(inDoubt) == 0 {
-			return c, nil, err
-		}
-		if left, err = s.groupsLeft(ctx, inDoubt); err != nil || len(left) == 0 {
-			break
-		}
-	}
-	return c, left, err
-}
-
-// membersIn returns the members whose group matches, with their groups.
-func (s *playSet) membersIn(matches func(phaseGroup) bool) map[string]phaseGroup {
+// reopenedBeforeSurvey reports whether a member is in a final group that no survey has covered.
+// The counts of such a group prove nothing while other processes write: if the member leaves the
+// group during a census, it offsets a machine that the set lacks.
+func (s *playSet) reopenedBeforeSurvey() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	groups := map[string]phaseGroup{}
-	for id, m := range s.members {
-		if !m.unreadable && matches(m.phaseGroup) {
-			groups[id] = m.phaseGroup
+	for _, m := range s.members {
+		if _, surveyed := s.settled[m.phaseGroup]; !surveyed && !m.unreadable && s.kind.Final[m.Phase] {
+			return true
 		}
 	}
-	return groups
-}
-
-// groupsLeft reads the heads of some members again, and returns the groups that they have left.
-func (s *playSet) groupsLeft(ctx context.Context, groups map[string]phaseGroup) (left []phaseGroup, err error) {
-	if _, err := s.reread(ctx, slices.Collect(maps.Keys(groups))); err != nil {
-		return nil, err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for id, g := range groups {
-		if m, ok := s.members[id]; !ok || m.phaseGroup != g {
-			left = append(left, g)
-		}
-	}
-	return left, nil
+	return false
 }

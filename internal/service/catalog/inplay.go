@@ -65,8 +65,10 @@ type playSet struct {
 	playStored
 
 	// These are guarded by playOwner.reading.
-	pos     uint64               // the feed has been read up to here
-	settled map[phaseGroup]int64 // unmigrated machines that are known to be finished
+	pos uint64 // the feed has been read up to here
+	// settled counts the unmigrated machines that are known to be finished. It has an entry, which
+	// may be zero, for every final group that a survey has covered.
+	settled map[phaseGroup]int64
 }
 
 type playMember struct {
@@ -272,34 +274,29 @@ func (k *Kind) catchUp(ctx context.Context, s *playSet, machines int64) (complet
 			return false, err
 		}
 		outdated = w.IDs
-	case s.ready.Load(): // A member that has finished since would offset a new machine in the counts.
+	case s.ready.Load() || k.catalog.OthersWrite:
+		// A member that has finished since would offset a new machine in the counts.
 		return false, nil
 	case k.Feeds():
 		s.settled = nil // An older version may have changed those machines.
-		if k.catalog.OthersWrite {
-			outdated = s.ids() // The skipped records may be newer than the heads that were loaded.
-		}
 	}
 	if _, err := s.reread(ctx, outdated); err != nil {
 		return false, err
 	}
 	s.pos = last
 
-	c, left, err := k.takeSteadyCensus(ctx, s, caughtUp)
+	c, err := k.takeCensus(ctx, s)
 	if errors.Is(err, errCommitting) {
 		return false, nil
 	} else if err != nil {
 		return false, err
 	}
-	missing, unsurveyed := c.compare(k, s.settled, caughtUp)
-	for _, g := range left {
-		if k.Final[g.Phase] {
-			unsurveyed = true
-		} else {
-			missing++
-		}
+	missing, surplus, unsurveyed := c.compare(k, s.settled, caughtUp)
+	if s.scanned { // Another scan could not place these members either, and lists report them.
+		missing -= c.unreadable
+		surplus -= c.unreadable
 	}
-	if missing > 0 && caughtUp && k.catalog.OthersWrite {
+	if missing > 0 && k.catalog.OthersWrite {
 		// Another process may have written machines during the census. Each of them can make two
 		// counts differ: the counts of its old and its new phaseGroup.
 		if last, err = k.catalog.LastPosition(ctx); err != nil {
@@ -310,12 +307,12 @@ func (k *Kind) catchUp(ctx context.Context, s *playSet, machines int64) (complet
 			return false, err
 		}
 		// No write explains a machine that was stored without a record, as under SnapshotOnly.
-		if c.surplus(k, s.settled) <= s.mayAddToSurplus(w.IDs) {
+		if surplus <= s.mayAddToSurplus(w.IDs) {
 			missing -= 2 * int64(len(w.IDs))
 		}
 	}
 	if !s.ready.Load() {
-		s.setPartial(unsurveyed)
+		s.setPartial(unsurveyed || (k.catalog.OthersWrite && s.reopenedBeforeSurvey()))
 	}
 	return missing <= 0 && !c.corrupt, nil
 }

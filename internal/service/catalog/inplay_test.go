@@ -6,6 +6,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/internal/codec"
 )
 
 func (f *fake) inPlay() []string {
@@ -71,8 +73,8 @@ func TestPlaySet_WriteWhileOldNotesAreLoaded(t *testing.T) {
 	assert.Equal(t, []string{"g"}, f.list(annsLobby))
 }
 
-// A member leaves its group just before the engine counts, and so offsets a machine that the stored
-// IDs lack.
+// The feed is not worth reading. A member that finished just before the engine counts would offset
+// a machine that the stored IDs lack.
 func TestPlaySet_WriteOffsetsMissingMachine(t *testing.T) {
 	for name, g := range map[string]game{
 		"in play":  *waiting("ann"),
@@ -85,19 +87,32 @@ func TestPlaySet_WriteOffsetsMissingMachine(t *testing.T) {
 			require.Equal(t, []string{"member"}, f.list(Filter{InPlay: true}))
 			require.NoError(t, f.catalog.savePlay(t.Context(), false))
 			f.write("missing", &g)
-			for range 20 { // The feed is not worth reading.
+			for range 20 {
 				f.write("over0000", &game{phase: "over"})
 			}
 			f.restart()
-			counts := 0
-			f.onCounts = func() {
-				if counts++; counts == 2 { // The census follows the count that decides on a set.
-					f.write("member", &game{phase: "over"})
-				}
-			}
-			assert.Equal(t, []string{"missing"}, f.list(Filter{InPlay: true}))
+			f.onCounts = atCensus(func() { f.write("member", &game{phase: "over"}) })
+			assert.Contains(t, f.list(Filter{InPlay: true}), "missing")
 		})
 	}
+}
+
+// The notes were stored after a survey had found only one of two reopened games. That one finishes
+// just before the engine counts.
+func TestPlaySet_WriteOffsetsUnsurveyedMachine(t *testing.T) {
+	f := newFake(t, config{shared: true, large: 2})
+	f.writeMany("over", 3, finishedGame)
+	for _, id := range []string{"member", "missing"} {
+		f.write(id, &game{phase: "waiting", label: "ann", oldPhase: "over"})
+	}
+	last, err := f.catalog.LastPosition(t.Context())
+	require.NoError(t, err)
+	note, err := codec.Marshal(&playNote{IDs: []string{"member"}, Pos: last, Version: f.kind.Version, Final: f.kind.finalPhases()})
+	require.NoError(t, err)
+	require.NoError(t, playNotes.Of(f.kind.playNoteName(0)).Write(t.Context(), f.catalog.Notes, note))
+	f.restart()
+	f.onCounts = atCensus(func() { f.write("member", &game{phase: "over"}) })
+	assert.Contains(t, f.list(Filter{InPlay: true}), "missing")
 }
 
 // atCensus returns a hook that calls fn at the first census, which follows the count that decides on a set.
@@ -149,6 +164,17 @@ func TestPlaySet_MoveInReopenedGameNeedsNoSurvey(t *testing.T) {
 	}
 }
 
+// The survey has found that a migration reopens every game of a group, and the notes say so.
+func TestPlaySet_ReopenedGroupIsSurveyedOnce(t *testing.T) {
+	f := newFake(t, config{shared: true, large: 2})
+	f.writeMany("over", 50, finishedGame)
+	f.write("member", &game{phase: "waiting", label: "ann", oldPhase: "over"})
+	require.Equal(t, []string{"member"}, f.list(Filter{InPlay: true}))
+	require.NoError(t, f.catalog.savePlay(t.Context(), false))
+	f.restart()
+	assert.Less(t, f.headsRead(func() { assert.Equal(t, []string{"member"}, f.list(Filter{InPlay: true})) }), 50)
+}
+
 // numbered returns a hook that calls fn with the IDs that writeMany gives to a prefix, one per call.
 func numbered(prefix string, fn func(id string)) func() {
 	i := -1
@@ -158,8 +184,9 @@ func numbered(prefix string, fn func(id string)) func() {
 	}
 }
 
-// The feed has no record of one game, and other games start or finish during every census.
-func TestPlaySet_TurnoverHidesMachineOutsideFeed(t *testing.T) {
+// The feed has no record of one game. Games that start or finish can hide it, but only from the
+// lists during which they do; see docs/CAVEATS.md.
+func TestPlaySet_TurnoverHidesMachineOnlyWhileItLasts(t *testing.T) {
 	for name, play := range map[string]func(f *fake){
 		"games finish": func(f *fake) {
 			f.onCounts = numbered("member", func(id string) { f.write(id, &game{phase: "over"}) })
@@ -178,9 +205,10 @@ func TestPlaySet_TurnoverHidesMachineOutsideFeed(t *testing.T) {
 			f.store(c)
 			f.restart()
 			play(f)
-			for i := range 5 {
-				assert.Contains(t, f.list(Filter{InPlay: true}), "missing", "list %d", i)
-			}
+			f.list(Filter{InPlay: true})
+			require.NoError(t, f.catalog.savePlay(t.Context(), false))
+			f.onCounts, f.onCounted = nil, nil
+			assert.Contains(t, f.list(Filter{InPlay: true}), "missing")
 		})
 	}
 }

@@ -257,8 +257,13 @@ func (k *Kind) describePlaySet(ctx context.Context, s *playSet) (note playNote, 
 	note = playNote{Pos: max(c.pos, s.pos), Version: k.Version, Final: k.finalPhases()}
 	s.settled = map[phaseGroup]int64{}
 	for g, n := range c.outside {
-		if n > 0 && k.renames(g) && !(c.partial && k.Final[g.Phase]) {
-			note.Settled, s.settled[g] = append(note.Settled, settledGroup{g.Version, g.Phase, n}), n
+		known := n > 0
+		if k.Final[g.Phase] {
+			known = !c.partial
+		}
+		if known && k.renames(g) {
+			s.settled[g] = max(n, 0)
+			note.Settled = append(note.Settled, settledGroup{g.Version, g.Phase, s.settled[g]})
 		}
 	}
 	slices.SortFunc(note.Settled, func(a, b settledGroup) int {

@@ -44,7 +44,7 @@ func (k *Kind) provenInPlay(ctx context.Context) map[string]phaseGroup {
 		return nil
 	}
 	// playSet.settled proves nothing here, because it also counts unreadable machines.
-	if missing, unsurveyed := c.compare(k, nil, false); missing > 0 || unsurveyed {
+	if missing, _, unsurveyed := c.compare(k, nil, false); missing > 0 || unsurveyed {
 		return nil
 	}
 	if k.catalog.OthersWrite {
