@@ -130,12 +130,9 @@ func killBolt(e *Engine) {
 	defer e.open.Unlock()
 	e.closed = true
 	system.Unlock(e.file)
-	if e.dead.Load() == nil {
-		// A long run would otherwise use up the user's inotify instances.
-		e.copies.end()
-		if !system.Replaceable { // A mapped file could not be truncated or removed.
-			e.handle.close() // It writes nothing.
-		}
+	e.copies.end()                                   // A long run would otherwise use up the user's inotify instances.
+	if e.dead.Load() == nil && !system.Replaceable { // A mapped file could not be truncated or removed.
+		e.handle.close() // It writes nothing.
 	}
 	e.file.Close()
 }
