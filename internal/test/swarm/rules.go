@@ -50,7 +50,9 @@ func (s *setup) meetsUndeclared() bool { return s.hidesChange() || s.Undeclared 
 
 // mayDiverge reports whether the library may report that a replay of a game differs.
 func (s *setup) mayDiverge(m *machine) bool {
-	return m != nil && s.meetsUndeclared() && slices.ContainsFunc(m.Records, func(r record) bool { return s.rescores(&r) })
+	return m != nil && slices.ContainsFunc(m.Records, func(r record) bool {
+		return s.rescores(&r) && (s.hidesChange() || (s.Undeclared && r.Recorded))
+	})
 }
 
 // mayStayInLog is like mayDiverge, for retention and Compact, which accept a game that has ended.
