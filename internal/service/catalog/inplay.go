@@ -292,10 +292,6 @@ func (k *Kind) catchUp(ctx context.Context, s *playSet, machines int64) (complet
 		return false, err
 	}
 	missing, surplus, unsurveyed := c.compare(k, s.settled, caughtUp)
-	if s.scanned { // Another scan could not place these members either, and lists report them.
-		missing -= c.unreadable
-		surplus -= c.unreadable
-	}
 	if missing > 0 && k.catalog.OthersWrite {
 		// Another process may have written machines during the census. Each of them can make two
 		// counts differ: the counts of its old and its new phaseGroup.
@@ -307,7 +303,7 @@ func (k *Kind) catchUp(ctx context.Context, s *playSet, machines int64) (complet
 			return false, err
 		}
 		// No write explains a machine that was stored without a record, as under SnapshotOnly.
-		if surplus <= s.mayAddToSurplus(w.IDs) {
+		if surplus <= c.unreadable+s.mayAddToSurplus(w.IDs) {
 			missing -= 2 * int64(len(w.IDs))
 		}
 	}

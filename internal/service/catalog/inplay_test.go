@@ -115,6 +115,13 @@ func TestPlaySet_WriteOffsetsUnsurveyedMachine(t *testing.T) {
 	assert.Contains(t, f.list(Filter{InPlay: true}), "missing")
 }
 
+// writeOutsideFeed is like write for another process that uses SnapshotOnly.
+func (f *fake) writeOutsideFeed(id string, g *game) {
+	c := f.next(id, g)
+	c.steps[0].Writes[0].Events = nil
+	f.store(c)
+}
+
 // atCensus returns a hook that calls fn at the first census, which follows the count that decides on a set.
 func atCensus(fn func()) func() {
 	counts := 0
@@ -133,9 +140,7 @@ func TestPlaySet_WriteHidesMachineOutsideFeed(t *testing.T) {
 		f.write("member", waiting("ann"))
 		require.Equal(t, []string{"member"}, f.list(Filter{InPlay: true}))
 		require.NoError(t, f.catalog.savePlay(t.Context(), false))
-		c := f.next("missing", waiting("ann"))
-		c.steps[0].Writes[0].Events = nil
-		f.store(c)
+		f.writeOutsideFeed("missing", waiting("ann"))
 		f.restart()
 		if busy {
 			f.onCounts = func() { f.write("member", waiting("ann")) }
@@ -184,8 +189,8 @@ func numbered(prefix string, fn func(id string)) func() {
 	}
 }
 
-// The feed has no record of one game. Games that start or finish can hide it, but only from the
-// lists during which they do; see docs/CAVEATS.md.
+// The feed has no record of one game. Games that start or finish can hide it (see docs/CAVEATS.md),
+// but a later list finds it.
 func TestPlaySet_TurnoverHidesMachineOnlyWhileItLasts(t *testing.T) {
 	for name, play := range map[string]func(f *fake){
 		"games finish": func(f *fake) {
@@ -200,9 +205,7 @@ func TestPlaySet_TurnoverHidesMachineOnlyWhileItLasts(t *testing.T) {
 			f.writeMany("over", 3, finishedGame)
 			f.writeMany("member", 20, *waiting("ann"))
 			require.NoError(t, f.catalog.savePlay(t.Context(), false))
-			c := f.next("missing", waiting("ann"))
-			c.steps[0].Writes[0].Events = nil
-			f.store(c)
+			f.writeOutsideFeed("missing", waiting("ann"))
 			f.restart()
 			play(f)
 			f.list(Filter{InPlay: true})
@@ -225,18 +228,25 @@ func TestPlaySet_MovesInManyReopenedGamesNeedNoSurvey(t *testing.T) {
 	assert.Less(t, f.headsRead(func() { assert.Len(t, f.list(Filter{InPlay: true}), 10) }), 500)
 }
 
-// A member whose head is unreadable is not missing from the set.
-func TestPlaySet_UnreadableMemberNeedsNoScan(t *testing.T) {
-	for _, busy := range []bool{false, true} {
-		f := newFake(t, config{shared: true, large: 2})
-		f.writeMany("over", 500, finishedGame)
-		f.write("member", waiting("ann"))
-		f.write("unreadable", &game{phase: "waiting", corrupt: true})
-		f.inPlay()
-		if busy {
-			f.onCounts = func() { f.write("member", waiting("ann")) }
-		}
-		assert.Less(t, f.headsRead(func() { f.inPlay() }), 500, "busy: %t", busy)
+// An unreadable member is not a machine that the feed lacks, so a busy database is not scanned for it.
+func TestPlaySet_UnreadableMemberNeedsNoScanWhileBusy(t *testing.T) {
+	f := newFake(t, config{shared: true, large: 2})
+	f.writeMany("over", 500, finishedGame)
+	f.write("member", waiting("ann"))
+	f.write("unreadable", &game{phase: "waiting", corrupt: true})
+	f.inPlay()
+	f.onCounts = func() { f.write("member", waiting("ann")) }
+	assert.Less(t, f.headsRead(func() { f.inPlay() }), 500)
+}
+
+// The unreadable game is finished, so it explains nothing in the counts of the games in play.
+func TestPlaySet_UnreadableFinishedGameHidesNoOther(t *testing.T) {
+	f := newFake(t, config{shared: true, large: 2})
+	f.writeMany("over", 3, finishedGame)
+	f.write("unreadable", &game{phase: "over", corrupt: true})
+	for _, id := range []string{"first", "second"} {
+		f.writeOutsideFeed(id, waiting("ann"))
+		assert.Contains(t, f.list(lobby), id)
 	}
 }
 
