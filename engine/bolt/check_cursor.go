@@ -12,7 +12,8 @@ type pageCursor struct {
 // find moves to the first key of key's leaf that is not below key, and returns nil if there is none.
 // If below is set, it moves to the last key of the leaf that ends at key.
 func (c *pageCursor) find(key []byte, below bool) (k, v []byte) {
-	if sameLeaf := !below && c.at.ID != 0 && c.at.Covers(key); sameLeaf && c.at.Seek(key) == nil {
+	sameLeaf := !below && c.at.ID != 0 && c.at.Covers(key)
+	if sameLeaf && c.at.Seek(key) == nil && c.at.Index > 0 { // At the leaf's start, Find may have to check the previous one.
 		return c.moveTo(c.at.Index)
 	}
 	c.t.tx.proof.check(c.t.tx, func(prover *pagecheck.Prover) error {

@@ -77,15 +77,15 @@ func (p *proof) check(tx *txn, fn func(*pagecheck.Prover) error) {
 
 // provenLeaf is a leaf whose path has been checked in the current transaction.
 type provenLeaf struct {
-	pagecheck.Leaf
+	pagecheck.Node
 	neighbors bool // they have been checked too
 	shrunk    bool // txn.shrunk has one of its keys
 }
 
 // leafOf checks the path to the leaf of key in the bucket t, and that leaf's neighbors if asked to.
-// It does nothing if its last call has done so.
+// It does nothing if its last call has checked the same pages.
 func (p *proof) leafOf(t *tree, key []byte, neighbors bool) {
-	if l := t.proven; l != nil && l.Covers(key) && (l.neighbors || !neighbors) {
+	if l := t.proven; l != nil && l.Covers(key) && (l.neighbors || (!neighbors && l.Surrounds(key))) {
 		return
 	}
 	root := t.root()
@@ -98,7 +98,7 @@ func (p *proof) leafOf(t *tree, key []byte, neighbors bool) {
 			err = prover.Neighbors()
 		}
 		if err == nil {
-			t.proven = &provenLeaf{Leaf: at.Leaf, neighbors: neighbors}
+			t.proven = &provenLeaf{Node: at.Node, neighbors: neighbors}
 		}
 		return err
 	})

@@ -131,6 +131,48 @@ func TestProof_Pointers(t *testing.T) {
 	}
 }
 
+// TestProof_BranchKeys raises and lowers each key in the branch pages of a deep tree, so that a
+// search may end in the leaf next to the right one. It must find its key or report the corruption.
+func TestProof_BranchKeys(t *testing.T) {
+	f, keys := deepTree(t, 80)
+	finders := map[string]func(b *tree, key []byte) bool{
+		"get": func(b *tree, key []byte) bool { return b.get(key) != nil },
+		"seek": func(b *tree, key []byte) bool {
+			k, _ := b.cursor().seek(key)
+			return bytes.Equal(k, key)
+		},
+	}
+	path := filepath.Join(t.TempDir(), "test.db")
+	for i, p := range f.Pointers[1:] { // Pointer 0 leads to the bucket.
+		element := p.At - 8
+		start := element + int(binary.NativeEndian.Uint32(f.Bytes[element:]))
+		first := slices.IndexFunc(keys, func(key []byte) bool { return bytes.HasPrefix(f.Bytes[start:], key) })
+		if first == 0 || (long.Quick() && i%4 != 0) {
+			continue
+		}
+		for _, by := range []int{-1, 1} {
+			file := bytes.Clone(f.Bytes)
+			copy(file[start:], keys[first+by])
+			for name, finds := range finders {
+				for way := range 12 {
+					whole, write, from := way&1 != 0, way&2 != 0, first-way/4
+					err := runRaw(t, path, file, whole, write, func(tx *txn) error {
+						for k := from; k <= first; k++ {
+							if !finds(&tx.events, keys[k]) {
+								return fmt.Errorf("key %d is silently missing", k)
+							}
+						}
+						return nil
+					})
+					if err != nil {
+						require.ErrorIs(t, err, engine.ErrCorrupt, "%s, way %d: key %d changed by %d", name, way, first, by)
+					}
+				}
+			}
+		}
+	}
+}
+
 // TestProof_Merges shrinks adjacent leaves of a deep tree, so that bbolt merges the same page again
 // and again, and reaches branch pages far from those leaves. If bbolt reads a page whose pointer
 // leads back up, the check must have reported that pointer before.

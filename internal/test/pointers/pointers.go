@@ -18,7 +18,7 @@ type File struct {
 type Pointer struct {
 	To    uint64
 	Above []uint64 // the pages from the root of the file down to the one that holds the pointer
-	at    int
+	At    int      // the offset of the number in the file
 }
 
 var ne = binary.NativeEndian
@@ -60,7 +60,7 @@ func (f *File) visit(id uint64, size int, above []uint64) {
 // Redirect returns a copy of the file in which pointer i leads to the given page.
 func (f *File) Redirect(i int, to uint64) []byte {
 	b := slices.Clone(f.Bytes)
-	ne.PutUint64(b[f.Pointers[i].at:], to)
+	ne.PutUint64(b[f.Pointers[i].At:], to)
 	return b
 }
 
@@ -70,7 +70,7 @@ func (f *File) Tangle(choices []byte) []byte {
 	b := slices.Clone(f.Bytes)
 	for ; len(choices) >= 4; choices = choices[4:] {
 		p := f.Pointers[int(binary.BigEndian.Uint16(choices))%len(f.Pointers)]
-		ne.PutUint64(b[p.at:], f.Pages[int(binary.BigEndian.Uint16(choices[2:]))%len(f.Pages)])
+		ne.PutUint64(b[p.At:], f.Pages[int(binary.BigEndian.Uint16(choices[2:]))%len(f.Pages)])
 	}
 	return b
 }

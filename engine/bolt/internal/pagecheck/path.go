@@ -70,6 +70,12 @@ func (n *Node) search(from int, key []byte, least int) int {
 	return from
 }
 
+// Surrounds reports whether key, which must belong in the leaf, is not in the gap between the
+// leaf's keys and those of an adjacent leaf.
+func (n *Node) Surrounds(key []byte) bool {
+	return (n.Lo == nil || bytes.Compare(key, n.key(0)) >= 0) && (n.Hi == nil || bytes.Compare(key, n.key(n.Count-1)) <= 0)
+}
+
 // checkPlace checks that key i is in the range of the page. One key is enough to expose a page from
 // another part of the tree, and more would slow down every read.
 func (n *Node) checkPlace(i int) error {
@@ -148,7 +154,10 @@ func (p *Prover) Find(root uint64, key []byte, below bool) (*Place, error) {
 			return nil, err
 		}
 		if !s.branch {
-			return s, s.Seek(key)
+			if err := s.Seek(key); err != nil || below {
+				return s, err
+			}
+			return s, p.checkAbsence(key)
 		}
 		s.Index = s.search(1, key, least) - 1
 		if err := s.checkPlace(s.Index); err != nil {
@@ -157,6 +166,19 @@ func (p *Prover) Find(root uint64, key []byte, below bool) (*Place, error) {
 		s.child(s.Index, &p.steps[p.depth+1].Leaf)
 	}
 	return nil, damaged(p.steps[deepest].ID, "nested below %d other pages", deepest)
+}
+
+// checkAbsence checks the adjacent leaf if key would be the first or last one of the leaf that Find
+// has reached. A corrupt key in a branch page can lead a search to the wrong side of a boundary
+// between two leaves. Only the leaf that has the key then shows the corruption.
+func (p *Prover) checkAbsence(key []byte) error {
+	switch s := &p.steps[p.depth]; {
+	case s.Index == s.Count:
+		return p.neighbor(1)
+	case s.Index == 0 && !bytes.Equal(key, s.key(0)):
+		return p.neighbor(-1)
+	}
+	return nil
 }
 
 // List checks the paths to all leaves in the list of buckets, and that no inline bucket has children.
