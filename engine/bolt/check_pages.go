@@ -93,7 +93,7 @@ func (p *proof) leafOf(t *tree, key []byte, neighbors bool) {
 		return
 	}
 	p.check(t.tx, func(prover *pagecheck.Prover) error {
-		at, err := prover.Find(root, key, false)
+		at, err := prover.Find(root, key)
 		if err == nil && neighbors {
 			err = prover.Neighbors()
 		}
@@ -127,7 +127,7 @@ func (p *proof) proveList(tx *txn) {
 func (p *proof) rootOf(t *tree) (root uint64) {
 	p.check(t.tx, func(prover *pagecheck.Prover) error {
 		prover.Leaves = allValid
-		at, err := prover.Find(t.tx.listRoot(), t.name, false)
+		at, err := prover.Find(t.tx.listRoot(), t.name)
 		if err != nil {
 			return err
 		}
@@ -145,8 +145,15 @@ func (p *proof) rootOf(t *tree) (root uint64) {
 func proveEnds(tx *txn, number uint64) {
 	if tx.proof.leaves.end > 0 && number != 0 {
 		end := appendValueAfter(nil, number, engine.All)
-		tx.proof.leafOf(&tx.events, end, true)
-		tx.proof.leafOf(&tx.snapshots, end, true)
+		for _, t := range []*tree{&tx.events, &tx.snapshots} {
+			tx.proof.leafOf(t, end, true)
+			if l := t.proven; l != nil && l.Hi != nil && !l.Surrounds(end) {
+				tx.proof.leafOf(t, l.Hi, true) // The checkpoint's cursor stops in the next leaf.
+			}
+		}
+		if tx.bases.there() {
+			tx.proof.leafOf(&tx.bases, end, false)
+		}
 	}
 }
 

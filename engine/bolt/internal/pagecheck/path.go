@@ -140,13 +140,8 @@ func (s *Place) Seek(key []byte) error {
 
 // Find checks the pages on the path from root to key. It returns the leaf that contains the key or
 // would contain it, and the index of the first key that is not below key. The leaf's Hi is nil or
-// greater than key. If below is set, it finds the leaf for the keys just below key instead, whose Lo
-// is nil or less than key. The result is valid until the next call.
-func (p *Prover) Find(root uint64, key []byte, below bool) (*Place, error) {
-	least := 1
-	if below {
-		least = 0
-	}
+// greater than key. The result is valid until the next call.
+func (p *Prover) Find(root uint64, key []byte) (*Place, error) {
 	p.steps[0].Leaf = Leaf{ID: root}
 	for p.depth = range deepest {
 		s := &p.steps[p.depth]
@@ -154,12 +149,12 @@ func (p *Prover) Find(root uint64, key []byte, below bool) (*Place, error) {
 			return nil, err
 		}
 		if !s.branch {
-			if err := s.Seek(key); err != nil || below {
+			if err := s.Seek(key); err != nil {
 				return s, err
 			}
 			return s, p.checkAbsence(key)
 		}
-		s.Index = s.search(1, key, least) - 1
+		s.Index = s.search(1, key, 1) - 1
 		if err := s.checkPlace(s.Index); err != nil {
 			return nil, err
 		}
@@ -184,7 +179,7 @@ func (p *Prover) checkAbsence(key []byte) error {
 // List checks the paths to all leaves in the list of buckets, and that no inline bucket has children.
 func (p *Prover) List(root uint64) error {
 	for from := []byte(nil); ; {
-		at, err := p.Find(root, from, false)
+		at, err := p.Find(root, from)
 		if err != nil {
 			return err
 		}
@@ -219,12 +214,32 @@ func (p *Prover) Neighbors() error { return errors.Join(p.neighbor(-1), p.neighb
 // neighbor checks the leaf before (if by is -1) or after (if by is 1) the leaf that Find has
 // reached.
 func (p *Prover) neighbor(by int) error {
+	var n Node
+	return p.adjacent(&n, by)
+}
+
+// Step moves s to the last key of the previous leaf (if by is -1) or the first key of the next one
+// (if by is 1), which must exist. s must be in the leaf that Find has just reached. Step follows the
+// pointers and not the keys of the branch pages, so a corrupt key cannot make it skip a leaf.
+func (p *Prover) Step(s *Place, by int) error {
+	if s.ID != p.steps[p.depth].ID {
+		return damaged(s.ID, "the search for one of its keys ends in page %d", p.steps[p.depth].ID)
+	}
+	err := p.adjacent(&s.Node, by)
+	s.Index = 0
+	if by < 0 {
+		s.Index = s.Count - 1
+	}
+	return err
+}
+
+// adjacent is like neighbor, and sets n to that leaf if there is one.
+func (p *Prover) adjacent(n *Node, by int) error {
 	for level := p.depth - 1; level >= 0; level-- {
 		s := &p.steps[level]
 		if i := s.Index + by; i >= 0 && i < s.Count {
-			var n Node
 			s.child(i, &n.Leaf)
-			return p.edge(&n, by, level+1)
+			return p.edge(n, by, level+1)
 		}
 	}
 	return nil
@@ -252,7 +267,7 @@ func (p *Prover) edge(n *Node, by, level int) error {
 // their pointers lead to the same page. bbolt could otherwise make a page its own ancestor. keys
 // holds a key for each leaf that has shrunk, in ascending order. It does not check other leaves.
 func (p *Prover) Merges(root uint64, keys [][]byte) error {
-	if _, err := p.Find(root, keys[0], false); err != nil {
+	if _, err := p.Find(root, keys[0]); err != nil {
 		return err
 	}
 	var seen bitmap

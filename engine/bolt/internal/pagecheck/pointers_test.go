@@ -120,7 +120,7 @@ func (g *tangle) walk(t testing.TB, b []byte) (noticed []string) {
 	p := pagecheck.Prover{File: open(), Map: b, Branches: pageSet{}, Leaves: pageSet{}, Intact: func([]byte) bool { return true }}
 	for _, key := range g.keys {
 		p.R = ration(t, b)
-		_, err := p.Find(g.root, key, false)
+		_, err := p.Find(g.root, key)
 		if err == nil {
 			err = p.Neighbors()
 		}
@@ -191,7 +191,7 @@ func TestOverflow_IsNotAllocated(t *testing.T) {
 	r := &counting{r: bytes.NewReader(s.b)}
 	f := pagecheck.File{R: r, Page: 1024, Pages: uint64(len(s.b) / 1024)}
 	p := pagecheck.Prover{File: f, Map: s.b, Branches: pageSet{}, Leaves: pageSet{}}
-	_, err := p.Find(uint64(s.tree), nil, false)
+	_, err := p.Find(uint64(s.tree), nil)
 	require.ErrorIs(t, err, pagecheck.ErrDamaged)
 	require.Less(t, r.n, int64(10*1024))
 }
