@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
@@ -35,6 +36,9 @@ func (found *fileState) read(tx *txn) error {
 	}
 	b := tx.counters.get(countersLast)
 	if b == nil {
+		if err := findMisplacedCounters(tx); err != nil {
+			return err
+		}
 		found.lostCounters = errors.New("the counters are missing")
 	} else {
 		found.counters, found.lostCounters = parseCounters(b)
@@ -52,6 +56,20 @@ func (found *fileState) read(tx *txn) error {
 	found.eras = readEras(tx)
 	found.counts = loadOrRecountHeads(tx, nil, found.counters.machines)
 	return found.journal.read(tx, found.clean)
+}
+
+// findMisplacedCounters returns an error if the counters are in another bucket. That bucket has then
+// lost its own entries, and the checksums that would reveal the loss are missing too.
+func findMisplacedCounters(tx *txn) error {
+	for _, t := range tx.summed() {
+		if !t.there() {
+			continue
+		}
+		if _, err := parseCounters(t.get(countersLast)); err == nil {
+			return fmt.Errorf("%w: the page of the counters has replaced that of bucket %s: %w", engine.ErrCorrupt, t.name, errs.ErrSalvage)
+		}
+	}
+	return nil
 }
 
 // lastNumber returns the highest machine number that has events or snapshots.
