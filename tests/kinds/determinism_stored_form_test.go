@@ -231,6 +231,9 @@ func TestLiveState_IsTheStoredOne(t *testing.T) {
 		for place, events := range map[string]int{"memory": long.N(t, 25, 4000), "journal": long.N(t, 5, 500)} {
 			t.Run(fmt.Sprint(st, " ", place), func(t *testing.T) {
 				long.Sample(t, (place == "memory" && st == savepoint.EventSourced) || (place == "journal" && st == savepoint.Hybrid))
+				if st == savepoint.EventSourced {
+					events = min(events, 500) // Each check replays the entire game.
+				}
 				seed := long.Seed(t)
 				r := rand.New(rand.NewPCG(seed, 0))
 				shakeBoth[cardTable](t, r, st, place, events)
