@@ -1,0 +1,61 @@
+package bolt
+
+import (
+	"bytes"
+	"log/slog"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.etcd.io/bbolt"
+
+	"github.com/liap-tui/savepoint/engine"
+)
+
+// withCountersSwapped returns a file with 40 machines and one more with the given key, in which the
+// root pages of the counters and of the heads have changed places.
+func withCountersSwapped(t *testing.T, machine string) []byte {
+	const page = 1024
+	writes := []engine.Write{writeOf(machine, 0, 1)}
+	for i := range 40 {
+		writes = append(writes, writeOf(machineName(i), 0, 1))
+	}
+	path := fixedFile(t, page, writes)
+	file, err := os.ReadFile(path)
+	require.NoError(t, err)
+	db, err := openRaw(path, bbolt.Options{ReadOnly: true})
+	require.NoError(t, err)
+	defer db.Close()
+	require.NoError(t, db.View(func(tx *bbolt.Tx) error {
+		content := func(name []byte) []byte {
+			root := tx.Bucket(name).Root()
+			require.NotZero(t, root)
+			return file[root*page:][8:page]
+		}
+		counters, heads := content(bucketCounters), content(bucketMachines)
+		was := bytes.Clone(counters)
+		copy(counters, heads)
+		copy(heads, was)
+		return nil
+	}))
+	return file
+}
+
+// A head that has the key of the counters must not hide that the two buckets have changed places.
+func TestOpen_HeadInPlaceOfCounters(t *testing.T) {
+	for _, machine := range []string{"other", string(countersLast)} {
+		t.Run(machine, func(t *testing.T) {
+			file := withCountersSwapped(t, machine)
+			for _, c := range []config{{}, {readOnly: true}, asLarge} {
+				c.logger = slog.New(slog.DiscardHandler)
+				e, err := openWith(write(t, file), c)
+				if !assert.ErrorIs(t, err, engine.ErrCorrupt) && err == nil {
+					head, err := e.Load(t.Context(), machineName(0), everything, func(engine.Item) error { return nil })
+					t.Logf("a machine with one event loads as %+v, %v", head, err)
+					_ = e.Close()
+				}
+			}
+		})
+	}
+}
