@@ -69,24 +69,6 @@ func writesNearCorruptCopies(t *testing.T, next func(machine string) engine.Writ
 	return rejected, stuck
 }
 
-// A checkpoint searches the copies of the bases with a cursor if a write drops a snapshot, or stores
-// one at a seq that the machine has already reached. A cursor checks more leaves than a put does.
-func TestProveEnds_CursorInBases(t *testing.T) {
-	for name, next := range map[string]func(string) engine.Write{
-		"drop": func(machine string) engine.Write {
-			w := writeOf(machine, 2, 1, 3)
-			w.Drop = []uint64{2}
-			return w
-		},
-		"late snapshot": func(machine string) engine.Write { return writeOf(machine, 2, 1, 2) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			_, stuck := writesNearCorruptCopies(t, next)
-			assert.Empty(t, stuck, "machines whose accepted write fails the checkpoint")
-		})
-	}
-}
-
 // The checkpoint of a write without snapshots does not read the copies of the bases, so a corrupt
 // leaf among them is no reason to reject it.
 func TestProveEnds_EventsNeedNoBases(t *testing.T) {

@@ -48,7 +48,7 @@ func (c *pageCursor) moveTo(i int) (k, v []byte) {
 }
 
 func (c *pageCursor) Seek(key []byte) (k, v []byte) {
-	sameLeaf := c.at.ID != 0 && c.at.Covers(key) && c.at.Surrounds(key)
+	sameLeaf := c.at.ID != 0 && c.at.Covers(key) && !c.at.Follows(key) && !c.at.Precedes(key)
 	if !sameLeaf || c.at.Seek(key) != nil {
 		c.search(key, true)
 	}

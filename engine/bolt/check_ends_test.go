@@ -18,7 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/test/pointers"
 )
 
-// A write near a corrupt leaf is either rejected before it is in the journal, or can be checkpointed.
+// A write near a corrupt leaf of events or snapshots is either rejected before it is in the journal,
+// or can be checkpointed.
 func TestProveEnds_AcceptedWritesCheckpoint(t *testing.T) {
 	const machines = 30
 	c := deferred(64 << 10)
@@ -41,7 +42,7 @@ func TestProveEnds_AcceptedWritesCheckpoint(t *testing.T) {
 	roots := map[string]uint64{}
 	require.NoError(t, makeCheckpoint(e, func(*txn) error { return nil }))
 	require.NoError(t, e.view(func(tx *txn) error {
-		for _, b := range []*tree{&tx.events, &tx.snapshots, &tx.bases} {
+		for _, b := range []*tree{&tx.events, &tx.snapshots} {
 			roots[string(b.name)] = b.root()
 		}
 		return nil

@@ -79,13 +79,25 @@ func (p *proof) check(tx *txn, fn func(*pagecheck.Prover) error) {
 type provenLeaf struct {
 	pagecheck.Node
 	neighbors bool // they have been checked too
+	next      bool // at least the next leaf has been checked
 	shrunk    bool // txn.shrunk has one of its keys
+}
+
+// proves reports whether a search for key needs no further check.
+func (l *provenLeaf) proves(key []byte, neighbors bool) bool {
+	switch {
+	case l == nil || !l.Covers(key):
+		return false
+	case neighbors || l.neighbors:
+		return l.neighbors
+	}
+	return !l.Follows(key) && (l.next || !l.Precedes(key))
 }
 
 // leafOf checks the path to the leaf of key in the bucket t, and that leaf's neighbors if asked to.
 // It does nothing if its last call has checked the same pages.
 func (p *proof) leafOf(t *tree, key []byte, neighbors bool) {
-	if l := t.proven; l != nil && l.Covers(key) && (l.neighbors || (!neighbors && l.Surrounds(key))) {
+	if t.proven.proves(key, neighbors) {
 		return
 	}
 	root := t.root()
@@ -98,7 +110,7 @@ func (p *proof) leafOf(t *tree, key []byte, neighbors bool) {
 			err = prover.Neighbors()
 		}
 		if err == nil {
-			t.proven = &provenLeaf{Node: at.Node, neighbors: neighbors}
+			t.proven = &provenLeaf{Node: at.Node, neighbors: neighbors, next: at.Index == at.Count}
 		}
 		return err
 	})
@@ -141,18 +153,16 @@ func (p *proof) rootOf(t *tree) (root uint64) {
 
 // proveEnds checks the pages in which a checkpoint will store the next events and snapshots of the
 // machine with the given number. A corrupt page then rejects a write before it is in the journal,
-// where it would make every checkpoint fail.
+// where it would make every checkpoint fail. It does not check the copies of the bases, because a
+// corrupt page among them would then reject moves that never need it.
 func proveEnds(tx *txn, number uint64) {
 	if tx.proof.leaves.end > 0 && number != 0 {
 		end := appendValueAfter(nil, number, engine.All)
 		for _, t := range []*tree{&tx.events, &tx.snapshots} {
 			tx.proof.leafOf(t, end, true)
-			if l := t.proven; l != nil && l.Hi != nil && !l.Surrounds(end) {
+			if l := t.proven; l != nil && l.Precedes(end) {
 				tx.proof.leafOf(t, l.Hi, true) // The checkpoint's cursor stops in the next leaf.
 			}
-		}
-		if tx.bases.there() {
-			tx.proof.leafOf(&tx.bases, end, false)
 		}
 	}
 }

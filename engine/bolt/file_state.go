@@ -36,9 +36,6 @@ func (found *fileState) read(tx *txn) error {
 	}
 	b := tx.counters.get(countersLast)
 	if b == nil {
-		if err := findMisplacedCounters(tx); err != nil {
-			return err
-		}
 		found.lostCounters = errors.New("the counters are missing")
 	} else {
 		found.counters, found.lostCounters = parseCounters(b)
@@ -51,6 +48,9 @@ func (found *fileState) read(tx *txn) error {
 		found.lostCounters = fmt.Errorf("the counter says that the last machine number assigned is %d, but the higher number %d is in use", found.counters.number, last)
 	}
 	if found.lostCounters != nil {
+		if err := findMisplacedCounters(tx); err != nil {
+			return err
+		}
 		found.counters = recount(tx)
 	}
 	found.eras = readEras(tx)

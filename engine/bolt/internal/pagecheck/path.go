@@ -70,10 +70,12 @@ func (n *Node) search(from int, key []byte, least int) int {
 	return from
 }
 
-// Surrounds reports whether key, which must belong in the leaf, is not in the gap between the
-// leaf's keys and those of an adjacent leaf.
-func (n *Node) Surrounds(key []byte) bool {
-	return (n.Lo == nil || bytes.Compare(key, n.key(0)) >= 0) && (n.Hi == nil || bytes.Compare(key, n.key(n.Count-1)) <= 0)
+// Follows reports whether key is below all keys of the leaf, and there is a previous leaf.
+func (n *Node) Follows(key []byte) bool { return n.Lo != nil && bytes.Compare(key, n.key(0)) < 0 }
+
+// Precedes reports whether key is above all keys of the leaf, and there is a next leaf.
+func (n *Node) Precedes(key []byte) bool {
+	return n.Hi != nil && bytes.Compare(key, n.key(n.Count-1)) > 0
 }
 
 // checkPlace checks that key i is in the range of the page. One key is enough to expose a page from
@@ -140,7 +142,8 @@ func (s *Place) Seek(key []byte) error {
 
 // Find checks the pages on the path from root to key. It returns the leaf that contains the key or
 // would contain it, and the index of the first key that is not below key. The leaf's Hi is nil or
-// greater than key. The result is valid until the next call.
+// greater than key. If key falls between two leaves, Find checks both. The result is valid until the
+// next call.
 func (p *Prover) Find(root uint64, key []byte) (*Place, error) {
 	p.steps[0].Leaf = Leaf{ID: root}
 	for p.depth = range deepest {
