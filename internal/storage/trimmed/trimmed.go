@@ -29,7 +29,7 @@ type Entry struct {
 // to use. It may start at any position, and events may be trimmed or restored between its calls. It
 // then keeps more markers than it needs to, but never fewer.
 type Sweep struct {
-	latest map[uint64]Entry // the latest marker seen, by machine number
+	latest map[uint64]Entry // the latest marker of each machine whose event 1 is still to come
 	now    int64            // the highest time seen
 }
 
@@ -38,6 +38,10 @@ type Sweep struct {
 // position that a named reader has saved, or engine.All if there is no such reader.
 func (s *Sweep) Keeps(e Entry, firstStored, slowest uint64) bool {
 	s.now = max(s.now, e.Time)
+	if e.Seq == 1 { // The machine has no earlier entries, so the sweep can forget it.
+		delete(s.latest, e.Number)
+		return true
+	}
 	if e.Seq >= firstStored {
 		return true
 	}
@@ -51,7 +55,7 @@ func (s *Sweep) Keeps(e Entry, firstStored, slowest uint64) bool {
 		return true
 	}
 	awaited := latest.Pos > slowest && e.Time >= s.now-unreadFor
-	return e.Seq == 1 || awaited
+	return awaited
 }
 
 // SavedPosition returns the position in the note of a named reader, whose name starts with

@@ -40,3 +40,16 @@ func TestSavedPosition(t *testing.T) {
 		assert.Zero(t, SavedPosition(unknown))
 	}
 }
+
+// A sweep's memory depends on how many games were played at the same time, not on how many are archived.
+func TestSweep_ForgetsMachinesThatItHasPassed(t *testing.T) {
+	const events = 3
+	var s Sweep
+	for number := uint64(100); number > 0; number-- {
+		for seq := uint64(events); seq > 0; seq-- {
+			keeps := s.Keeps(Entry{Number: number, Seq: seq, Pos: number*events + seq}, none, none)
+			assert.Equal(t, seq != 2, keeps)
+		}
+		assert.Empty(t, s.latest)
+	}
+}
