@@ -166,6 +166,7 @@ func change(root, name, module string) (map[string]string, error) {
 func builds(system, path string) (bool, error) {
 	c := build.Default
 	c.GOOS = system
+	c.BuildTags = []string{"slow"} // as in tools/maclike.sh
 	return c.MatchFile(filepath.Split(path))
 }
 
