@@ -383,7 +383,9 @@ func TestScrub_ReadsEachPageOnce(t *testing.T) {
 	}
 	e := openAt(t, path, c)
 	require.True(t, scrubAll(t, e, "").OK())
-	require.InEpsilon(t, e.reserve.content()/size, len(pages), 0.02, "pages that were read")
+	used := e.reserve.content() / size
+	const outsideTrees = 3 // the meta pages and the free list
+	require.InDelta(t, used, len(pages), outsideTrees+0.02*float64(used), "pages that were read")
 	require.InEpsilon(t, len(blocks)*block, read, 0.02, "bytes that were read")
 }
 

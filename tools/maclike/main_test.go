@@ -24,6 +24,7 @@ func TestRun(t *testing.T) {
 		"d_darwin.go":    says("darwin"),
 		"e_windows.go":   says("windows"),
 		"f.go":           "//go:build !unix\n\n" + says("not unix"),
+		"h_linux.go":     "//go:build slow\n\n" + says("slow"),
 		"sub/go.mod":     "module example.org/sub\n",
 		"sub/g_linux.go": "not Go",
 		"main.go": `package main
@@ -53,7 +54,7 @@ func main() {
 		t.Fatal(err)
 	}
 	overlay := filepath.Join(out, "overlay.json")
-	got, err := exec.Command("go", "run", "-C", root, "-overlay", overlay, ".").CombinedOutput()
+	got, err := exec.Command("go", "run", "-C", root, "-tags", "slow", "-overlay", overlay, ".").CombinedOutput()
 	if want := "other darwin darwin 16384 true runtime.GOOS 11\n"; err != nil || string(got) != want {
 		t.Errorf("got %q and %v, want %q", got, err, want)
 	}
