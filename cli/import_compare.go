@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -124,12 +125,17 @@ func (i *importer) snapshotDiffers(ctx context.Context, l *jsonl.Line, seq uint6
 // stateDiffers describes how the state after a record differs from other. It returns "" if they are
 // equal, or if the state is no longer stored.
 func (i *importer) stateDiffers(ctx context.Context, m *importedMachine, seq uint64, other any) string {
+	var snapshot any
 	if s, _ := i.logOf(ctx, m).Snapshot(ctx, seq); s != nil { // compare the snapshot as stored, whatever its version and form
-		if stored, err := statedoc.Document(s.State); err == nil && codec.Equal(stored, other) {
+		snapshot, _ = statedoc.Document(s.State) // nil if it is corrupt
+		if snapshot != nil && codec.Equal(snapshot, other) {
 			return ""
 		}
 	}
 	head, stored, err := storedAt(ctx, i.db, m.named(), m.id, savepoint.AtSeq(seq))
+	if errors.Is(err, savepoint.ErrDeleted) && snapshot != nil {
+		return m.deletedStateDiffers(snapshot, other)
+	}
 	if err != nil || (head.Upcast && isKeepState(other)) { // All versions of a keep kind share one Go type, so they cannot be compared.
 		return ""
 	}
@@ -145,6 +151,18 @@ func (i *importer) stateDiffers(ctx context.Context, m *importedMachine, seq uin
 		return ""
 	}
 	return difference(state, other, text)
+}
+
+// deletedStateDiffers is like stateDiffers for the snapshot of a deleted machine, which cannot be loaded.
+func (m *importedMachine) deletedStateDiffers(snapshot, other any) string {
+	snapshot, err := m.event(record.Replaced, snapshot)
+	if err != nil { // the snapshot is from an older version
+		return ""
+	}
+	if filled, err := m.event(record.Replaced, other); err == nil {
+		other = filled
+	}
+	return difference(snapshot, other, func(doc any) any { return doc })
 }
 
 // recordedDiffers describes how the state that r has recorded differs from other. If r has no

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -141,4 +142,29 @@ func TestImport_KeyBeforeDelete(t *testing.T) {
 	head, err := s.Append(ctx, "g", tally.Added{N: 1}, savepoint.Key("k"))
 	require.NoError(t, err)
 	require.False(t, head.Repeated)
+}
+
+// The base of a deleted game cannot be loaded, but an import must still compare it with the line.
+func TestExport_EditedBaseOfDeletedGame(t *testing.T) {
+	t.Parallel()
+	k := ledger.Kind(-1)
+	path := ledger.File(t, k, nil, 4, "a")
+	db, s := ledger.Reopen(t, path, k, nil)
+	_, err := s.Delete(t.Context(), "a")
+	require.NoError(t, err)
+	_, err = s.Compact(t.Context(), "a", savepoint.Latest())
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
+	command := func(in string, args ...string) (int, string, string) {
+		var out, errs bytes.Buffer
+		code := cli.Run(t.Context(), args, strings.NewReader(in), &out, &errs, cli.Kind(k))
+		return code, out.String(), errs.String()
+	}
+	code, lines, errs := command("", "export", path)
+	require.Zero(t, code, errs)
+	code, _, errs = command(lines, "import", path)
+	require.Zero(t, code, errs)
+	code, _, errs = command(strings.Replace(lines, `"Count":4`, `"Count":5`, 1), "import", path)
+	require.NotZero(t, code, errs)
+	require.Contains(t, errs, "has different data")
 }
