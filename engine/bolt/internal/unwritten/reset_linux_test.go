@@ -46,9 +46,10 @@ func TestReset_DropsMappedPages(t *testing.T) {
 	data := bytes.Repeat([]byte{1}, mib/2)
 	_, err := f.WriteAt(data, mib) // It is not synced, so its extent is still unwritten.
 	require.NoError(t, err)
-	mapped, err := unix.Mmap(int(f.Fd()), 0, 2*mib, unix.PROT_READ, unix.MAP_SHARED|unix.MAP_POPULATE)
+	mapped, err := unix.Mmap(int(f.Fd()), 0, 2*mib, unix.PROT_READ, unix.MAP_SHARED)
 	require.NoError(t, err)
 	defer unix.Munmap(mapped)
+	require.Equal(t, len(data), bytes.Count(mapped, data[:1])) // This reads every page; qemu ignores MAP_POPULATE.
 
 	r, err := Reset(f)
 	require.NoError(t, err)
