@@ -44,6 +44,7 @@ type call struct {
 }
 
 func newCall(p *program, stdin io.Reader, stdout, stderr io.Writer) *call {
+	stdout, stderr = term.Serialize(stdout, stderr)
 	return &call{program: p, stdin: stdin, out: bufio.NewWriterSize(term.NewEscaper(stdout), 64<<10), stderr: stderr, Painter: term.PainterFor(stdout), terminal: term.IsTerminal(stdout)}
 }
 
