@@ -46,9 +46,10 @@ func TestOpen_DropsUnwrittenPages(t *testing.T) {
 			if system.Allocate(f, far, far+length) != nil {
 				t.Skip("it needs a file system that preallocates")
 			}
-			mapped, err := unix.Mmap(int(f.Fd()), far, length, unix.PROT_READ, unix.MAP_SHARED|unix.MAP_POPULATE)
+			mapped, err := unix.Mmap(int(f.Fd()), far, length, unix.PROT_READ, unix.MAP_SHARED)
 			require.NoError(t, err)
 			defer unix.Munmap(mapped)
+			require.Equal(t, length, bytes.Count(mapped, []byte{0})) // This reads every page; qemu ignores MAP_POPULATE.
 			cached := func() bool {
 				var first byte
 				_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapped[0])), 1, uintptr(unsafe.Pointer(&first)))
