@@ -181,6 +181,7 @@ func Main(options ...Option) {
 
 // Run is like Main, but uses the given arguments and streams, and returns the exit status instead
 // of exiting. args does not include the name of the binary. The command stops when ctx is done.
+// stdout and stderr may be the same writer if it can be compared with ==.
 func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer, options ...Option) int {
 	p := &program{name: "savepoint"}
 	for _, o := range options {

@@ -159,8 +159,10 @@ func (m *importedMachine) deletedStateDiffers(snapshot, other any) string {
 	if err != nil { // the snapshot is from an older version
 		return ""
 	}
-	if filled, err := m.event(record.Replaced, other); err == nil {
-		other = filled
+	if _, object := other.(map[string]any); object {
+		if other, err = m.event(record.Replaced, other); err != nil { // the line is in another form
+			return ""
+		}
 	}
 	return difference(snapshot, other, func(doc any) any { return doc })
 }

@@ -154,7 +154,8 @@ func (p *proof) rootOf(t *tree) (root uint64) {
 // proveEnds checks the pages in which a checkpoint will store the next events and snapshots of the
 // machine with the given number. A corrupt page then rejects a write before it is in the journal,
 // where it would make every checkpoint fail. It does not check the copies of the bases, because a
-// corrupt page among them would then reject moves that never need it.
+// corrupt page among them would then reject moves that never need it. Such a page stops writing at
+// the first checkpoint that stores or drops a base in it.
 func proveEnds(tx *txn, number uint64) {
 	if tx.proof.leaves.end > 0 && number != 0 {
 		end := appendValueAfter(nil, number, engine.All)
