@@ -4,6 +4,7 @@ package bolt
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -174,6 +175,37 @@ func TestOpen_CopyForOriginal(t *testing.T) {
 	}
 	t.Log(results)
 	require.Positive(t, results["refused"])
+}
+
+// A later ring can lie on nearly the same pages as an earlier one. A copy that begins with the
+// earlier ring and continues with the later one lacks records, although no stamp of the later ring
+// is in a place that fits it.
+func TestOpen_CopyEndsInShiftedRing(t *testing.T) {
+	o := config{journalBytes: 64 << 10}
+	path := filepath.Join(t.TempDir(), "game.db")
+	e, err := openWith(path, o)
+	require.NoError(t, err)
+	busy(t, e, 0, 10)
+	killBolt(e)
+	ring := int(journalIn(t, path).place.Offset)
+	file, err := os.ReadFile(path)
+	require.NoError(t, err)
+	var records [][]byte
+	for at := ring / journal.Align * journal.Align; at+journal.Align <= len(file); at += journal.Align {
+		if string(file[at+16:][:4]) == "svpr" {
+			records = append(records, file[at:][:journal.Align])
+		}
+	}
+	require.Len(t, records, 10)
+	for i, block := range records[5:] {
+		binary.BigEndian.PutUint64(block, uint64(42+i))    // the LSN
+		binary.BigEndian.PutUint64(block[8:], uint64(4+i)) // the block number, which should be 5+i
+	}
+	o.readOnly = true
+	o.seams.isOriginal = takeForOriginal
+	_, err = openWith(write(t, file), o)
+	require.ErrorIs(t, err, engine.ErrCorrupt)
+	require.ErrorContains(t, err, "copied while the original was in use")
 }
 
 // judgeRebuilt opens a copy and compares it with all recorded states.
