@@ -53,29 +53,74 @@ func TestProveEnds_AcceptedWritesCheckpoint(t *testing.T) {
 
 	for name, root := range roots {
 		t.Run(name, func(t *testing.T) {
-			file := bytes.Clone(healthy)
-			value := append(appendValueKey(nil, machines/2, 1), "SvPt"...)
-			for _, p := range pointers.Find(healthy).Pointers {
-				page := file[int(p.To)*recordedPage:][:recordedPage]
-				if slices.Contains(p.Above, root) && binary.NativeEndian.Uint16(page[8:]) == 2 && bytes.Contains(page, value) {
-					page[16+8] ^= 0xf4 // the length of its first key
-				}
-			}
-			require.False(t, bytes.Equal(healthy, file))
-			var stuck []int
-			for i := range machines {
-				e, err := openWith(write(t, file), c)
-				require.NoError(t, err)
-				require.NotNil(t, e.journal)
-				<-e.checks.heads.ended
-				if err := commitSteps(e, move(i, 1)); err != nil {
-					assert.ErrorIs(t, err, engine.ErrNothingStored)
-				} else if makeCheckpoint(e, func(*txn) error { return nil }) != nil {
-					stuck = append(stuck, i)
-				}
-				_ = e.Close() // It fails if the checkpoint has.
-			}
+			file := withCorruptLeaf(t, healthy, root, machines/2)
+			_, stuck := tryEachMachine(t, file, c, machines, func(i int) engine.Step { return move(i, 1) })
 			assert.Empty(t, stuck, "machines whose accepted write fails the checkpoint")
 		})
 	}
+}
+
+// The checkpoint of a write without snapshots does not read the copies of the bases, so a corrupt
+// leaf among them is no reason to reject it.
+func TestProveEnds_EventsNeedNoBases(t *testing.T) {
+	const machines = 24
+	c := deferred(64 << 10)
+	c.logger = slog.New(slog.DiscardHandler)
+	rng := rand.New(rand.NewPCG(1, 1))
+	e, err := openWith(filepath.Join(t.TempDir(), "test.db"), withFixedLayout(c))
+	require.NoError(t, err)
+	var steps []engine.Step
+	for i := range machines {
+		w := writeOf(machineName(i), 0, 2, 1, 2)
+		base := record.Snapshot{Kind: "k", ID: w.Machine, Seq: 1, Pinned: true, State: noise(rng, recordedPage/5)}
+		w.Snapshots[0].Bytes = base.Append(nil, w.Machine)
+		steps = append(steps, stepOf(w))
+	}
+	require.NoError(t, commitSteps(e, steps...))
+	require.NoError(t, makeCheckpoint(e, func(*txn) error { return nil }))
+	var root uint64
+	require.NoError(t, e.view(func(tx *txn) error { root = tx.bases.root(); return nil }))
+	require.NoError(t, e.Close())
+	healthy, err := os.ReadFile(e.path)
+	require.NoError(t, err)
+
+	file := withCorruptLeaf(t, healthy, root, machines/2)
+	rejected, stuck := tryEachMachine(t, file, c, machines, func(i int) engine.Step { return stepOf(writeOf(machineName(i), 2, 1)) })
+	assert.Empty(t, rejected)
+	assert.Empty(t, stuck)
+}
+
+// withCorruptLeaf returns a copy of a file. In the tree with the given root, the leaf with the first
+// value of the machine with the given number is corrupt.
+func withCorruptLeaf(t *testing.T, healthy []byte, root, number uint64) []byte {
+	file := bytes.Clone(healthy)
+	value := append(appendValueKey(nil, number, 1), "SvPt"...)
+	for _, p := range pointers.Find(healthy).Pointers {
+		page := file[int(p.To)*recordedPage:][:recordedPage]
+		if slices.Contains(p.Above, root) && binary.NativeEndian.Uint16(page[8:]) == 2 && bytes.Contains(page, value) {
+			page[16+8] ^= 0xf4 // the length of its first key
+		}
+	}
+	require.False(t, bytes.Equal(healthy, file))
+	return file
+}
+
+// tryEachMachine commits one step for each machine, each to a new copy of the file. It returns the
+// machines whose step was rejected, and those whose step was accepted but fails the checkpoint.
+func tryEachMachine(t *testing.T, file []byte, c config, machines int, step func(i int) engine.Step) (rejected, stuck []int) {
+	for i := range machines {
+		e, err := openWith(write(t, file), c)
+		require.NoError(t, err)
+		require.NotNil(t, e.journal)
+		<-e.checks.heads.ended
+		if err := commitSteps(e, step(i)); err != nil {
+			assert.ErrorIs(t, err, engine.ErrCorrupt)
+			assert.ErrorIs(t, err, engine.ErrNothingStored)
+			rejected = append(rejected, i)
+		} else if makeCheckpoint(e, func(*txn) error { return nil }) != nil {
+			stuck = append(stuck, i)
+		}
+		_ = e.Close() // It fails if the checkpoint has.
+	}
+	return rejected, stuck
 }

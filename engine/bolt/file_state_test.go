@@ -13,15 +13,10 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// withCountersSwapped returns a file with 40 machines and one more with the given key, in which the
-// root pages of the counters and of the heads have changed places.
-func withCountersSwapped(t *testing.T, machine string) []byte {
+// withCountersSwapped returns the content of a file with 1 KiB pages, in which the root pages of the
+// counters and of another bucket have changed places.
+func withCountersSwapped(t *testing.T, path string, bucket []byte) []byte {
 	const page = 1024
-	writes := []engine.Write{writeOf(machine, 0, 1)}
-	for i := range 40 {
-		writes = append(writes, writeOf(machineName(i), 0, 1))
-	}
-	path := fixedFile(t, page, writes)
 	file, err := os.ReadFile(path)
 	require.NoError(t, err)
 	db, err := openRaw(path, bbolt.Options{ReadOnly: true})
@@ -33,20 +28,37 @@ func withCountersSwapped(t *testing.T, machine string) []byte {
 			require.NotZero(t, root)
 			return file[root*page:][8:page]
 		}
-		counters, heads := content(bucketCounters), content(bucketMachines)
+		counters, other := content(bucketCounters), content(bucket)
 		was := bytes.Clone(counters)
-		copy(counters, heads)
-		copy(heads, was)
+		copy(counters, other)
+		copy(other, was)
 		return nil
 	}))
 	return file
+}
+
+// If the page of the counters changes places with the root page of another bucket, that bucket loses
+// its entries together with the checksum that would reveal the loss.
+func TestOpen_CountersInAnotherBucket(t *testing.T) {
+	healthy, _ := deepFile(t)
+	for _, bucket := range [][]byte{bucketMachines, bucketEvents, bucketSnapshots} {
+		file := withCountersSwapped(t, write(t, healthy), bucket)
+		for _, c := range []config{{}, {readOnly: true}, asLarge} {
+			_, err := openWith(write(t, file), c)
+			assert.ErrorIs(t, err, engine.ErrCorrupt, "%s", bucket)
+		}
+	}
 }
 
 // A head that has the key of the counters must not hide that the two buckets have changed places.
 func TestOpen_HeadInPlaceOfCounters(t *testing.T) {
 	for _, machine := range []string{"other", string(countersLast)} {
 		t.Run(machine, func(t *testing.T) {
-			file := withCountersSwapped(t, machine)
+			writes := []engine.Write{writeOf(machine, 0, 1)}
+			for i := range 40 {
+				writes = append(writes, writeOf(machineName(i), 0, 1))
+			}
+			file := withCountersSwapped(t, fixedFile(t, 1024, writes), bucketMachines)
 			for _, c := range []config{{}, {readOnly: true}, asLarge} {
 				c.logger = slog.New(slog.DiscardHandler)
 				e, err := openWith(write(t, file), c)
