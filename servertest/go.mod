@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/liap-tui/savepoint v0.0.0-20270104223724-7304d86ebdd3
+	github.com/liap-tui/savepoint v0.0.0-20270104224757-0ef12f94a441
 	github.com/stretchr/testify v1.12.1
 )
 

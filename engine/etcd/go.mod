@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/liap-tui/savepoint => ../../
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270104223724-7304d86ebdd3
+	github.com/liap-tui/savepoint v0.0.0-20270104224757-0ef12f94a441
 	go.etcd.io/etcd/api/v3 v3.7.5
 	go.etcd.io/etcd/client/v3 v3.7.5
 	google.golang.org/grpc v1.86.0
