@@ -208,6 +208,23 @@ func TestOpen_CopyEndsInShiftedRing(t *testing.T) {
 	require.ErrorContains(t, err, "copied while the original was in use")
 }
 
+// An adopted copy loses the traces of the writes that it lacks, even if it gets no new journal.
+func TestAdoptCopy_WithoutJournal(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "game.db")
+	e, err := openWith(path, journalConfigs["Small"])
+	require.NoError(t, err)
+	for seq := range uint64(8) {
+		require.NoError(t, commitSteps(e, stepOf(writeOf("a", seq, 1))))
+	}
+	killBolt(e)
+	file, err := os.ReadFile(path)
+	require.NoError(t, err)
+	ring := int(journalIn(t, path).place.Offset)
+	firstRecord := ring + bytes.Index(file[ring:], []byte("svpr"))
+	clear(file[firstRecord/journal.Align*journal.Align+journal.Align:][:journal.Align])
+	requireUsableAfterUnjournaled(t, write(t, file), config{adoptCopy: true})
+}
+
 // judgeRebuilt opens a copy and compares it with all recorded states.
 func judgeRebuilt(t *testing.T, r *writtenFile, path string, first int, adopt bool) string {
 	e, err := openWith(path, config{adoptCopy: adopt, readOnly: true})
