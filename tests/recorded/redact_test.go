@@ -84,6 +84,21 @@ func TestRedact_DerivedValues(t *testing.T) {
 	}
 }
 
+// The application's own edit is no value of an old rule.
+func TestRedact_EditedStatesAreNotUnchecked(t *testing.T) {
+	var log strings.Builder
+	logged := func(r *release) { r.options.Logger = slog.New(slog.NewTextHandler(&log, nil)) }
+	s := newStudio(t).deploy(0, logged).join().roll(2)
+	require.NoError(t, s.redactGuest(redactOptions{State: func(g *dice, _ savepoint.Meta) error {
+		for i := range g.Rolls {
+			g.Rolls[i] += 10
+		}
+		return nil
+	}}))
+	require.NoError(t, s.DB().Close())
+	require.NotContains(t, log.String(), "are unchecked")
+}
+
 func TestRedact_RewordedMessage(t *testing.T) {
 	s := newStudio(t).deploy(0, redactSentence).join().roll(4)
 	s.deploy(1, redactBanner(func(p string) string { return "Go, " + p })).redactExactly(redactOptions{})

@@ -97,16 +97,20 @@ func (h *History) Redact(s Step) ([]byte, error) {
 	if w.err != nil {
 		return nil, w.err
 	}
+	if w.unexplained && !at.today.explains(played) { // Otherwise the value is from the application's edit.
+		h.Unchecked = true
+	}
 	return appendSorted(nil, doc)
 }
 
 // A walk redacts one state.
 type walk struct {
 	*History
-	trusts     bool            // the application answers for what cannot be searched for
-	dependent  map[string]bool // the fields that change in a way that cannot be repeated
-	introduced []string        // removed text that only the state's own record can have put there
-	err        error
+	trusts      bool            // the application answers for what cannot be searched for
+	dependent   map[string]bool // the fields that change in a way that cannot be repeated
+	introduced  []string        // removed text that only the state's own record can have put there
+	unexplained bool            // rule 6 has applied
+	err         error
 }
 
 // A place is a position in a state, with the values that other documents have there.
@@ -184,7 +188,7 @@ func (w *walk) value(v any, at place) any {
 		w.searchBytes(v, at.field)
 		w.search(string(v), at.field)
 	}
-	w.Unchecked = true
+	w.unexplained = true
 	return v
 }
 
@@ -249,7 +253,7 @@ func (w *walk) text(text string, at place) string {
 		}
 	}
 	w.search(text, at.field)
-	w.Unchecked = true
+	w.unexplained = true
 	return text
 }
 
