@@ -45,7 +45,7 @@ func ledger(t *testing.T, options []cli.Option, path, field string, flags ...str
 			lines = append(lines, fmt.Sprint(r.ID, " ", r.Seq, " ?"))
 		}
 		for _, c := range r.Changes {
-			lines = append(lines, fmt.Sprintf("%s %d %s %s>%s", r.ID, r.Seq, c.Path, c.Old, c.New))
+			lines = append(lines, fmt.Sprintf("%s %d %s %s>%s", r.ID, r.Seq, c.Path, string(c.Old), string(c.New)))
 		}
 	}
 	return code, lines, out.String() + errs.String()

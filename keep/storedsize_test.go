@@ -131,7 +131,7 @@ type beast struct {
 	FedBy        map[string]int
 }
 
-const herdOwner = 4711471147
+const herdOwner int64 = 4711471147
 
 // saveHerd saves the game "g" four times, and returns its beasts after each save.
 func saveHerd(t *testing.T, s *keep.Store[herd]) (played [][]beast) {
