@@ -208,8 +208,8 @@ func TestOpen_CopyEndsInShiftedRing(t *testing.T) {
 	require.ErrorContains(t, err, "copied while the original was in use")
 }
 
-// An adopted copy loses the traces of the writes that it lacks, even if it gets no new journal.
-func TestAdoptCopy_WithoutJournal(t *testing.T) {
+// fileWithGap returns a copy whose journal lacks the second of eight records.
+func fileWithGap(t *testing.T) string {
 	path := filepath.Join(t.TempDir(), "game.db")
 	e, err := openWith(path, journalConfigs["Small"])
 	require.NoError(t, err)
@@ -222,7 +222,28 @@ func TestAdoptCopy_WithoutJournal(t *testing.T) {
 	ring := int(journalIn(t, path).place.Offset)
 	firstRecord := ring + bytes.Index(file[ring:], []byte("svpr"))
 	clear(file[firstRecord/journal.Align*journal.Align+journal.Align:][:journal.Align])
-	requireUsableAfterUnjournaled(t, write(t, file), config{adoptCopy: true})
+	return write(t, file)
+}
+
+// An adopted copy loses the traces of the writes that it lacks, even if its journal is disabled.
+func TestAdoptCopy_WithoutJournal(t *testing.T) {
+	requireUsableAfterUnjournaled(t, fileWithGap(t), config{adoptCopy: true})
+}
+
+// The LSNs of an adopted copy continue after those of the records that it has given up.
+func TestAdoptCopy_SkipsLSNs(t *testing.T) {
+	s := &stalledSubscriber{}
+	path := fileWithGap(t)
+	e := openAt(t, path, config{adoptCopy: true, journalBytes: 1 << 20, subscriber: s})
+	want := holds(t, e)
+	report, err := e.Backup(t.Context(), filepath.Join(t.TempDir(), "copy.db"), engine.BackupOptions{})
+	require.NoError(t, err)
+	require.Equal(t, s.received.Load(), report.Change)
+
+	salvaged := filepath.Join(t.TempDir(), "salvaged.db")
+	_, err = Salvage(t.Context(), copyFile(t, e), salvaged, SalvageOptions{})
+	require.NoError(t, err)
+	require.Equal(t, want, holds(t, openAt(t, salvaged, config{})))
 }
 
 // judgeRebuilt opens a copy and compares it with all recorded states.

@@ -128,7 +128,8 @@ func subscribe(o *opening) error {
 	if len(state) > maxChange {
 		state = nil
 	}
-	e.changes.publish(e.changes.lsn, engine.Change{Pos: e.counters.pos, Bytes: state})
+	lsn := max(e.changes.lsn, o.found.journal.checkpointed) // see planFreshRing
+	e.changes.publish(lsn, engine.Change{Pos: e.counters.pos, Bytes: state})
 	return nil
 }
 

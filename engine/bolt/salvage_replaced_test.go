@@ -11,9 +11,9 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// The records of a ring that Open has dropped stay in free pages. A salvage must not take them for
+// The records of a ring that Open has replaced stay in free pages. A salvage must not take them for
 // writes that are still to be checkpointed.
-func TestSalvage_AfterDroppedJournal(t *testing.T) {
+func TestSalvage_AfterReplacedJournal(t *testing.T) {
 	small := journalConfigs["Small"]
 	larger := config{journalBytes: 1 << 20}
 	adopting := func(c config) config { c.adoptCopy = true; return c }
