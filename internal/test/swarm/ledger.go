@@ -100,7 +100,7 @@ func (w *world) sameLedger(n name, field ledgerField, match func(*record) bool, 
 			continue
 		}
 		for _, c := range l.Changes {
-			got[l.Seq] += fmt.Sprintf("%s: %s>%s", asFields.Replace(c.Path), c.Old, c.New)
+			got[l.Seq] += fmt.Sprintf("%s: %s>%s", asFields.Replace(c.Path), string(c.Old), string(c.New))
 		}
 		if l.Problem != "" {
 			got[l.Seq] = "problem: " + l.Problem
