@@ -34,7 +34,8 @@ func importCommand() *command {
 Append the records in a file of JSON lines, or on standard input. The database
 is created if it does not exist. Each record keeps its time, actor and other
 metadata. Records that a machine already has are compared and skipped; a machine
-with a different history is an error.
+with a different history is an error. Of a state in an older version, only the
+fields that today's type still has can be compared.
 
 An export is imported completely or not at all, so no transaction is ever stored
 in part. The import works on a copy of the file, which needs that much disk
