@@ -1,0 +1,155 @@
+package bolt
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"go.etcd.io/bbolt"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+)
+
+func bytesOfFile(t *testing.T, path string) []byte {
+	b, err := os.ReadFile(path)
+	require.NoError(t, err)
+	return b
+}
+
+// createMachines commits one group for each machine in [from, to).
+func createMachines(t *testing.T, e *Engine, from, to int) {
+	for i := from; i < to; i++ {
+		require.NoError(t, commitSteps(e, stepOf(libraryWrite(machineName(i), 1))))
+	}
+}
+
+// requireSalvaged checks the number of machines that a salvage of the intact file at path yields.
+func requireSalvaged(t *testing.T, path string, want int) {
+	to := filepath.Join(t.TempDir(), "new.db")
+	_, err := Salvage(t.Context(), path, to, SalvageOptions{})
+	require.NoError(t, err)
+	require.EqualValues(t, want, openAt(t, to, config{}).counts.machines.Load(), "machines after the salvage of an intact file")
+}
+
+func dropJournalState(tx *bbolt.Tx) error { return tx.Bucket(bucketCounters).Delete(countersJournal) }
+
+// The original replaces its ring while it is being copied. The copy's tree still has the old ring,
+// and its later pages have records of the new one.
+func TestFreshRing_RingReplacedDuringCopy(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "game.db")
+	e, err := openWith(path, config{journalBytes: 64 << 10, journalMaxBytes: 2 << 20})
+	require.NoError(t, err)
+	createMachines(t, e, 0, 1)
+	early := bytesOfFile(t, copyFile(t, e))
+	end, _ := e.handle.space()
+	createMachines(t, e, 1, 100)
+	require.Greater(t, e.journal.place.size(), int64(64<<10))
+	late := bytesOfFile(t, copyFile(t, e))
+	require.NoError(t, e.Close())
+
+	e, err = openWith(write(t, append(early[:end], late[end:]...)), config{adoptCopy: true, journalBytes: 64 << 10})
+	require.NoError(t, err)
+	require.EqualValues(t, 1, e.counts.machines.Load())
+	killed := copyFile(t, e)
+	require.NoError(t, e.Close())
+	requireSalvaged(t, killed, 1)
+}
+
+func TestFreshRing_StateAndHeadLost(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "game.db")
+	e, err := openWith(path, journalConfigs["Small"])
+	require.NoError(t, err)
+	createMachines(t, e, 0, 30)
+	require.NoError(t, e.Close())
+	head := journalIn(t, path).place.Offset
+	change(t, path, dropJournalState)
+	file := bytesOfFile(t, path)
+	file[head+12]++
+
+	e, err = openWith(write(t, file), config{})
+	require.NoError(t, err)
+	require.True(t, e.report.JournalReset)
+	var purges []engine.Write
+	for i := 1; i < 30; i++ {
+		w := libraryWrite(machineName(i), 1)
+		purges = append(purges, engine.Write{Machine: w.Machine, Kind: w.Kind, Expect: w.Seq, Purge: true})
+	}
+	require.NoError(t, commitSteps(e, stepOf(purges...)))
+	require.NoError(t, e.Close())
+	requireSalvaged(t, e.path, 1)
+}
+
+// The backup of a copy that is adopted read-only must not keep the records after the gap.
+func TestFreshRing_BackupOfReadOnlyAdoption(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "game.db")
+	e, err := openWith(path, journalConfigs["Small"])
+	require.NoError(t, err)
+	createMachines(t, e, 0, 8)
+	killBolt(e)
+	file := bytesOfFile(t, path)
+	clear(file[journalIn(t, path).records()[0][0]:][:journal.Align])
+
+	backup := filepath.Join(t.TempDir(), "backup.db")
+	_, err = openAt(t, write(t, file), config{adoptCopy: true, readOnly: true}).Backup(t.Context(), backup, engine.BackupOptions{})
+	require.NoError(t, err)
+	e = openAt(t, backup, journalConfigs["Small"])
+	createMachines(t, e, 10, 11)
+	want := holds(t, e)
+	killBolt(e)
+	require.Equal(t, want, holds(t, openAt(t, backup, journalConfigs["Small"])))
+}
+
+// If the latest meta page is lost after an adoption, Open must keep the acknowledged writes or fail.
+func TestFreshRing_MetaFallsBack(t *testing.T) {
+	t.Run("gap", func(t *testing.T) { adoptAndLoseMeta(t, fileWithGap(t)) })
+	t.Run("complete", func(t *testing.T) {
+		path, _ := killedFile(t, journalConfigs["Small"], 12)
+		adoptAndLoseMeta(t, path)
+	})
+}
+
+func adoptAndLoseMeta(t *testing.T, path string) {
+	o := journalConfigs["Small"]
+	adopting := o
+	adopting.adoptCopy = true
+	e, err := openWith(path, adopting)
+	require.NoError(t, err)
+	createMachines(t, e, 0, 3)
+	want := holds(t, e)
+	var latest int64
+	require.NoError(t, e.view(func(tx *txn) error { latest = int64(tx.tx.ID()%2) * e.handle.pageSize(); return nil }))
+	killBolt(e)
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	require.NoError(t, err)
+	_, err = f.WriteAt(make([]byte, 512), latest)
+	require.NoError(t, err)
+	require.NoError(t, f.Close())
+
+	e, err = openWith(path, o)
+	if err != nil {
+		t.Log(err)
+		require.ErrorIs(t, err, engine.ErrCorrupt)
+		return
+	}
+	defer e.Close()
+	require.True(t, e.report.MetaDamaged)
+	require.Equal(t, want, holds(t, e))
+}
+
+// A closed file needs nothing from its ring, so a foreign ring must not prevent its replacement.
+func TestFreshRing_ForeignRing(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "game.db")
+	e, err := openWith(path, journalConfigs["Small"])
+	require.NoError(t, err)
+	createMachines(t, e, 0, 3)
+	want := holds(t, e)
+	require.NoError(t, e.Close())
+	s := journalIn(t, path)
+	s.head.ID[0]++
+	file := bytesOfFile(t, path)
+	copy(file[s.place.Offset:], s.head.Append(nil))
+
+	require.Equal(t, want, holds(t, openAt(t, write(t, file), config{adoptCopy: true, journalBytes: 256 << 10})))
+}
