@@ -72,6 +72,10 @@ func (b *backup) run(ctx context.Context) error {
 	if err := b.checkDestination(); err != nil {
 		return err
 	}
+	// A copy that is adopted read-only keeps its ring, with the records that it has given up.
+	if s := new(journalState); e.opt.adoptCopy && e.opt.readOnly && s.find(e) == nil {
+		b.rings = s.records()
+	}
 	dir, base := filepath.Split(b.path)
 	if dir == "" {
 		dir = "."

@@ -339,3 +339,23 @@ func TestContent_ChecksumsLostWhileOpen(t *testing.T) {
 		})
 	}
 }
+
+// Open recomputes lost checksums even if it does not check the entire file.
+func TestOpen_LargeFileWithoutSums(t *testing.T) {
+	o := config{fullCheckBytes: 1}
+	path := filepath.Join(t.TempDir(), "game.db")
+	e, err := openWith(path, o)
+	require.NoError(t, err)
+	require.NoError(t, commitSteps(e, stepOf(writeOf("a", 0, 1))))
+	want := holds(t, e)
+	require.NoError(t, e.Close())
+	changeSummed(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(bucketCounters).Delete(countersSums) })
+	changeSummed(t, path, func(*bbolt.Tx) error { return nil }) // The other meta page must lack them too.
+
+	e = openAt(t, path, o)
+	require.False(t, e.report.Check.Whole)
+	require.Equal(t, want, holds(t, e))
+	report, err := e.Check(t.Context())
+	require.NoError(t, err)
+	require.True(t, report.OK())
+}

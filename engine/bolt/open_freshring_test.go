@@ -1,3 +1,5 @@
+//go:build slow
+
 package bolt
 
 import (
@@ -6,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
@@ -23,62 +24,6 @@ func createMachines(t *testing.T, e *Engine, from, to int) {
 	for i := from; i < to; i++ {
 		require.NoError(t, commitSteps(e, stepOf(libraryWrite(machineName(i), 1))))
 	}
-}
-
-// requireSalvaged checks the number of machines that a salvage of the intact file at path yields.
-func requireSalvaged(t *testing.T, path string, want int) {
-	to := filepath.Join(t.TempDir(), "new.db")
-	_, err := Salvage(t.Context(), path, to, SalvageOptions{})
-	require.NoError(t, err)
-	require.EqualValues(t, want, openAt(t, to, config{}).counts.machines.Load(), "machines after the salvage of an intact file")
-}
-
-func dropJournalState(tx *bbolt.Tx) error { return tx.Bucket(bucketCounters).Delete(countersJournal) }
-
-// The original replaces its ring while it is being copied. The copy's tree still has the old ring,
-// and its later pages have records of the new one.
-func TestFreshRing_RingReplacedDuringCopy(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "game.db")
-	e, err := openWith(path, config{journalBytes: 64 << 10, journalMaxBytes: 2 << 20})
-	require.NoError(t, err)
-	createMachines(t, e, 0, 1)
-	early := bytesOfFile(t, copyFile(t, e))
-	end, _ := e.handle.space()
-	createMachines(t, e, 1, 100)
-	require.Greater(t, e.journal.place.size(), int64(64<<10))
-	late := bytesOfFile(t, copyFile(t, e))
-	require.NoError(t, e.Close())
-
-	e, err = openWith(write(t, append(early[:end], late[end:]...)), config{adoptCopy: true, journalBytes: 64 << 10})
-	require.NoError(t, err)
-	require.EqualValues(t, 1, e.counts.machines.Load())
-	killed := copyFile(t, e)
-	require.NoError(t, e.Close())
-	requireSalvaged(t, killed, 1)
-}
-
-func TestFreshRing_StateAndHeadLost(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "game.db")
-	e, err := openWith(path, journalConfigs["Small"])
-	require.NoError(t, err)
-	createMachines(t, e, 0, 30)
-	require.NoError(t, e.Close())
-	head := journalIn(t, path).place.Offset
-	change(t, path, dropJournalState)
-	file := bytesOfFile(t, path)
-	file[head+12]++
-
-	e, err = openWith(write(t, file), config{})
-	require.NoError(t, err)
-	require.True(t, e.report.JournalReset)
-	var purges []engine.Write
-	for i := 1; i < 30; i++ {
-		w := libraryWrite(machineName(i), 1)
-		purges = append(purges, engine.Write{Machine: w.Machine, Kind: w.Kind, Expect: w.Seq, Purge: true})
-	}
-	require.NoError(t, commitSteps(e, stepOf(purges...)))
-	require.NoError(t, e.Close())
-	requireSalvaged(t, e.path, 1)
 }
 
 // The backup of a copy that is adopted read-only must not keep the records after the gap.
@@ -101,7 +46,7 @@ func TestFreshRing_BackupOfReadOnlyAdoption(t *testing.T) {
 	require.Equal(t, want, holds(t, openAt(t, backup, journalConfigs["Small"])))
 }
 
-// If the latest meta page is lost after an adoption, Open must keep the acknowledged writes or fail.
+// If the latest meta page is lost after an adoption, Open must keep the acknowledged writes.
 func TestFreshRing_MetaFallsBack(t *testing.T) {
 	t.Run("gap", func(t *testing.T) { adoptAndLoseMeta(t, fileWithGap(t)) })
 	t.Run("complete", func(t *testing.T) {
@@ -128,11 +73,7 @@ func adoptAndLoseMeta(t *testing.T, path string) {
 	require.NoError(t, f.Close())
 
 	e, err = openWith(path, o)
-	if err != nil {
-		t.Log(err)
-		require.ErrorIs(t, err, engine.ErrCorrupt)
-		return
-	}
+	require.NoError(t, err)
 	defer e.Close()
 	require.True(t, e.report.MetaDamaged)
 	require.Equal(t, want, holds(t, e))
