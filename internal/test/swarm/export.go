@@ -117,7 +117,9 @@ func (w *world) importTypo(typed bool) {
 	var first name
 	for n, m := range w.Model {
 		// An import refuses any event for a game that is deleted or has another version.
-		takesEvents := m.missing() == nil && m.last().Version == w.Version
+		last := m.last()
+		sameMinor := !w.on("minor") || (last.ByUpdate && !last.HandsBack) == w.Updated
+		takesEvents := m.missing() == nil && last.Version == w.Version && sameMinor
 		if w.keeps(n) && takesEvents && (first.ID == "" || n.ID < first.ID) {
 			first = n
 		}
