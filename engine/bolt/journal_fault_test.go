@@ -50,7 +50,7 @@ func (f *faultyJournal) Sync() error {
 // journal operation, or the nth bbolt commit after Open, fails.
 func faultyBolt(t *testing.T, o config, journal, commit func(n int64) bool, after bool) *Engine {
 	var ops, commits atomic.Int64
-	commits.Store(-2) // the replay, and the commit that makes the journal
+	commits.Store(-3) // the replay, and the two commits that make the journal
 	o.seams.journalFile = func(path string, same os.FileInfo) (journalFile, error) {
 		f, err := openJournalFile(path, same)
 		return &faultyJournal{journalFile: f, fail: journal, after: after, ops: &ops}, err

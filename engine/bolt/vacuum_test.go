@@ -171,6 +171,10 @@ func TestVacuum_Faults(t *testing.T) {
 				}
 				return real.journalFile(path, same)
 			}
+			optional := 0
+			if o.journalBytes > 0 {
+				optional = 1 // the empty transaction of openJournal
+			}
 			n := uint64(0)
 			for call := int64(0); ; n, call = n+1, call+1 {
 				commitBolt(t, e, writeOf("a", n, 1))
@@ -185,6 +189,10 @@ func TestVacuum_Faults(t *testing.T) {
 				if calls.Load() <= call { // it had fewer rounds than the one before: the clock decides
 					require.NoError(t, err)
 					call = calls.Load() - 2
+					continue
+				}
+				if err == nil && optional > 0 {
+					optional--
 					continue
 				}
 				require.ErrorIs(t, err, engine.ErrDiskFull, "call %d", call)

@@ -116,7 +116,7 @@ func (w *world) export(typed bool) []byte {
 func (w *world) importTypo(typed bool) {
 	var first name
 	for n, m := range w.Model {
-		// An import refuses any event for a game that is deleted or has another version.
+		// An import refuses any event for a game that is deleted or needs a migration.
 		last := m.last()
 		sameMinor := !w.on("minor") || (last.ByUpdate && !last.HandsBack) == w.Updated
 		takesEvents := m.missing() == nil && last.Version == w.Version && sameMinor
