@@ -59,6 +59,10 @@ var positions = regexp.MustCompile(`,"pos":[0-9]+`)
 var (
 	untagged  = regexp.MustCompile(`(?m)^.*"event":"_snapshot","version":"[0-9.]+","reason":"[^"]+","data".*\n`)
 	lineCount = regexp.MustCompile(`,"export_lines":[0-9]+`)
+
+	// A snapshot of a record that changes no state is printed with its state only if the event
+	// before that record has no snapshot.
+	repeatable = regexp.MustCompile(`("event":"_(?:marked|deleted)".*\n.*"event":"_snapshot"),"version":"[0-9.]+"(.*?),"data":.*,"after_gap":true`)
 )
 
 // lasting returns the parts of an export that an import does not change.
@@ -66,7 +70,7 @@ func lasting(lines []byte) string {
 	for _, varying := range []*regexp.Regexp{positions, untagged, lineCount} {
 		lines = varying.ReplaceAll(lines, nil)
 	}
-	return string(lines)
+	return repeatable.ReplaceAllString(string(lines), "$1$2")
 }
 
 // TestExport_GivenUp exports a log with a corrupt record and no later state, which import rejects.
