@@ -49,7 +49,7 @@ func (db *DB) Acquire(ctx context.Context, a Address, who *callback.Waiter) (*Ma
 		return nil, err
 	}
 	if db.Cache.opt.Off && m.idle() && !m.failed.Load() {
-		m.Forget()
+		db.forgetUncached(m)
 	}
 	// compareHead skips a machine with queued writes, so it may lack another process's writes.
 	mayBeStale := db.Options.Shared && !m.idle() && m.Known && !m.failed.Load()

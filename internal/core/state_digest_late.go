@@ -108,12 +108,7 @@ func (db *DB) keepSums(left []*Machine, swept bool) {
 	s := &db.late
 	for _, m := range left {
 		l, err := db.lateSumOf(m)
-		if err != nil {
-			db.Log.Warn("cannot compute the state digest of a machine, so none is stored: no data is lost, but Store.Verify has one checksum fewer to compare a replay with",
-				"kind", m.Kind.Name, "id", m.ID, "error", err)
-			continue
-		}
-		s.add(m.Key, l)
+		db.keepSum(m, l, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -127,6 +122,34 @@ func (db *DB) keepSums(left []*Machine, swept bool) {
 		Stage: task.BeforeWrites,
 		Run:   db.storeSumsTask,
 	})
+}
+
+// keepSum adds the digest of m to db.late, or logs the error from computing it.
+func (db *DB) keepSum(m *Machine, l lateSum, err error) {
+	if err != nil {
+		db.Log.Warn("cannot compute the state digest of a machine, so none is stored: no data is lost, but Store.Verify has one checksum fewer to compare a replay with",
+			"kind", m.Kind.Name, "id", m.ID, "error", err)
+		return
+	}
+	db.late.add(m.Key, l)
+}
+
+// forgetUncached discards the state of a locked, idle machine that would have been evicted if it had
+// not been in use, because the cache is off. It keeps the digest, as an eviction does. It releases
+// the machine if an application function panics or calls runtime.Goexit.
+func (db *DB) forgetUncached(m *Machine) {
+	if !needsLateSum(m) {
+		m.Forget()
+		return
+	}
+	db.Cache.leaving.Add(1)
+	defer db.Cache.leaving.Add(-1)
+	_ = db.runOrRelease(m, func() error {
+		l, err := db.sumAndForget(m)
+		db.keepSum(m, l, err)
+		return nil
+	})
+	db.keepSums(nil, false) // A batch may be due.
 }
 
 // storeSumsTask runs StoreSums in the background. It logs an error instead of returning it: the
@@ -149,20 +172,26 @@ func (db *DB) lateSumOf(m *Machine) (l lateSum, err error) {
 		return l, err
 	}
 	defer m.Unlock()
-	err = db.Callbacks.Run(func() error {
-		var err error
-		enc := m.encoded.state
-		if !m.encoded.current(m.Seq) {
-			if _, err = m.replayLive(); err == nil {
-				enc, err = EncodeProven(db, m, nil, nil)
-			}
-		}
-		if err == nil {
-			l = lateSum{kind: m.Kind, id: m.ID, seq: m.Seq, digest: m.Head.Digest}
-			l.sum, err = SumState(m.Kind, enc)
-		}
+	err = db.Callbacks.Run(func() (err error) {
+		l, err = db.sumAndForget(m)
 		return err
 	})
+	return l, err
+}
+
+// sumAndForget returns the digest of a locked machine's state, and discards that state. It calls
+// application functions.
+func (db *DB) sumAndForget(m *Machine) (l lateSum, err error) {
+	enc := m.encoded.state
+	if !m.encoded.current(m.Seq) {
+		if _, err = m.replayLive(); err == nil {
+			enc, err = EncodeProven(db, m, nil, nil)
+		}
+	}
+	if err == nil {
+		l = lateSum{kind: m.Kind, id: m.ID, seq: m.Seq, digest: m.Head.Digest}
+		l.sum, err = SumState(m.Kind, enc)
+	}
 	m.Forget() // A Ref may still point to it.
 	return l, err
 }
