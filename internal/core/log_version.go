@@ -94,8 +94,9 @@ func (l StoredLog) Unchanged(ctx context.Context, seen LogVersion) error {
 	return seen.Check(&head, &h)
 }
 
-// RetryRewritten calls op until it returns something other than ErrRewritten, at most
-// MaxConflicts times. Errors of op must have passed through [StoredLog.Explain].
+// RetryRewritten calls op until it returns something other than ErrRewritten or the engine's
+// ErrChanged, at most MaxConflicts times. Other errors of op must have passed through
+// [StoredLog.Explain].
 func RetryRewritten(ctx context.Context, op func() error) error {
 	for n := 1; ; n++ {
 		if again, err := retryRewritten(ctx, n, op()); !again {
@@ -107,7 +108,7 @@ func RetryRewritten(ctx context.Context, op func() error) error {
 // retryRewritten waits and returns true if round n of an operation, which has ended with err, is to
 // be followed by another. Otherwise it returns the operation's error.
 func retryRewritten(ctx context.Context, n int, err error) (again bool, _ error) {
-	if err == nil || !errors.Is(err, ErrRewritten) || n >= MaxConflicts {
+	if err == nil || !errors.Is(err, engine.ErrChanged) || n >= MaxConflicts {
 		return false, err
 	}
 	if !WaitAfterConflict(ctx, n) {
@@ -135,8 +136,9 @@ func (l StoredLog) ReadConsistently(ctx context.Context, read func() error) erro
 	})
 }
 
-// RetryPruned calls read, and calls it again if snapshots were pruned while it ran. That can happen
-// because an engine reads large snapshots in several transactions.
+// RetryPruned calls read, and calls it again if snapshots or records were removed while it ran. That
+// can happen even under the machine's lock, because an engine reads much data in several
+// transactions, between which a checkpoint may store an earlier removal.
 func (l StoredLog) RetryPruned(ctx context.Context, read func() error) error {
 	return RetryRewritten(ctx, func() error { return l.Explain(ctx, LogVersion{}, read()) })
 }

@@ -48,7 +48,12 @@ func changesOf(ctx context.Context, db *core.DB, k *core.Kind, id string, now, t
 	if !savepoint.KeepsEvents(k.Strategy) {
 		return nil, nil
 	}
-	changed, err := jointChanges(ctx, db.LogOf(k, id).Log, now, then)
+	log := db.LogOf(k, id)
+	var changed []jointChange
+	err := log.RetryPruned(ctx, func() (err error) {
+		changed, err = jointChanges(ctx, log.Log, now, then)
+		return err
+	})
 	if err = core.WrapEngineError(k, id, err); err != nil && !core.IsUnreadable(err) {
 		return nil, err
 	}

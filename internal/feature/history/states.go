@@ -150,7 +150,7 @@ func resumeRewritten(ctx context.Context, head *savepoint.Head, read func() erro
 		err = core.RetryRewritten(ctx, func() error {
 			from := head.Seq
 			err := read()
-			again = head.Seq > from && errors.Is(err, core.ErrRewritten)
+			again = head.Seq > from && errors.Is(err, engine.ErrChanged)
 			if again {
 				return nil
 			}

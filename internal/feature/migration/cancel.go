@@ -164,11 +164,16 @@ func takeSetAside(ctx context.Context, d *core.Draft, r *kindnote.Rollback) (n *
 		return nil, false, err
 	}
 	var aside []*record.Snapshot
-	_, _, err = d.DB.LogOf(m.Kind, m.ID).Read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
-		if e.Err == nil && e.Snapshot.RollbackLabel() == label && e.Snapshot.Version <= m.Kind.PackedVersion {
-			aside = append(aside, e.KeepSnapshot())
-		}
-		return nil
+	log := d.DB.LogOf(m.Kind, m.ID)
+	err = log.RetryPruned(ctx, func() error {
+		aside = nil
+		_, _, err := log.Read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
+			if e.Err == nil && e.Snapshot.RollbackLabel() == label && e.Snapshot.Version <= m.Kind.PackedVersion {
+				aside = append(aside, e.KeepSnapshot())
+			}
+			return nil
+		})
+		return err
 	})
 	if err != nil {
 		return nil, false, err

@@ -35,6 +35,15 @@ type olderPoint struct {
 // snapshot that such a version stored. It reads the records up to seq to, so p.later is complete
 // only if that is engine.All.
 func lastOfVersion(ctx context.Context, db *core.DB, k *core.Kind, id string, version, to uint64) (p olderPoint, err error) {
+	err = db.LogOf(k, id).RetryPruned(ctx, func() (err error) {
+		p, err = searchVersion(ctx, db, k, id, version, to)
+		return err
+	})
+	return p, err
+}
+
+// searchVersion is one attempt of lastOfVersion.
+func searchVersion(ctx context.Context, db *core.DB, k *core.Kind, id string, version, to uint64) (p olderPoint, err error) {
 	log := db.LogOf(k, id)
 	want := log.All()
 	if savepoint.KeepsEvents(k.Strategy) {
@@ -170,15 +179,19 @@ func (m *Migrator) olderPhase(ctx context.Context, u *core.Upcaster, old *olderP
 // endOfVersion returns a seq after which only newer versions have written, or engine.All. It relies
 // on the snapshot of the older state that an upgrade keeps.
 func endOfVersion(ctx context.Context, log core.StoredLog, version uint64) (uint64, error) {
-	var older uint64    // the latest snapshot that may be of the version
-	newer := engine.All // the snapshot after it
-	_, err := log.Walk(ctx, machinelog.Snapshots(engine.All).Backward(true), func(e *machinelog.Entry) error {
-		if e.Err != nil || e.Snapshot.Version <= version {
-			older = e.Seq
-			return engine.Stop
-		}
-		newer = e.Seq
-		return nil
+	var older uint64 // the latest snapshot that may be of the version
+	var newer uint64 // the snapshot after it
+	err := log.RetryPruned(ctx, func() error {
+		older, newer = 0, engine.All
+		_, err := log.Walk(ctx, machinelog.Snapshots(engine.All).Backward(true), func(e *machinelog.Entry) error {
+			if e.Err != nil || e.Snapshot.Version <= version {
+				older = e.Seq
+				return engine.Stop
+			}
+			newer = e.Seq
+			return nil
+		})
+		return err
 	})
 	if err != nil {
 		return 0, err

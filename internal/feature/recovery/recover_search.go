@@ -163,7 +163,10 @@ func (r *recoverer) readWithoutHead(ctx context.Context) (*core.LoadedState, err
 	best, err := r.lastValid(ctx, cmp.Or(res.LoadedState, res.Furthest), top)
 	if best != nil && err == nil {
 		best.Latest = best.Head
-		best.Latest.Base, best.Latest.Gaps, err = r.logFacts(ctx, log, top)
+		err = log.RetryPruned(ctx, func() (err error) {
+			best.Latest.Base, best.Latest.Gaps, err = r.logFacts(ctx, log, top)
+			return err
+		})
 		return best, err
 	}
 	return nil, err
