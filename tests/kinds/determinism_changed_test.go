@@ -93,14 +93,7 @@ func TestChanged_WhileReading(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for nth, failed := int64(1), true; failed; nth++ {
 				var left atomic.Int64
-				e := faulty.New(faulty.Fault{Load: func(c faulty.Load) (engine.Head, error) {
-					head, err := c.Run()
-					headOnly := !c.Want.Events && c.Want.Snapshot == engine.NoSnapshot
-					if !headOnly && err == nil && left.Add(-1) == 0 {
-						return engine.Head{}, engine.ErrChanged
-					}
-					return head, err
-				}})
+				e := interruptingEngine(&left, func() {})
 				open := func() *savepoint.DB {
 					return dbtest.Open(t, "changing", &savepoint.Options{Engine: e, NoVerify: true})
 				}

@@ -1,6 +1,7 @@
 package kinds_test
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -16,13 +17,13 @@ import (
 )
 
 // interruptingEngine returns an engine that counts down left at each load of snapshots or records.
-// When it reaches 0, the engine calls meanwhile and ends that load with ErrChanged.
-func interruptingEngine(left *atomic.Int64, meanwhile func()) engine.Engine {
+// When it reaches 0, the engine calls during and ends that load with ErrChanged.
+func interruptingEngine(left *atomic.Int64, during func()) engine.Engine {
 	return faulty.New(faulty.Fault{Load: func(c faulty.Load) (engine.Head, error) {
 		head, err := c.Run()
 		headOnly := !c.Want.Events && c.Want.Snapshot == engine.NoSnapshot
 		if !headOnly && err == nil && left.Add(-1) == 0 {
-			meanwhile()
+			during()
 			return engine.Head{}, engine.ErrChanged
 		}
 		return head, err
@@ -66,7 +67,7 @@ func TestChanged_ForkWhileCompacted(t *testing.T) {
 				left.Store(nth)
 				_, err = s.Fork(ctx, "a", savepoint.AtSeq(4), "b")
 				failed = left.Swap(0) <= 0
-				if err != nil && failed {
+				if failed && errors.Is(err, savepoint.ErrCompacted) {
 					continue
 				}
 				require.NoError(t, err)

@@ -100,29 +100,18 @@ func correct(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.
 		return nil
 	}
 	log := db.LogOf(k, id)
-	var rebuilt uint64
-	err := log.RetryPruned(ctx, func() (err error) {
-		rebuilt, err = log.Last(ctx, machinelog.Records(s.Seq, s.Stored.Seq).DespiteHead(), func(e *machinelog.Entry) bool {
-			return e.Whole() && e.Record.Reason == record.Rebuilt
-		})
-		return err
+	rebuilt, err := log.Last(ctx, machinelog.Records(s.Seq, s.Stored.Seq).DespiteHead(), func(e *machinelog.Entry) bool {
+		return e.Whole() && e.Record.Reason == record.Rebuilt
 	})
 	if err != nil || rebuilt == 0 {
 		return core.WrapEngineError(k, id, err)
 	}
-	var c Correction
-	var unread error
-	err = log.RetryPruned(ctx, func() error {
-		c = Correction{Kind: k, ID: id, trusted: log.Outcomes()}
-		if unread = c.ReadLog(ctx, log); unread != nil {
-			return unread
-		}
-		c.States[s.Seq] = nil
-		return c.ReplayTo(ctx, log, rebuilt)
-	})
-	if unread != nil {
+	c := Correction{Kind: k, ID: id, trusted: log.Outcomes()}
+	if err := c.ReadLog(ctx, log); err != nil {
 		return err
 	}
+	c.States[s.Seq] = nil
+	err = c.ReplayTo(ctx, log, rebuilt)
 	rejected := core.IsProgramError(err) && c.recordedBefore(rebuilt)
 	if rejected || (err == nil && c.unrepeated > 0 && !c.base.FollowsRemoved()) {
 		return fmt.Errorf("%w: the state after record %d predates the Rebuild in record %d, which this release does not reproduce: choose a later point",

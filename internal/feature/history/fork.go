@@ -24,41 +24,55 @@ func Fork(
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
 		return savepoint.Head{}, err
 	}
-	read, err := db.ReadState(ctx, Query(db, k.At(id), p, AsPlayed))
-	if err != nil {
+	var from forkSource
+	if err := db.LogOf(k, id).ReadConsistently(ctx, func() error { return from.read(ctx, db, k, id, p) }); err != nil {
 		return savepoint.Head{}, err
 	}
-	r := read.LoadedState
-	if r.Head.Deleted {
-		return savepoint.Head{}, ErrDeletedAtPoint
-	}
-	if err := k.CheckSaved(r.State); err != nil {
-		return savepoint.Head{}, err
-	}
-	if err := CorrectIfPossible(ctx, db, k, id, r); err != nil {
-		return savepoint.Head{}, err
-	}
-	if r.Head.Phase, err = db.PhaseOfLoaded(k, id, &r.State); err != nil {
-		// The stored phase may be another version's.
-		return savepoint.Head{}, err
-	}
-	saved, err := savedRevision(ctx, db, k, id, r.Seq)
-	if err != nil {
-		return savepoint.Head{}, err
-	}
-	origins, err := db.OriginsOf(ctx, k, id, r.Stored.Seq, r.Latest)
-	if err != nil {
-		return savepoint.Head{}, err
-	}
+	r := from.state
 	return core.WaitForWrite(ctx, func() *core.Ack {
 		o := *savepoint.NewWriteOptions(opts)
 		if o.Cause == "" {
 			o.Cause = fmt.Sprintf("fork of %s %q at %d", k.Name, id, r.Seq)
 		}
 		return db.Write(ctx, k.At(newID), core.OpFork, &o, func(d *core.Draft) error {
-			return startFork(ctx, d, id, r, saved, origins.With(id))
+			return startFork(ctx, d, id, r, from.saved, from.origins.With(id))
 		})
 	})
+}
+
+// A forkSource is what a fork takes from the original machine.
+type forkSource struct {
+	state   *core.LoadedState
+	saved   bool // the state's record saved a revision
+	origins record.Origins
+}
+
+// read reads the source in several steps, so the log must not be rewritten between them.
+func (f *forkSource) read(ctx context.Context, db *core.DB, k *core.Kind, id string, p Point) error {
+	read, err := db.ReadState(ctx, Query(db, k.At(id), p, AsPlayed))
+	if err != nil {
+		return err
+	}
+	r := read.LoadedState
+	f.state = r
+	if r.Head.Deleted {
+		return ErrDeletedAtPoint
+	}
+	if err := k.CheckSaved(r.State); err != nil {
+		return err
+	}
+	if err := CorrectIfPossible(ctx, db, k, id, r); err != nil {
+		return err
+	}
+	if r.Head.Phase, err = db.PhaseOfLoaded(k, id, &r.State); err != nil {
+		// The stored phase may be another version's.
+		return err
+	}
+	if f.saved, err = savedRevision(ctx, db, k, id, r.Seq); err != nil {
+		return err
+	}
+	f.origins, err = db.OriginsOf(ctx, k, id, r.Stored.Seq, r.Latest)
+	return err
 }
 
 // startFork initializes the draft's new machine from r, a state of machine id. saved reports

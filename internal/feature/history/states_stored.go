@@ -189,7 +189,7 @@ func (r *storedReader) followRecorded(ctx context.Context, e *core.LogEntry) err
 	needsPrevious := env.KeepsState() || (env.Recorded() && !env.Standalone())
 	if r.recorded == nil && needsPrevious && r.head.Seq == e.Seq-1 {
 		s, err := r.db.LogOf(r.kind, r.id).Snapshot(ctx, r.head.Seq)
-		if errors.Is(err, savepoint.ErrUnavailable) {
+		if isTransient(err) {
 			return err
 		}
 		if err := r.checkVersion(ctx); err != nil {
@@ -201,6 +201,12 @@ func (r *storedReader) followRecorded(ctx context.Context, e *core.LogEntry) err
 	}
 	r.recorded, _ = env.RecordedAfter(r.recorded)
 	return nil
+}
+
+// isTransient reports whether a snapshot that could not be read may be readable at another attempt,
+// so that it must not be skipped.
+func isTransient(err error) bool {
+	return errors.Is(err, savepoint.ErrUnavailable) || errors.Is(err, engine.ErrChanged)
 }
 
 // encodedNil is the encoding of nil, which stands for the state of a deleted machine.
@@ -216,6 +222,9 @@ func (r *storedReader) snapshots(ctx context.Context, to uint64) error {
 			continue
 		}
 		head, enc, err := storedUpTo(ctx, r.db, r.kind, r.id, seq)
+		if isTransient(err) {
+			return err
+		}
 		if err := r.checkVersion(ctx); err != nil {
 			return err
 		}

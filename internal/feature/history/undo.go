@@ -112,7 +112,7 @@ func revertTarget(ctx context.Context, d *core.Draft, p Point) (s *core.LoadedSt
 	if s.Head.Deleted {
 		return nil, 0, savepoint.ErrDeleted
 	}
-	if err := correct(ctx, d.DB, k, m.ID, s); err != nil {
+	if err := d.DB.LogOf(k, m.ID).RetryPruned(ctx, func() error { return correct(ctx, d.DB, k, m.ID, s) }); err != nil {
 		return nil, 0, err
 	}
 	return s, max(seq, s.Seq), k.CheckSaved(s.State)
