@@ -237,6 +237,20 @@ func TestRebuild_AfterMigration_ChangesNothing(t *testing.T) {
 	assert.Zero(t, rep.Rebuilt)
 }
 
+// The rollback finds the game in version 2, which version 3 has migrated only in memory.
+func TestRebuild_AfterRollbackOfAnOlderGame_ChangesNothing(t *testing.T) {
+	s := newClubServer(t).start(clubKind(2))
+	s.save("g", newClub("ann"))
+	s.start(clubKind(3)).rollBack(savepoint.MigrateOptions{})
+	before := s.load("g").Seq
+
+	rep, err := s.Machines().Rebuild(t.Context(), "g", savepoint.RebuildOptions{})
+	require.NoError(t, err)
+	assert.Empty(t, rep.Differences)
+	assert.Zero(t, rep.Rebuilt)
+	assert.Equal(t, before, s.start(clubKind(1)).load("g").Seq)
+}
+
 func TestEvents_OlderStateHasNoOrigin(t *testing.T) {
 	s := newClubServer(t).start(clubKind(1))
 	s.save("g", newClub("ann"))

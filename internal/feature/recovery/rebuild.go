@@ -112,7 +112,7 @@ func (r *rebuilder) rebuildHeld(ctx context.Context, m *core.Machine) (*core.Ack
 	if err != nil {
 		return nil, err
 	}
-	r.rep.Differences = compare.Encoded(r.Kind, old, enc)
+	r.rep.Differences = compare.Encoded(r.Kind, r.Kind.WithoutOrigin(old), r.Kind.WithoutOrigin(enc))
 	r.reportUncorrected()
 	r.rep.Took = time.Since(r.start)
 	if r.opt.DryRun {
