@@ -18,7 +18,8 @@ import (
 // [savepoint.DB.States].
 //
 // A few keys in a document are not fields of the game. "$keep" holds the phase, labels and
-// deadline. A shared value appears once with an "$id", and elsewhere as a "$ref" to that ID.
+// deadline. A shared value appears once with an "$id", and elsewhere as a "$ref" to that ID. While
+// a game is migrated only in memory, "$before" holds its unmigrated form; no write stores that key.
 type Document struct{ b []byte }
 
 // MarshalMsgpack returns the stored form, which docs/internals/FORMAT.md specifies. The caller must not

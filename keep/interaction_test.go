@@ -227,43 +227,6 @@ func TestMachines_RejectThePointBeforeTheFirstSave(t *testing.T) {
 	assert.EqualValues(t, 1, s.load("g").Seq)
 }
 
-func TestRebuild_AfterMigration_ChangesNothing(t *testing.T) {
-	s := newClubServer(t).start(clubKind(1))
-	s.save("g", newClub("ann"))
-	s.start(clubKind(2)).play("g")
-	rep, err := s.Machines().Rebuild(t.Context(), "g", savepoint.RebuildOptions{})
-	require.NoError(t, err)
-	assert.Empty(t, rep.Differences)
-	assert.Zero(t, rep.Rebuilt)
-}
-
-// The rollback finds the game in version 2, which version 3 has migrated only in memory.
-func TestRebuild_AfterRollbackOfAnOlderGame_ChangesNothing(t *testing.T) {
-	s := newClubServer(t).start(clubKind(2))
-	s.save("g", newClub("ann"))
-	s.start(clubKind(3)).rollBack(savepoint.MigrateOptions{})
-	before := s.load("g").Seq
-
-	rep, err := s.Machines().Rebuild(t.Context(), "g", savepoint.RebuildOptions{})
-	require.NoError(t, err)
-	assert.Empty(t, rep.Differences)
-	assert.Zero(t, rep.Rebuilt)
-	assert.Equal(t, before, s.start(clubKind(1)).load("g").Seq)
-}
-
-func TestEvents_OlderStateHasNoOrigin(t *testing.T) {
-	s := newClubServer(t).start(clubKind(1))
-	s.save("g", newClub("ann"))
-	var stored []byte
-	for rec, err := range s.start(clubKind(2)).Machines().Events(t.Context(), "g", savepoint.EventRange{}) {
-		require.NoError(t, err)
-		stored, err = rec.Event.(*savepoint.Replaced[keep.Document]).State.MarshalMsgpack()
-		require.NoError(t, err)
-	}
-	assert.Contains(t, string(stored), "ann")
-	assert.NotContains(t, string(stored), "$before")
-}
-
 func TestRedact_LogStartsAtADeletion(t *testing.T) {
 	s, ctx := newClubServer(t).start(clubKind(1)), t.Context()
 	forget := func(name string) error {

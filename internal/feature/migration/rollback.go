@@ -144,6 +144,12 @@ func (m *Migrator) migrateBack(ctx context.Context, d *core.Draft) (*savepoint.M
 	newer := newerState(d, m.back, now, st, c.TakenBack > 0)
 	if newer != nil && newer.TakenBack == 0 {
 		up, st = now, d.Machine.Live
+		if k.Patched != nil { // The unmigrated copy no longer describes what is stored.
+			up = k.WithoutOrigin(now)
+			if st, err = k.Decode(up); err != nil {
+				return nil, err
+			}
+		}
 	}
 	cause := m.back.cause(k)
 	if m.Options.Restore {
