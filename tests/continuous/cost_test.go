@@ -80,7 +80,9 @@ func (c costCase) run(t *testing.T) {
 	defer db.Close()
 	play := bots(t, db, c.rate)
 	play(5 * time.Minute)
-	before, minutes := db.Stats().FileBytes, long.N(t, 610/max(c.rate, 10), 60*c.hours)
+	// The file grows only at checkpoints, so a run with fewer moves would understate its growth.
+	shortest := 610 / cmp.Or(c.rate, 10)
+	before, minutes := db.Stats().FileBytes, long.N(t, shortest, 60*c.hours)
 	used := bucket.During(func() { play(time.Duration(minutes) * time.Minute) })
 	growth := float64(db.Stats().FileBytes - before)
 
