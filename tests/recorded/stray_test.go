@@ -88,6 +88,33 @@ func TestStrayChange_IsNotRecorded(t *testing.T) {
 	}
 }
 
+// TestStrayChange_VerifyBeforeTheNextMove verifies a game whose live state a View has changed.
+func TestStrayChange_VerifyBeforeTheNextMove(t *testing.T) {
+	s := newStudio(t).deploy(0).join()
+	view := func(change func(*dice)) {
+		require.NoError(t, s.View(t.Context(), "g", func(st *savepoint.State[dice]) error {
+			change(&st.Value)
+			return nil
+		}))
+	}
+	for range 20 {
+		view(func(*dice) {})
+	}
+	view(func(g *dice) { g.Banner = "stray" })
+
+	rep, err := s.Verify(t.Context(), "g")
+	require.NoError(t, err)
+	if sampled := s.DB().Stats().Mutations.Count > 0; sampled {
+		assert.Empty(t, rep.Divergences)
+	} else {
+		require.Len(t, rep.Divergences, 1)
+		assert.Contains(t, rep.Divergences[0].What, `the live state: Banner: "" != "stray"`)
+	}
+	s.roll(1)
+	s.requireVerified()
+	assert.EqualValues(t, 1, s.DB().Stats().Mutations.Count)
+}
+
 // TestStrayChange_NondeterministicApply has rules that no replay could confirm.
 func TestStrayChange_NondeterministicApply(t *testing.T) {
 	calls := 0

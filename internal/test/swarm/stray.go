@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"strings"
 	"sync"
 
 	sp "github.com/liap-tui/savepoint"
@@ -78,6 +79,12 @@ func (t typedStore[S]) strayInView(id string) error {
 		coreOf(&st.Value).stray()
 		return nil
 	})
+}
+
+// showsStray reports whether d is the change of a View, which stays in the live state until the next
+// move. Only a concurrent Verify can find it there.
+func (w *world) showsStray(d report.Divergence) bool {
+	return w.on("stray") && strings.Contains(d.What, "the live state") && strings.HasSuffix(d.What, `Padding: "" != "stray"`)
 }
 
 // strayed reports whether the feature "stray" explains a reason of DB.Health.
