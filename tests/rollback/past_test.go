@@ -110,6 +110,70 @@ func TestPast_ConfirmedByADigest(t *testing.T) {
 	assert.Equal(t, 70, dbtest.Load(t, games, "g").Value.Chips)
 }
 
+type (
+	bonusMove    struct{} // of version 1.0
+	gemBonusMove struct{} // of version 1.1
+)
+
+func (bonusMove) Apply(p *widerPurse, _ sp.Meta) error {
+	p.Extra++
+	return nil
+}
+
+func (gemBonusMove) Apply(p *widestPurse, _ sp.Meta) error {
+	p.Extra++
+	p.Gems++
+	return nil
+}
+
+// Version 1.0 finds only that the rollback's state differs from its replay of the moves of version
+// 1.1. A changed rule would look the same, so it must not return the replayed states.
+func TestPast_NotConfirmedAcrossALossyDown(t *testing.T) {
+	first := sp.Kind[widerPurse]{Name: "purse", Version: v1, Events: sp.Events[widerPurse]{"bonus": bonusMove{}}}
+	minor := sp.Kind[widestPurse]{Name: "purse", Version: sp.V(1, 1, 0), Events: sp.Events[widestPurse]{"bonus": gemBonusMove{}}}
+	minor.Strategy = sp.EventSourced
+	t.Setenv("SAVEPOINT_ACCEPT_LOSS_OF", "purse:Gems")
+	for _, lossy := range []bool{false, true} {
+		ctx, path := t.Context(), shortPath(t)
+		created := served(t, path, first)
+		must(created.Save(ctx, "g", widerPurse{}))
+		require.NoError(t, created.DB().Close())
+		games := served(t, path, minor)
+		must(games.Append(ctx, "g", gemBonusMove{}))
+		must(games.Append(ctx, "g", gemBonusMove{}))
+		must(games.Delete(ctx, "g"))
+		require.NoError(t, games.DB().Close())
+
+		major := minor
+		major.Version = v2
+		same := func(d sp.Doc) (sp.Doc, error) { return d, nil }
+		down := sp.StructMigration(func(p widestPurse) (widerPurse, error) {
+			if lossy {
+				p.Extra = 0
+			}
+			return widerPurse{p.Gold, p.Extra}, nil
+		})
+		major.Migrations = []sp.Migration{
+			{From: v1, To: minor.Version, Up: same, Down: down},
+			{From: minor.Version, To: v2, Up: same, Down: same},
+		}
+		games = served(t, path, major)
+		must(games.Migrate(ctx, sp.MigrateOptions{To: v1, AcceptLoss: true}))
+		require.NoError(t, games.DB().Close())
+
+		previous := served(t, path, first)
+		past, err := previous.At(ctx, "g", sp.AtSeq(2))
+		if lossy {
+			assert.ErrorIs(t, err, sp.ErrNoPoint)
+		} else {
+			require.NoError(t, err)
+			assert.Equal(t, 1, past.Value.Extra)
+		}
+		require.NoError(t, previous.DB().Close())
+		assert.Equal(t, 1, must(served(t, path, major).At(ctx, "g", sp.AtSeq(2))).Value.Extra)
+	}
+}
+
 func TestPast_NotConfirmedAcrossASave(t *testing.T) {
 	games := firstBets(t, 99, 1)
 	must(games.Save(t.Context(), "g", pot{}))

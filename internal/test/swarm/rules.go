@@ -163,7 +163,10 @@ func (s *setup) mayRefusePast(m *machine) bool {
 	if m == nil || m.allRecorded() {
 		return false
 	}
-	return m.hasForeign() || s.cannotReplay(m, m.First)
+	// The release lacks a newer version's Down, so it cannot tell what that has dropped from the
+	// result of a changed rule.
+	dropped := slices.ContainsFunc(m.Records, func(r record) bool { return r.Lossy && r.NamedBy > s.Version })
+	return m.hasForeign() || s.cannotReplay(m, m.First) || dropped
 }
 
 // refusesPast reports whether the state after record seq is refused, because the release replays the
