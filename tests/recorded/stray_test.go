@@ -104,12 +104,8 @@ func TestStrayChange_VerifyBeforeTheNextMove(t *testing.T) {
 
 	rep, err := s.Verify(t.Context(), "g")
 	require.NoError(t, err)
-	if sampled := s.DB().Stats().Mutations.Count > 0; sampled {
-		assert.Empty(t, rep.Divergences)
-	} else {
-		require.Len(t, rep.Divergences, 1)
-		assert.Contains(t, rep.Divergences[0].What, `the live state: Banner: "" != "stray"`)
-	}
+	require.Len(t, rep.Divergences, 1)
+	assert.Contains(t, rep.Divergences[0].What, `the live state: Banner: "" != "stray"`)
 	s.roll(1)
 	s.requireVerified()
 	assert.EqualValues(t, 1, s.DB().Stats().Mutations.Count)

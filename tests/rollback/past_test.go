@@ -133,7 +133,7 @@ func TestPast_NotConfirmedAcrossALossyDown(t *testing.T) {
 	minor := sp.Kind[widestPurse]{Name: "purse", Version: sp.V(1, 1, 0), Events: sp.Events[widestPurse]{"bonus": gemBonusMove{}}}
 	minor.Strategy = sp.EventSourced
 	t.Setenv("SAVEPOINT_ACCEPT_LOSS_OF", "purse:Gems")
-	for _, lossy := range []bool{false, true} {
+	for _, c := range []struct{ lossy, deleted bool }{{false, true}, {true, true}, {true, false}} {
 		ctx, path := t.Context(), shortPath(t)
 		created := served(t, path, first)
 		must(created.Save(ctx, "g", widerPurse{}))
@@ -141,14 +141,16 @@ func TestPast_NotConfirmedAcrossALossyDown(t *testing.T) {
 		games := served(t, path, minor)
 		must(games.Append(ctx, "g", gemBonusMove{}))
 		must(games.Append(ctx, "g", gemBonusMove{}))
-		must(games.Delete(ctx, "g"))
+		if c.deleted {
+			must(games.Delete(ctx, "g"))
+		}
 		require.NoError(t, games.DB().Close())
 
 		major := minor
 		major.Version = v2
 		same := func(d sp.Doc) (sp.Doc, error) { return d, nil }
 		down := sp.StructMigration(func(p widestPurse) (widerPurse, error) {
-			if lossy {
+			if c.lossy {
 				p.Extra = 0
 			}
 			return widerPurse{p.Gold, p.Extra}, nil
@@ -162,8 +164,11 @@ func TestPast_NotConfirmedAcrossALossyDown(t *testing.T) {
 		require.NoError(t, games.DB().Close())
 
 		previous := served(t, path, first)
+		if !c.deleted {
+			assert.Zero(t, must(previous.Load(ctx, "g")).Value.Extra)
+		}
 		past, err := previous.At(ctx, "g", sp.AtSeq(2))
-		if lossy {
+		if c.lossy {
 			assert.ErrorIs(t, err, sp.ErrNoPoint)
 		} else {
 			require.NoError(t, err)

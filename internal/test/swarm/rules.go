@@ -159,13 +159,17 @@ func (w *world) learnScores() {
 }
 
 // mayRefusePast reports whether the release may replay some records of a game differently.
-func (s *setup) mayRefusePast(m *machine) bool {
+func (s *setup) mayRefusePast(m *machine) bool { return s.mayRefuseAt(m, 0) }
+
+// mayRefuseAt is like mayRefusePast, for the state after record seq.
+func (s *setup) mayRefuseAt(m *machine, seq uint64) bool {
 	if m == nil || m.allRecorded() {
 		return false
 	}
 	// The release lacks a newer version's Down, so it cannot tell what that has dropped from the
 	// result of a changed rule.
-	dropped := slices.ContainsFunc(m.Records, func(r record) bool { return r.Lossy && r.NamedBy > s.Version })
+	later := m.Records[min(max(seq, m.First), m.seq())-m.First+1:]
+	dropped := slices.ContainsFunc(later, func(r record) bool { return r.Lossy && r.NamedBy > s.Version })
 	return m.hasForeign() || s.cannotReplay(m, m.First) || dropped
 }
 
@@ -174,7 +178,7 @@ func (s *setup) mayRefusePast(m *machine) bool {
 // and one that is stored in full or recorded are never refused.
 func (w *world) refusesPast(n name, seq uint64) bool {
 	m := w.Model[n]
-	if !w.mayRefusePast(m) || seq == m.seq() || m.tagged(seq) || m.recorded(seq) {
+	if !w.mayRefuseAt(m, seq) || seq == m.seq() || m.tagged(seq) || m.recorded(seq) {
 		return false
 	}
 	if r := m.record(seq); r.Name == "_replaced" && !r.WentBack { // A rollback may store events instead.

@@ -84,7 +84,8 @@ func (t typedStore[S]) strayInView(id string) error {
 // showsStray reports whether d is the change of a View, which stays in the live state until the next
 // move. Only a concurrent Verify can find it there.
 func (w *world) showsStray(d report.Divergence) bool {
-	return w.on("stray") && strings.Contains(d.What, "the live state") && strings.HasSuffix(d.What, `Padding: "" != "stray"`)
+	onlyPadding := strings.Count(d.What, " != ") == 1 && strings.HasSuffix(d.What, `Padding: "" != "stray"`)
+	return w.on("stray") && strings.Contains(d.What, "the live state") && onlyPadding
 }
 
 // strayed reports whether the feature "stray" explains a reason of DB.Health.
