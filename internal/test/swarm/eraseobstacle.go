@@ -45,7 +45,10 @@ func (w *world) redactPastObstacle(n name, red *redaction) {
 		changesNewer = changesNewer || (was.Version > w.Version && !was.State.sameCore(m.record(seq).State))
 	}
 	w.log("%v %v, which has an obstacle", red, n)
-	w.intend(n, m)
+	mustRefuse := changesNewer || w.meetsObstacle(n, red)
+	if !mustRefuse { // After a kill, this release could not read the records that tell m from old.
+		w.intend(n, m)
+	}
 	err := w.redactDespiteDoubt(n, red)
 	switch {
 	case isAny(err, sp.ErrUnsupported, sp.ErrNewer), w.on("laxrule") && errors.Is(err, sp.ErrProgram):
@@ -53,7 +56,7 @@ func (w *world) redactPastObstacle(n name, red *redaction) {
 		w.commit(n, old)
 	case err != nil:
 		w.expect("Redact", nil, err)
-	case changesNewer || w.meetsObstacle(n, red):
+	case mustRefuse:
 		w.fail("Redact ignores a record that it cannot rewrite", "%v", n)
 	default:
 		w.commit(n, m)
