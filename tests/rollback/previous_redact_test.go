@@ -71,3 +71,20 @@ func TestPrevious_RedactKeepsTheStatesBetweenVersions(t *testing.T) {
 func TestPrevious_RedactedByAMajorVersion(t *testing.T) {
 	requireSound(t, redactedBetweenRollbacks(t, v1, v2), "g")
 }
+
+func TestPrevious_CannotRedactAMajorVersionsRecord(t *testing.T) {
+	ctx, path, previous := t.Context(), shortPath(t), potKind(sp.Hybrid)
+	games := served(t, path, previous)
+	must(games.Append(ctx, "g", bet{N: 1}))
+	games = redeploy(t, games, unlimited(v2))
+	seq := must(games.Append(ctx, "g", unlimitedBet{N: 1}, sp.By("Mirabel"))).Seq
+	rollBack(t, path, cli.Kind(previous))
+
+	games = redeploy(t, games, previous)
+	err := games.Redact(ctx, "g", []uint64{seq}, func(r *sp.Record[pot]) error {
+		r.Actor = ""
+		return nil
+	})
+	assert.ErrorContains(t, err, "newer version")
+	assert.Len(t, must(games.DB().Query(ctx, sp.Query{Actor: "Mirabel"})).Records, 1)
+}
