@@ -160,6 +160,12 @@ func TestRebuild_KeepsWhatDownHasLost(t *testing.T) {
 	games = served(t, games.DB().Path(), previous)
 	assert.Zero(t, dbtest.Rebuild(t, games, "g"))
 	assert.Equal(t, jackpot{Chips: 1}, dbtest.Load(t, games, "g").Value)
+
+	// An export does not say that Down has lost a value, so that looks like a mistake of Apply.
+	require.NoError(t, games.DB().Close())
+	games = served(t, reimported(t, games.DB().Path(), cli.Kind(previous)), previous)
+	rep := must(games.Rebuild(t.Context(), "g", sp.RebuildOptions{DryRun: true}))
+	assert.Equal(t, []string{"Jackpot: 0 != 1"}, rep.Differences)
 }
 
 func TestRebuild_DoesNotUndoOneUnderAStricterValidate(t *testing.T) {
