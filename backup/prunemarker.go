@@ -26,6 +26,7 @@ import (
 const (
 	announceFor = 30 * time.Second // how long a prune tries to store its marker
 	deleteFor   = 5 * time.Minute  // how long it sends deletes under one marker
+	settleFor   = time.Second      // how long it then waits for their outcome, even if it is canceled
 	// pruningFor is the life of the marker. It allows for late deletes and for different clocks.
 	pruningFor = deleteFor + lateManifest
 )
@@ -75,7 +76,11 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 	name := pruningName(time.Now(), rand.Uint64())
 	round, cancel := context.WithTimeout(ctx, deleteFor)
 	defer cancel()
-	announce, cancel := context.WithTimeout(round, announceFor)
+	// A marker that stays can delay the next full copy, so the requests that were sent may finish.
+	sent, abandon := context.WithTimeout(context.WithoutCancel(ctx), deleteFor)
+	defer abandon()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(settleFor, abandon) })()
+	announce, cancel := context.WithTimeout(sent, announceFor)
 	defer cancel()
 	// A prune must also work on a target that is full, or with credentials that can only delete.
 	// It then relies on the server's periodic check, which replaces a copy that lacks a chunk.
@@ -88,7 +93,11 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 		err = parallel.Each(round, continuous.Concurrency, len(names), func(ctx context.Context, i int) error {
 			_, err := continuous.Call(ctx, p.Client, &continuous.Request{Method: "delete", Name: names[i]}, func(context.Context) (struct{}, error) {
 				open.Add(1)
-				err := p.Client.Target.Delete(round, names[i]) // A slow try goes on, so that its outcome is known.
+				if err := round.Err(); err != nil { // The marker may be gone.
+					open.Add(-1)
+					return struct{}{}, err
+				}
+				err := p.Client.Target.Delete(sent, names[i]) // A slow try goes on, so that its outcome is known.
 				if err == nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
 					open.Add(-1)
 				}
@@ -101,14 +110,14 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 		})
 	}
 	p.removed.Chunks += int(removed.Load())
-	end := time.Now().Add(time.Second)
-	for open.Load() > 0 && time.Now().Before(end) && round.Err() == nil {
-		_ = pace.Rest(round, 10*time.Millisecond)
+	end := time.Now().Add(settleFor)
+	for open.Load() > 0 && time.Now().Before(end) && sent.Err() == nil {
+		_ = pace.Rest(sent, 10*time.Millisecond)
 	}
-	if round.Err() == nil && open.Load() == 0 {
+	if sent.Err() == nil && open.Load() == 0 {
 		// After any failure, the marker expires.
-		if err := p.Client.Delete(round, name); errors.Is(err, fs.ErrPermission) {
-			_ = p.Client.Put(round, name, nil)
+		if err := p.Client.Delete(sent, name); errors.Is(err, fs.ErrPermission) {
+			_ = p.Client.Put(sent, name, nil)
 		}
 	}
 	outOfTime := err != nil && round.Err() != nil && ctx.Err() == nil

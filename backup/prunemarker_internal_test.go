@@ -114,6 +114,27 @@ func TestPrune_RepeatedDeletesLeaveNoMarker(t *testing.T) {
 	})
 }
 
+// Close cancels a prune. Its marker must stay only if a delete may yet take effect.
+func TestPrune_Canceled(t *testing.T) {
+	for answerAfter, markers := range map[time.Duration]int{settleFor / 2: 0, time.Minute: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			const chunks = 200
+			target := &fakestore.Memory{}
+			for i := range chunks {
+				require.NoError(t, target.Put(t.Context(), continuous.ChunkName([sha256.Size]byte{byte(i)}), []byte("x")))
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			began := time.Now()
+			time.AfterFunc(time.Millisecond, cancel)
+			_, err := Prune(ctx, stuckTarget{target, began.Add(answerAfter)}, 1, 0)
+			require.ErrorIs(t, err, context.Canceled)
+			assert.LessOrEqual(t, time.Since(began), settleFor+time.Millisecond)
+			assert.Equal(t, markers, target.Count(continuous.PruningIn))
+			assert.GreaterOrEqual(t, target.Count(continuous.ChunksIn), chunks-continuous.Concurrency, "no further delete is sent")
+		})
+	}
+}
+
 func TestPrune_SlowTargetThatDeniesMarkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := &fakestore.Memory{}
