@@ -140,6 +140,7 @@ func (w *world) kill(seed uint64, ops []op) int {
 	w.opSeed++ // The next process need not be like the child.
 	w.switchRecording()
 	w.prepareDir()
+	w.expirePruneMarkers()
 	if loseDisk {
 		w.loseDiskAfterKill()
 	}

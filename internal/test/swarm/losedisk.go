@@ -2,6 +2,7 @@ package swarm
 
 import (
 	"fmt"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"os"
 	"path/filepath"
 	"time"
@@ -56,6 +57,14 @@ func (w *world) loseDisk() {
 func (w *world) loseDiskAfterKill() {
 	w.must("remove the lease", os.RemoveAll(filepath.Join(w.file("backup"), "lease.versions")))
 	w.loseDisk()
+}
+
+// expirePruneMarkers removes the marker of a prune that was killed. A full copy that needs one of
+// its chunks would otherwise wait for many minutes, in case a delete is still on its way.
+func (w *world) expirePruneMarkers() {
+	for _, target := range []string{w.file("backup"), filepath.Join(w.file("backup"), filepath.Base(w.path()))} {
+		w.must("remove the markers of prunes", os.RemoveAll(filepath.Join(target, continuous.PruningIn)))
+	}
 }
 
 // awaitBackup returns when the backup contains every write so far. Its queue may never be empty,
