@@ -47,6 +47,8 @@ type Pruned struct {
 // removes objects that belong neither to the log nor to a full copy, such as an archive or a lease.
 // It recognizes the backup's objects by the exact form of their names, so it leaves other objects
 // alone even in the backup's directories, such as chunks/.
+//
+// If ctx is done, Prune waits about a second for the deletes that it has already sent.
 func Prune(ctx context.Context, t Target, keep int, keepFor time.Duration) (Pruned, error) {
 	if keep < 1 {
 		return Pruned{}, fmt.Errorf("backup: prune: keep is %d: at least one full copy must be kept", keep)

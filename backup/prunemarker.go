@@ -74,8 +74,8 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 		return false, err
 	}
 	name := pruningName(time.Now(), rand.Uint64())
-	round, cancel := context.WithTimeout(ctx, deleteFor)
-	defer cancel()
+	round, endRound := context.WithTimeout(ctx, deleteFor)
+	defer endRound()
 	// A marker that stays can delay the next full copy, so the requests that were sent may finish.
 	sent, abandon := context.WithTimeout(context.WithoutCancel(ctx), deleteFor)
 	defer abandon()
@@ -109,6 +109,8 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 			return err
 		})
 	}
+	outOfTime := err != nil && round.Err() != nil && ctx.Err() == nil
+	endRound() // A try that starts late sends nothing.
 	p.removed.Chunks += int(removed.Load())
 	end := time.Now().Add(settleFor)
 	for open.Load() > 0 && time.Now().Before(end) && sent.Err() == nil {
@@ -120,7 +122,6 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 			_ = p.Client.Put(sent, name, nil)
 		}
 	}
-	outOfTime := err != nil && round.Err() != nil && ctx.Err() == nil
 	if outOfTime && removed.Load() > 0 {
 		return true, nil
 	}

@@ -2,10 +2,11 @@ package swarm
 
 import (
 	"fmt"
-	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // warnRestored is part of the warning that Open has restored a missing file.
