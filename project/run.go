@@ -146,6 +146,7 @@ func (r *run) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.source.Reads(r.Kinds)
 	from := saved
 	if r.Resume != nil {
 		if from, err = r.resume(ctx); err != nil {

@@ -137,3 +137,35 @@ func TestRun_StopsBetweenSweptSegments(t *testing.T) {
 		}
 	})
 }
+
+// Unarchive reports a loss only for a projection that reads the kind.
+func TestRun_UnarchiveOfAnIgnoredKindIsNoLoss(t *testing.T) {
+	for _, kinds := range [][]string{{"other"}, {"other", "score"}, nil} {
+		t.Run(fmt.Sprint(kinds), func(t *testing.T) {
+			db, s := openArchived(t, io.Discard)
+			kind := scoreKind()
+			kind.Name = "other"
+			other := must(savepoint.Register(db, kind))
+			add(t, s, "a", 0, 1)
+			among := add(t, other, "b", 2, 3)
+			add(t, s, "a", 4)
+			must(s.Compact(t.Context(), "a", savepoint.Latest()))
+			must(db.Vacuum(t.Context()))
+
+			waiting := make(chan struct{})
+			o := project.Options{Kinds: kinds, Batch: 1, Aside: func(savepoint.AnyRecord, error) error { return nil }}
+			launch(t, db, o, func(ctx context.Context, records []savepoint.AnyRecord) error {
+				if records[0].Pos == among {
+					close(waiting)
+					<-ctx.Done()
+				}
+				return ctx.Err()
+			})
+			<-waiting
+			before := db.Stats().Feeds["p"].Losses
+			must(s.Unarchive(t.Context(), "a"))
+			reported := db.Stats().Feeds["p"].Losses > before
+			assert.Equal(t, kinds == nil || slices.Contains(kinds, "score"), reported)
+		})
+	}
+}

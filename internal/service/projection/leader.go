@@ -32,7 +32,8 @@ type Leader struct {
 
 	sawRemoval atomic.Bool // see Registry.BeforeRemoval
 
-	reached atomic.Uint64 // see Reached
+	reached atomic.Uint64            // see Reached
+	kinds   atomic.Pointer[[]string] // see Reads; nil unless this process runs the projection
 }
 
 // Leader returns a Leader for the named projection.
@@ -52,6 +53,7 @@ func (l *Leader) Lead(ctx context.Context, waiting func(), fn func(context.Conte
 	ctx, cancel := l.registry.env.Tasks.Bind(context.WithValue(ctx, handlerKey{}, true))
 	defer cancel(nil)
 	defer l.forgetPosition()
+	defer l.kinds.Store(nil)
 	if l.lease == nil {
 		return fn(ctx)
 	}

@@ -119,7 +119,7 @@ func (r *Registry) ReportPassed(ctx context.Context, feed engine.Feeder, kind, i
 	}
 	first, last := records[0].Pos, max(records[len(records)-1].Pos, next)
 	for name, pos := range positions {
-		if pos < first || pos >= last {
+		if pos < first || pos >= last || r.ignores(name, kind) {
 			continue
 		}
 		unread := sort.Search(len(records), func(i int) bool { return records[i].Pos > pos })
@@ -131,9 +131,24 @@ func (r *Registry) ReportPassed(ctx context.Context, feed engine.Feeder, kind, i
 		if marked == passed { // The projection has read that record, or was told that it is missing.
 			continue
 		}
-		r.env.Notes.Log.Error("a projection has passed these archived records and will not receive them: rebuild it, unless it read them before they were archived",
+		r.env.Notes.Log.Error("a projection has passed these archived records and will not receive them: rebuild it, unless it ignores their kind or read them before they were archived",
 			"name", name, "kind", kind, "id", id, "from_seq", records[0].Seq)
 		r.Report(name, func(s *Status) { s.Losses++ })
 	}
 	return nil
+}
+
+// Reads is [Source.Reads].
+func (l *Leader) Reads(kinds []string) { l.kinds.Store(&kinds) }
+
+// ignores reports whether the named projection is known not to read a kind. Its kinds are not stored,
+// so they are known only while this process runs it.
+func (r *Registry) ignores(name, kind string) bool {
+	for key := range r.leaders.Range {
+		if l := key.(*Leader); l.name == name {
+			kinds := l.kinds.Load()
+			return kinds != nil && len(*kinds) > 0 && !slices.Contains(*kinds, kind)
+		}
+	}
+	return false
 }

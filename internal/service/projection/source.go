@@ -31,6 +31,9 @@ type Source[R any] interface {
 	// Enroll registers the projection with the database. From then on, retention and Purge take
 	// into account which records the projection has not read yet.
 	Enroll(ctx context.Context) error
+	// Reads tells the database which kinds the projection reads, until the call of Lead ends. If
+	// kinds is empty, it reads them all. The kinds must be registered.
+	Reads(kinds []string)
 	// Announce calls report once for each restore or import of the database that the projection has
 	// not been told about. Call Enroll first. saved is the projection's saved position. If report
 	// fails, Announce returns the error, and the next call reports the same restore or import
