@@ -169,3 +169,45 @@ func TestRun_UnarchiveOfAnIgnoredKindIsNoLoss(t *testing.T) {
 		})
 	}
 }
+
+// Unarchive may come while the handler has a batch that lies beyond archived records. The saved
+// position is then still before them.
+func TestRun_UnarchiveDuringABatch(t *testing.T) {
+	sweptOrNot(t, func(t *testing.T, sweep func(*savepoint.DB)) {
+		db, s := openArchived(t, io.Discard)
+		add(t, s, "a", 0, 1)
+		must(s.Fork(t.Context(), "a", savepoint.Latest(), "fork"))
+		add(t, s, "fork", 2)
+		among := add(t, s, "a", 3)
+		last := add(t, s, "fork", 4)
+		must(s.Compact(t.Context(), "fork", savepoint.Latest()))
+		sweep(db)
+
+		waiting, restored := make(chan struct{}), make(chan struct{})
+		o := accepting
+		o.Batch = 1
+		p := launch(t, db, o, func(ctx context.Context, records []savepoint.AnyRecord) error {
+			if records[0].Pos == among {
+				close(waiting)
+				select {
+				case <-restored:
+				case <-ctx.Done():
+				}
+			}
+			return ctx.Err()
+		})
+		<-waiting
+		must(s.Unarchive(t.Context(), "fork"))
+		close(restored)
+		reach(t, db, "p", last)
+		if db.Stats().Feeds["p"].Losses == 0 {
+			var got []int
+			for _, r := range p.received() {
+				if e, ok := r.Event.(Scored); ok {
+					got = append(got, e.Points)
+				}
+			}
+			assert.ElementsMatch(t, upTo(5), got, "no loss is reported")
+		}
+	})
+}

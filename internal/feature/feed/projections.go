@@ -80,12 +80,24 @@ func (s *projectionSource) Next(ctx context.Context, after uint64, limit int, fn
 		}
 		slices.SortFunc(items, func(a, b projectionItem) int { return cmp.Compare(a.Record.Pos, b.Record.Pos) })
 		next := projection.Page[savepoint.AnyRecord]{Items: items, UpTo: upTo, More: page.full()}
+		s.SetPage(describePage(next))
 		if err := fn(next); err != nil {
+			s.SetPage(nil)
 			return err
 		}
 		s.Reached(upTo)
 		return nil
 	})
+}
+
+func describePage(page projection.Page[savepoint.AnyRecord]) *projection.PageRead {
+	read := &projection.PageRead{UpTo: page.UpTo}
+	for i := range page.Items {
+		if it := &page.Items[i]; it.State == projection.Compacted {
+			read.Marked = append(read.Marked, projection.Machine{Kind: it.Record.Kind, ID: it.Record.ID})
+		}
+	}
+	return read
 }
 
 // purgeItem returns the item that tells a projection about a purge.

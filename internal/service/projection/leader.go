@@ -34,6 +34,7 @@ type Leader struct {
 
 	reached atomic.Uint64            // see Reached
 	kinds   atomic.Pointer[[]string] // see Reads; nil unless this process runs the projection
+	page    atomic.Pointer[PageRead] // see SetPage
 }
 
 // Leader returns a Leader for the named projection.
@@ -54,6 +55,7 @@ func (l *Leader) Lead(ctx context.Context, waiting func(), fn func(context.Conte
 	defer cancel(nil)
 	defer l.forgetPosition()
 	defer l.kinds.Store(nil)
+	defer l.SetPage(nil)
 	if l.lease == nil {
 		return fn(ctx)
 	}

@@ -5,9 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sort"
 
-	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -99,56 +97,4 @@ func (r *Registry) Purged(ctx context.Context, records []engine.Record, after, u
 		_, exists := slices.BinarySearchFunc(records, p.Pos, func(r engine.Record, pos uint64) int { return cmp.Compare(r.Pos, pos) })
 		return exists || p.Pos <= after || p.Pos > upTo
 	}), err
-}
-
-// ReportPassed is called before archived records of a machine are restored to the log. It logs and
-// counts a loss for each projection whose position lies among those records, or between them and
-// next, the position of the first record that the same call has already restored. next may be 0.
-//
-// When a range of records is removed, an engine may keep a marker in the feed only at the position
-// of the last one. A projection whose position is within the range has then skipped records, but
-// does not find out until it reaches the marker. Restoring the records removes the marker, so
-// without ReportPassed the loss would go unnoticed.
-func (r *Registry) ReportPassed(ctx context.Context, feed engine.Feeder, kind, id string, records []archive.Record, next uint64) error {
-	if len(records) == 0 {
-		return nil
-	}
-	positions, err := r.positions(ctx)
-	if err != nil {
-		return err
-	}
-	first, last := records[0].Pos, max(records[len(records)-1].Pos, next)
-	for name, pos := range positions {
-		if pos < first || pos >= last || r.ignores(name, kind) {
-			continue
-		}
-		unread := sort.Search(len(records), func(i int) bool { return records[i].Pos > pos })
-		passed := records[unread-1].Pos
-		marked, err := feed.Feed(ctx, passed-1, 1, func(engine.Record) error { return nil })
-		if err != nil {
-			return err
-		}
-		if marked == passed { // The projection has read that record, or was told that it is missing.
-			continue
-		}
-		r.env.Notes.Log.Error("a projection has passed these archived records and will not receive them: rebuild it, unless it ignores their kind or read them before they were archived",
-			"name", name, "kind", kind, "id", id, "from_seq", records[0].Seq)
-		r.Report(name, func(s *Status) { s.Losses++ })
-	}
-	return nil
-}
-
-// Reads is [Source.Reads].
-func (l *Leader) Reads(kinds []string) { l.kinds.Store(&kinds) }
-
-// ignores reports whether the named projection is known not to read a kind. Its kinds are not stored,
-// so they are known only while this process runs it.
-func (r *Registry) ignores(name, kind string) bool {
-	for key := range r.leaders.Range {
-		if l := key.(*Leader); l.name == name {
-			kinds := l.kinds.Load()
-			return kinds != nil && len(*kinds) > 0 && !slices.Contains(*kinds, kind)
-		}
-	}
-	return false
 }

@@ -34,12 +34,20 @@ func (l *Leader) SaveLater(pos uint64) bool {
 
 // Deferred returns the position that the named projection of this process has yet to save, or 0.
 func (r *Registry) Deferred(name string) uint64 {
-	for key := range r.leaders.Range {
-		if l := key.(*Leader); l.name == name {
-			return l.deferred.Load()
-		}
+	if l := r.leaderOf(name); l != nil {
+		return l.deferred.Load()
 	}
 	return 0
+}
+
+// leaderOf returns the Leader of the named projection of this process, or nil.
+func (r *Registry) leaderOf(name string) *Leader {
+	for key := range r.leaders.Range {
+		if l := key.(*Leader); l.name == name {
+			return l
+		}
+	}
+	return nil
 }
 
 // BeforeRemoval calls SaveDeferred, and keeps the projections from deferring the batch that they are
