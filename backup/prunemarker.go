@@ -77,7 +77,7 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 	round, endRound := context.WithTimeout(ctx, deleteFor)
 	defer endRound()
 	// A marker that stays can delay the next full copy, so the requests that were sent may finish.
-	sent, abandon := context.WithTimeout(context.WithoutCancel(ctx), deleteFor)
+	sent, abandon := context.WithTimeout(context.WithoutCancel(ctx), deleteFor+settleFor)
 	defer abandon()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(settleFor, abandon) })()
 	announce, cancel := context.WithTimeout(sent, announceFor)

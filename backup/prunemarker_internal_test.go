@@ -135,6 +135,27 @@ func TestPrune_Canceled(t *testing.T) {
 	}
 }
 
+// A round that runs out of time waits for its last deletes too.
+func TestPrune_SeveralRoundsLeaveNoMarker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		target := &fakestore.Memory{}
+		for i := range 4000 {
+			require.NoError(t, target.Put(t.Context(), continuous.ChunkName([sha256.Size]byte{byte(i), byte(i >> 8)}), []byte("x")))
+		}
+		began := time.Now()
+		_, err := Prune(t.Context(), tappedTarget{target, func(call string) error {
+			if strings.HasPrefix(call, "delete "+continuous.ChunksIn) {
+				time.Sleep(settleFor * 9 / 10)
+			}
+			return nil
+		}}, 1, 0)
+		require.NoError(t, err)
+		require.Greater(t, time.Since(began), deleteFor)
+		assert.Zero(t, target.Count(continuous.ChunksIn))
+		assert.Zero(t, target.Count(continuous.PruningIn))
+	})
+}
+
 func TestPrune_SlowTargetThatDeniesMarkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := &fakestore.Memory{}
