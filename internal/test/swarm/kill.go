@@ -129,6 +129,7 @@ func (w *world) kill(seed uint64, ops []op) int {
 		ops = slices.Insert(slices.Clone(ops), at, op{"handback", name{ID: ids[0]}, seed})
 	}
 	w.close()
+	markers := w.pruneMarkers()
 	loseDisk, tick := w.sometimes("losedisk", 3), w.Tick
 	possible, atomic, handedBack := w.readNotes(w.spawn(assignment{
 		World: w.handover, Patience: w.env.waitLimit, Ops: ops, LoseDisk: loseDisk,
@@ -140,7 +141,7 @@ func (w *world) kill(seed uint64, ops []op) int {
 	w.opSeed++ // The next process need not be like the child.
 	w.switchRecording()
 	w.prepareDir()
-	w.expirePruneMarkers()
+	w.expirePruneMarkers(markers)
 	if loseDisk {
 		w.loseDiskAfterKill()
 	}

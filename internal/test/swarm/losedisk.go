@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
@@ -60,11 +61,25 @@ func (w *world) loseDiskAfterKill() {
 	w.loseDisk()
 }
 
-// expirePruneMarkers removes the marker of a prune that was killed. A full copy that needs one of
-// its chunks would otherwise wait for many minutes, in case a delete is still on its way.
-func (w *world) expirePruneMarkers() {
+// pruneMarkers returns the paths of the markers of prunes in the backup.
+func (w *world) pruneMarkers() (paths []string) {
 	for _, target := range []string{w.file("backup"), filepath.Join(w.file("backup"), filepath.Base(w.path()))} {
-		w.must("remove the markers of prunes", os.RemoveAll(filepath.Join(target, continuous.PruningIn)))
+		dir := filepath.Join(target, continuous.PruningIn)
+		entries, _ := os.ReadDir(dir) // Most runs have no such directory.
+		for _, e := range entries {
+			paths = append(paths, filepath.Join(dir, e.Name()))
+		}
+	}
+	return paths
+}
+
+// expirePruneMarkers removes the markers that a killed process has added to the earlier ones. A full
+// copy that needs one of their chunks would otherwise wait for many minutes.
+func (w *world) expirePruneMarkers(earlier []string) {
+	for _, path := range w.pruneMarkers() {
+		if !slices.Contains(earlier, path) {
+			w.must("remove the marker of a prune", os.RemoveAll(path))
+		}
 	}
 }
 
