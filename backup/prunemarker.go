@@ -24,7 +24,7 @@ import (
 // (see busy.go), and then looks for prunes. At least one of the two sees the other, and gives way.
 
 const (
-	announceFor = 30 * time.Second // how long a prune tries to store its marker
+	announceFor = 30 * time.Second // how long a prune tries to store or remove its marker
 	deleteFor   = 5 * time.Minute  // how long it sends deletes under one marker
 	settleFor   = time.Second      // how long it then waits for their outcome, even if it is canceled
 	// pruningFor is the life of the marker. It allows for late deletes and for different clocks.
@@ -77,7 +77,7 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 	round, endRound := context.WithTimeout(ctx, deleteFor)
 	defer endRound()
 	// A marker that stays can delay the next full copy, so the requests that were sent may finish.
-	sent, abandon := context.WithTimeout(context.WithoutCancel(ctx), deleteFor+settleFor)
+	sent, abandon := context.WithTimeout(context.WithoutCancel(ctx), deleteFor+announceFor)
 	defer abandon()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(settleFor, abandon) })()
 	announce, cancel := context.WithTimeout(sent, announceFor)

@@ -135,27 +135,6 @@ func TestPrune_Canceled(t *testing.T) {
 	}
 }
 
-// A round that runs out of time waits for its last deletes too.
-func TestPrune_SeveralRoundsLeaveNoMarker(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		target := &fakestore.Memory{}
-		for i := range 4000 {
-			require.NoError(t, target.Put(t.Context(), continuous.ChunkName([sha256.Size]byte{byte(i), byte(i >> 8)}), []byte("x")))
-		}
-		began := time.Now()
-		_, err := Prune(t.Context(), tappedTarget{target, func(call string) error {
-			if strings.HasPrefix(call, "delete "+continuous.ChunksIn) {
-				time.Sleep(settleFor * 9 / 10)
-			}
-			return nil
-		}}, 1, 0)
-		require.NoError(t, err)
-		require.Greater(t, time.Since(began), deleteFor)
-		assert.Zero(t, target.Count(continuous.ChunksIn))
-		assert.Zero(t, target.Count(continuous.PruningIn))
-	})
-}
-
 func TestPrune_SlowTargetThatDeniesMarkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := &fakestore.Memory{}
@@ -191,5 +170,36 @@ func TestPrune_OthersObjectsAmongMarkers(t *testing.T) {
 		require.NoError(t, err)
 		assert.Zero(t, target.Count(continuous.ChunksIn))
 		assert.Equal(t, 2, target.Count(continuous.PruningIn))
+	})
+}
+
+// A distantTarget takes a while for each delete, and drops one that is canceled before then.
+type distantTarget struct {
+	Target
+	latency time.Duration
+}
+
+func (t distantTarget) Delete(ctx context.Context, name string) error {
+	select {
+	case <-time.After(t.latency):
+		return t.Target.Delete(ctx, name)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// A round that runs out of time still waits for its last deletes, and then removes its marker.
+func TestPrune_SeveralRoundsOnADistantTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		target := &fakestore.Memory{}
+		for i := range 4000 {
+			require.NoError(t, target.Put(t.Context(), continuous.ChunkName([sha256.Size]byte{byte(i), byte(i >> 8)}), []byte("x")))
+		}
+		began := time.Now()
+		_, err := Prune(t.Context(), distantTarget{target, settleFor * 9 / 10}, 1, 0)
+		require.NoError(t, err)
+		require.Greater(t, time.Since(began), deleteFor)
+		assert.Zero(t, target.Count(continuous.ChunksIn))
+		assert.Zero(t, target.Count(continuous.PruningIn))
 	})
 }
