@@ -174,15 +174,7 @@ func TestRun_UnarchiveOfAnIgnoredKindIsNoLoss(t *testing.T) {
 // position is then still before them.
 func TestRun_UnarchiveDuringABatch(t *testing.T) {
 	sweptOrNot(t, func(t *testing.T, sweep func(*savepoint.DB)) {
-		db, s := openArchived(t, io.Discard)
-		add(t, s, "a", 0, 1)
-		must(s.Fork(t.Context(), "a", savepoint.Latest(), "fork"))
-		add(t, s, "fork", 2)
-		among := add(t, s, "a", 3)
-		last := add(t, s, "fork", 4)
-		must(s.Compact(t.Context(), "fork", savepoint.Latest()))
-		sweep(db)
-
+		db, s, among, last := archivedFork(t, sweep)
 		waiting, restored := make(chan struct{}), make(chan struct{})
 		o := accepting
 		o.Batch = 1
@@ -201,13 +193,92 @@ func TestRun_UnarchiveDuringABatch(t *testing.T) {
 		close(restored)
 		reach(t, db, "p", last)
 		if db.Stats().Feeds["p"].Losses == 0 {
-			var got []int
-			for _, r := range p.received() {
-				if e, ok := r.Event.(Scored); ok {
-					got = append(got, e.Points)
-				}
+			assert.ElementsMatch(t, upTo(5), scored(p), "no loss is reported")
+		}
+	})
+}
+
+// archivedFork archives the events 2 and 4 of a fork. The event at position among lies between them.
+func archivedFork(t *testing.T, sweep func(*savepoint.DB)) (db *savepoint.DB, s *savepoint.Store[Score], among, last uint64) {
+	db, s = openArchived(t, io.Discard)
+	add(t, s, "a", 0, 1)
+	must(s.Fork(t.Context(), "a", savepoint.Latest(), "fork"))
+	add(t, s, "fork", 2)
+	among = add(t, s, "a", 3)
+	last = add(t, s, "fork", 4)
+	must(s.Compact(t.Context(), "fork", savepoint.Latest()))
+	sweep(db)
+	return db, s, among, last
+}
+
+// scored returns the points of the events that the probes have received.
+func scored(probes ...*probe) (got []int) {
+	for _, p := range probes {
+		for _, r := range p.received() {
+			if e, ok := r.Event.(Scored); ok {
+				got = append(got, e.Points)
 			}
-			assert.ElementsMatch(t, upTo(5), got, "no loss is reported")
+		}
+	}
+	return got
+}
+
+// A marker in the page does not count the loss if the projection stops at it. It has saved a
+// position among the records by then, and a second Unarchive has nothing to restore.
+func TestRun_UnarchiveDuringABatchBeforeAStop(t *testing.T) {
+	sweptOrNot(t, func(t *testing.T, sweep func(*savepoint.DB)) {
+		db, s, _, last := archivedFork(t, sweep)
+		stopped := launch(t, db, project.Options{}, func(ctx context.Context, _ []savepoint.AnyRecord) error {
+			_, err := s.Unarchive(ctx, "fork")
+			return err
+		})
+		require.ErrorIs(t, stopped.wait(), savepoint.ErrCompacted)
+		_, _ = s.Unarchive(t.Context(), "fork") // as the error advises
+		p := launch(t, db, project.Options{}, nil)
+		reach(t, db, "p", last)
+		if db.Stats().Feeds["p"].Losses == 0 {
+			assert.ElementsMatch(t, upTo(5), scored(stopped, p), "no loss is reported")
+		}
+	})
+}
+
+// A tappedArchive calls before ahead of each Get.
+type tappedArchive struct {
+	archive.Archive
+	before func()
+}
+
+func (a tappedArchive) Get(ctx context.Context, kind, id string, to uint64, digest string) (*archive.Segment, error) {
+	a.before()
+	return a.Archive.Get(ctx, kind, id, to, digest)
+}
+
+// A projection may pass all of a machine's records while Unarchive is fetching an older segment.
+func TestRun_PassesWhileUnarchiveFetchesASegment(t *testing.T) {
+	sweptOrNot(t, func(t *testing.T, sweep func(*savepoint.DB)) {
+		onGet := func() {}
+		db := openWith(t, filepath.Join(t.TempDir(), "scores.db"), savepoint.Options{Archive: tappedArchive{archive.Dir(t.TempDir()), func() { onGet() }}})
+		s := must(savepoint.Register(db, scoreKind()))
+		add(t, s, "a", 0, 1)
+		must(s.Fork(t.Context(), "a", savepoint.Latest(), "fork"))
+		add(t, s, "fork", 2)
+		must(s.Compact(t.Context(), "fork", savepoint.Latest()))
+		add(t, s, "a", 3)
+		last := add(t, s, "fork", 4)
+		must(s.Compact(t.Context(), "fork", savepoint.Latest()))
+		sweep(db)
+
+		var p *probe
+		gets := 0
+		onGet = func() {
+			if gets++; gets == 2 {
+				p = launch(t, db, accepting, nil)
+				reach(t, db, "p", last)
+			}
+		}
+		must(s.Unarchive(t.Context(), "fork"))
+		if db.Stats().Feeds["p"].Losses == 0 {
+			assert.ElementsMatch(t, upTo(5), scored(p), "no loss is reported")
 		}
 	})
 }

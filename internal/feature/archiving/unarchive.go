@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/projection"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -40,7 +41,8 @@ type Unarchiver struct {
 	ID     string
 	Report *report.Compact // counts what has been restored
 
-	firstPos, lastPos uint64 // of the restored records
+	restoration projection.Restoration
+	lastPos     uint64 // of the restored records
 }
 
 // Run restores segments until the archive has no older one.
@@ -92,7 +94,8 @@ func (u *Unarchiver) next(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	if feed, ok := contract.As[engine.Feeder](u.DB.Engine); ok {
-		if err := u.DB.Projections.ReportPassed(ctx, feed, u.Kind.Name, u.ID, s.Records, u.firstPos); err != nil {
+		m := projection.Machine{Kind: u.Kind.Name, ID: u.ID}
+		if err := u.DB.Projections.ReportPassed(ctx, feed, m, s.Records, &u.restoration); err != nil {
 			return false, err
 		}
 	}
@@ -188,7 +191,7 @@ func (u *Unarchiver) putBack(ctx context.Context, seen core.LogVersion, base *re
 		u.Report.Records += len(s.Records)
 		u.Report.Bytes += size
 		if n := len(s.Records); n > 0 {
-			u.firstPos = s.Records[0].Pos
+			u.restoration.Next = s.Records[0].Pos
 			u.lastPos = max(u.lastPos, s.Records[n-1].Pos)
 		}
 	}

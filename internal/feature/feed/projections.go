@@ -92,10 +92,14 @@ func (s *projectionSource) Next(ctx context.Context, after uint64, limit int, fn
 
 func describePage(page projection.Page[savepoint.AnyRecord]) *projection.PageRead {
 	read := &projection.PageRead{UpTo: page.UpTo}
+	var previous uint64
 	for i := range page.Items {
-		if it := &page.Items[i]; it.State == projection.Compacted {
-			read.Marked = append(read.Marked, projection.Machine{Kind: it.Record.Kind, ID: it.Record.ID})
+		it := &page.Items[i]
+		if it.State == projection.Compacted {
+			m := projection.Machine{Kind: it.Record.Kind, ID: it.Record.ID}
+			read.Markers = append(read.Markers, projection.Marker{Machine: m, After: previous})
 		}
+		previous = it.Record.Pos
 	}
 	return read
 }

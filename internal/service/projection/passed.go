@@ -9,15 +9,22 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 )
 
-// ReportPassed is called before archived records of a machine are restored to the log. It logs and
-// counts a loss for each projection whose position lies among those records, or between them and
-// next, the position of the first record that the same call has already restored. next may be 0.
+// A Restoration follows the projections while the archived segments of one machine are restored to
+// its log, from the last to the first.
 //
 // When a range of records is removed, an engine may keep a marker in the feed only at the position
 // of the last one. A projection whose position is within the range has then skipped records, but
 // does not find out until it reaches the marker. Restoring the records removes the marker, so
 // without ReportPassed the loss would go unnoticed.
-func (r *Registry) ReportPassed(ctx context.Context, feed engine.Feeder, kind, id string, records []archive.Record, next uint64) error {
+type Restoration struct {
+	Next  uint64            // the position of the first record restored so far, or 0
+	began map[string]uint64 // the position of each projection before the marker was removed
+}
+
+// ReportPassed is called before the records of a segment are restored. It logs and counts a loss for
+// each projection that has skipped one of them, and had not reached the marker. A batch in progress
+// counts as processed, although it may yet fail and be read again.
+func (r *Registry) ReportPassed(ctx context.Context, feed engine.Feeder, m Machine, records []archive.Record, state *Restoration) error {
 	if len(records) == 0 {
 		return nil
 	}
@@ -25,21 +32,25 @@ func (r *Registry) ReportPassed(ctx context.Context, feed engine.Feeder, kind, i
 	if err != nil {
 		return err
 	}
+	if state.Next == 0 {
+		state.began = positions
+	}
+	last := max(records[len(records)-1].Pos, state.Next)
 	for name, saved := range positions {
 		leader := r.leaderOf(name)
-		if leader != nil && leader.ignores(kind) {
+		if state.began[name] >= last || (leader != nil && leader.ignores(m.Kind)) {
 			continue
 		}
-		skipped, err := hasSkipped(ctx, feed, saved, records, next)
+		skipped, err := hasSkipped(ctx, feed, saved, records)
 		if err == nil && !skipped && leader != nil {
-			skipped, err = hasSkipped(ctx, feed, leader.readWithoutMarker(Machine{kind, id}), records, next)
+			skipped, err = hasSkipped(ctx, feed, leader.readBeforeMarker(m), records)
 		}
 		if err != nil {
 			return err
 		}
 		if skipped {
-			r.env.Notes.Log.Error("a projection has passed these archived records and will not receive them: rebuild it, unless it ignores their kind or read them before they were archived",
-				"name", name, "kind", kind, "id", id, "from_seq", records[0].Seq)
+			r.env.Notes.Log.Error("a projection has passed these archived records and may not receive them: rebuild it, unless it ignores their kind or read them before they were archived",
+				"name", name, "kind", m.Kind, "id", m.ID, "from_seq", records[0].Seq)
 			r.Report(name, func(s *Status) { s.Losses++ })
 		}
 	}
@@ -47,12 +58,11 @@ func (r *Registry) ReportPassed(ctx context.Context, feed engine.Feeder, kind, i
 }
 
 // hasSkipped reports whether a reader at pos may have passed one of the records without being told.
-func hasSkipped(ctx context.Context, feed engine.Feeder, pos uint64, records []archive.Record, next uint64) (bool, error) {
-	first, last := records[0].Pos, max(records[len(records)-1].Pos, next)
-	if pos < first || pos >= last {
+func hasSkipped(ctx context.Context, feed engine.Feeder, pos uint64, records []archive.Record) (bool, error) {
+	unread := sort.Search(len(records), func(i int) bool { return records[i].Pos > pos })
+	if unread == 0 {
 		return false, nil
 	}
-	unread := sort.Search(len(records), func(i int) bool { return records[i].Pos > pos })
 	passed := records[unread-1].Pos
 	marked, err := feed.Feed(ctx, passed-1, 1, func(engine.Record) error { return nil })
 	return marked != passed, err // With a marker, it has read that record or was told that it is missing.
@@ -73,20 +83,31 @@ type Machine struct{ Kind, ID string }
 
 // A PageRead describes the last page that a projection has read from the feed.
 type PageRead struct {
-	UpTo   uint64
-	Marked []Machine // those for which the page has a marker of removed records
+	UpTo    uint64
+	Markers []Marker // in ascending order of position
+}
+
+// A Marker is an item of a page that tells a projection that records of a machine were removed.
+type Marker struct {
+	Machine
+	After uint64 // the position of the page's previous item, or 0
 }
 
 // SetPage records the page that the projection is about to process, and whose end may be ahead of
 // its saved position. A nil page means that it will read those records again.
 func (l *Leader) SetPage(page *PageRead) { l.page.Store(page) }
 
-// readWithoutMarker returns the end of the projection's page. It returns 0 if there is no page, or
-// if the page tells the projection that records of m were removed.
-func (l *Leader) readWithoutMarker(m Machine) uint64 {
+// readBeforeMarker returns how far the projection gets in its page before it is told that records of
+// m were removed. It returns 0 if there is no page.
+func (l *Leader) readBeforeMarker(m Machine) uint64 {
 	page := l.page.Load()
-	if page == nil || slices.Contains(page.Marked, m) {
+	if page == nil {
 		return 0
+	}
+	for _, marker := range page.Markers {
+		if marker.Machine == m {
+			return marker.After
+		}
 	}
 	return page.UpTo
 }

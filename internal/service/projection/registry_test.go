@@ -149,9 +149,9 @@ func (m markerAt) Feed(context.Context, uint64, int, func(engine.Record) error) 
 func TestRegistry_ReportPassed(t *testing.T) {
 	r := newRegistry(t, memory.New(), map[string]uint64{"before": 9, "among": 10, "after": 20})
 	records := []archive.Record{{Pos: 10}, {Pos: 20}}
-	require.NoError(t, r.ReportPassed(t.Context(), markerAt{pos: 10}, "cards", "g", records, 0))
+	require.NoError(t, r.ReportPassed(t.Context(), markerAt{pos: 10}, Machine{"cards", "g"}, records, new(Restoration)))
 	assert.Empty(t, r.Stats(20), "the projection has seen a marker for the first record")
-	require.NoError(t, r.ReportPassed(t.Context(), markerAt{pos: 20}, "cards", "g", records, 0))
+	require.NoError(t, r.ReportPassed(t.Context(), markerAt{pos: 20}, Machine{"cards", "g"}, records, new(Restoration)))
 	assert.Len(t, r.Stats(20), 1)
 	assert.EqualValues(t, 1, r.Stats(20)["among"].Losses)
 }
