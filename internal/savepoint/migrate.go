@@ -51,7 +51,8 @@ type MachineChange struct {
 	// It is 0 if that state is the one before the first record, or if Restore is not set.
 	Restored uint64
 	// TakenBack is the number of records that MigrateOptions.Restore undoes when it returns the
-	// machine to an earlier state. Records that migrations appended are not counted.
+	// machine to an earlier state. Records that migrations appended are not counted. But if that
+	// state is from an earlier rollback, and differs from the current one, TakenBack is at least 1.
 	TakenBack int
 	// Deleted means that MigrateOptions.Restore deletes the machine, because a newer version
 	// has created it.
