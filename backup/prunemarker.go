@@ -113,6 +113,9 @@ func (p *pruner) sweep(ctx context.Context, unused, read map[string]bool) (more 
 	endRound() // A try that starts late sends nothing.
 	p.removed.Chunks += int(removed.Load())
 	end := time.Now().Add(settleFor)
+	if outOfTime { // The target is slow. The rest of the time is for removing the marker.
+		end = time.Now().Add(announceFor / 2)
+	}
 	for open.Load() > 0 && time.Now().Before(end) && sent.Err() == nil {
 		_ = pace.Rest(sent, 10*time.Millisecond)
 	}

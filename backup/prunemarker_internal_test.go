@@ -192,11 +192,11 @@ func (t distantTarget) Delete(ctx context.Context, name string) error {
 func TestPrune_SeveralRoundsOnADistantTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := &fakestore.Memory{}
-		for i := range 4000 {
+		for i := range 1500 {
 			require.NoError(t, target.Put(t.Context(), continuous.ChunkName([sha256.Size]byte{byte(i), byte(i >> 8)}), []byte("x")))
 		}
 		began := time.Now()
-		_, err := Prune(t.Context(), distantTarget{target, settleFor * 9 / 10}, 1, 0)
+		_, err := Prune(t.Context(), distantTarget{target, 3 * settleFor * 9 / 10}, 1, 0)
 		require.NoError(t, err)
 		require.Greater(t, time.Since(began), deleteFor)
 		assert.Zero(t, target.Count(continuous.ChunksIn))
