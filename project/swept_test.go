@@ -256,28 +256,77 @@ func (a tappedArchive) Get(ctx context.Context, kind, id string, to uint64, dige
 // A projection may pass all of a machine's records while Unarchive is fetching an older segment.
 func TestRun_PassesWhileUnarchiveFetchesASegment(t *testing.T) {
 	sweptOrNot(t, func(t *testing.T, sweep func(*savepoint.DB)) {
-		onGet := func() {}
-		db := openWith(t, filepath.Join(t.TempDir(), "scores.db"), savepoint.Options{Archive: tappedArchive{archive.Dir(t.TempDir()), func() { onGet() }}})
-		s := must(savepoint.Register(db, scoreKind()))
-		add(t, s, "a", 0, 1)
-		must(s.Fork(t.Context(), "a", savepoint.Latest(), "fork"))
-		add(t, s, "fork", 2)
-		must(s.Compact(t.Context(), "fork", savepoint.Latest()))
-		add(t, s, "a", 3)
-		last := add(t, s, "fork", 4)
-		must(s.Compact(t.Context(), "fork", savepoint.Latest()))
-		sweep(db)
-
+		var between func()
+		db, s, last := twoSegments(t, sweep, &between)
 		var p *probe
-		gets := 0
-		onGet = func() {
-			if gets++; gets == 2 {
-				p = launch(t, db, accepting, nil)
-				reach(t, db, "p", last)
-			}
+		between = func() {
+			p = launch(t, db, accepting, nil)
+			reach(t, db, "p", last)
 		}
 		must(s.Unarchive(t.Context(), "fork"))
 		if db.Stats().Feeds["p"].Losses == 0 {
+			assert.ElementsMatch(t, upTo(5), scored(p), "no loss is reported")
+		}
+	})
+}
+
+// twoSegments archives the events 2 and 4 of a fork in a segment each. Unarchive calls between
+// before it fetches the older one.
+func twoSegments(t *testing.T, sweep func(*savepoint.DB), between *func()) (db *savepoint.DB, s *savepoint.Store[Score], last uint64) {
+	gets, armed := 0, false
+	tapped := tappedArchive{archive.Dir(t.TempDir()), func() {
+		if armed {
+			if gets++; gets == 2 {
+				(*between)()
+			}
+		}
+	}}
+	db = openWith(t, filepath.Join(t.TempDir(), "scores.db"), savepoint.Options{Archive: tapped})
+	s = must(savepoint.Register(db, scoreKind()))
+	add(t, s, "a", 0, 1)
+	must(s.Fork(t.Context(), "a", savepoint.Latest(), "fork"))
+	add(t, s, "fork", 2)
+	must(s.Compact(t.Context(), "fork", savepoint.Latest()))
+	add(t, s, "a", 3)
+	last = add(t, s, "fork", 4)
+	must(s.Compact(t.Context(), "fork", savepoint.Latest()))
+	sweep(db)
+	armed = true
+	return db, s, last
+}
+
+// A projection that was up to date may start again from 0 while Unarchive fetches an older segment.
+func TestRun_RewoundWhileUnarchiveFetchesASegment(t *testing.T) {
+	sweptOrNot(t, func(t *testing.T, sweep func(*savepoint.DB)) {
+		var between func()
+		db, s, last := twoSegments(t, sweep, &between)
+		old := launch(t, db, accepting, nil)
+		reach(t, db, "p", last)
+		old.stop()
+		before := db.Stats().Feeds["p"].Losses
+
+		var p *probe
+		waiting, restored := make(chan struct{}), make(chan struct{})
+		between = func() {
+			require.NoError(t, db.SaveFeedPos(t.Context(), "p", 0))
+			o := accepting
+			o.Batch = 1
+			p = launch(t, db, o, func(ctx context.Context, records []savepoint.AnyRecord) error {
+				if records[0].Pos == last {
+					close(waiting)
+					select {
+					case <-restored:
+					case <-ctx.Done():
+					}
+				}
+				return ctx.Err()
+			})
+			<-waiting
+		}
+		must(s.Unarchive(t.Context(), "fork"))
+		close(restored)
+		reach(t, db, "p", last)
+		if db.Stats().Feeds["p"].Losses == before {
 			assert.ElementsMatch(t, upTo(5), scored(p), "no loss is reported")
 		}
 	})

@@ -2,6 +2,7 @@ package projection
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sort"
 
@@ -17,8 +18,8 @@ import (
 // does not find out until it reaches the marker. Restoring the records removes the marker, so
 // without ReportPassed the loss would go unnoticed.
 type Restoration struct {
-	Next  uint64            // the position of the first record restored so far, or 0
-	began map[string]uint64 // the position of each projection before the marker was removed
+	Next   uint64            // the position of the first record restored so far, or 0
+	lowest map[string]uint64 // the lowest position of each projection since the marker was removed
 }
 
 // ReportPassed is called before the records of a segment are restored. It logs and counts a loss for
@@ -33,12 +34,13 @@ func (r *Registry) ReportPassed(ctx context.Context, feed engine.Feeder, m Machi
 		return err
 	}
 	if state.Next == 0 {
-		state.began = positions
+		state.lowest = maps.Clone(positions)
 	}
 	last := max(records[len(records)-1].Pos, state.Next)
 	for name, saved := range positions {
+		state.lowest[name] = min(state.lowest[name], saved) // It may have been rewound.
 		leader := r.leaderOf(name)
-		if state.began[name] >= last || (leader != nil && leader.ignores(m.Kind)) {
+		if state.lowest[name] >= last || (leader != nil && leader.ignores(m.Kind)) {
 			continue
 		}
 		skipped, err := hasSkipped(ctx, feed, saved, records)
