@@ -52,7 +52,7 @@ type MachineChange struct {
 	Restored uint64
 	// TakenBack is the number of records that MigrateOptions.Restore undoes when it returns the
 	// machine to an earlier state. Records that migrations appended are not counted. But if that
-	// state is from an earlier rollback, and differs from the current one, TakenBack is at least 1.
+	// state is from an earlier rollback, any difference from the current one may count as a record.
 	TakenBack int
 	// Deleted means that MigrateOptions.Restore deletes the machine, because a newer version
 	// has created it.
