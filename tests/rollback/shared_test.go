@@ -3,6 +3,7 @@
 package rollback_test
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -14,6 +15,7 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/project"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
@@ -223,5 +225,29 @@ func TestShared_LongAfterANewerRollback(t *testing.T) {
 		require.NoError(t, a.DB().Close())
 		require.NoError(t, b.DB().Close())
 		assertReinstated(t, must(sp.Register(server(), lossyKind(strategy))), rich)
+	})
+}
+
+// A server of the newer release may still deliver its record, so the older one pauses once.
+func TestShared_ProjectionPausesBeforeItSkips(t *testing.T) {
+	onFleet(t, func(t *testing.T, strategy sp.Strategy, server func() *sp.DB) {
+		if strategy == sp.SnapshotOnly { // It has no records.
+			return
+		}
+		ctx := t.Context()
+		second := must(sp.Register(server(), lossyKind(strategy)))
+		last := must(second.Save(ctx, "g", rich))
+		must(second.Migrate(ctx, back))
+		require.NoError(t, second.DB().Close())
+
+		db := must(sp.Register(server(), firstKind(strategy))).DB()
+		go project.Run(ctx, db, "p", func(context.Context, []sp.AnyRecord) error { return nil }, nil)
+		synctest.Wait()
+		assert.Contains(t, db.Stats().Feeds["p"].Error, "this server is outdated")
+		time.Sleep(2 * time.Second)
+		after := db.Stats().Feeds["p"]
+		assert.Empty(t, after.Error)
+		assert.Greater(t, after.Pos, last.Pos)
+		assert.EqualValues(t, 1, after.Losses)
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/service/outdated"
 	"github.com/liap-tui/savepoint/project"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -309,7 +310,10 @@ func (w *world) provoked(r report.HealthReason) bool {
 	case "projection_skipped":
 		return w.projections.skipped.Load() || w.mayPassArchived()
 	case "projection_stuck":
-		return strings.Contains(r.Text, errOutage.Error())
+		// Before it skips a record of a release that was rolled back, a projection pauses once. A server
+		// of that release may still be there to deliver the record.
+		yields := w.on("shared") && w.RolledBackAt > 0 && strings.Contains(r.Text, outdated.Err.Error())
+		return yields || strings.Contains(r.Text, errOutage.Error())
 	case "projection_lag": // on a very slow host
 		return w.HeldAt > 0
 	}
