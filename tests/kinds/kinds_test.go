@@ -72,6 +72,10 @@ func TestDB_Kinds_NotRegistered(t *testing.T) {
 		assert.Contains(t, log.String(), "kind=table machines=1")
 		assert.NotContains(t, log.String(), "kind=tabel")
 		assert.Contains(t, log.String(), "new=tabel others=[table]", "it is logged a few seconds after Register, too")
+
+		log.Reset()
+		dbtest.UseWith(t, at, savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}, mistyped, func(*savepoint.Store[table.State]) {})
+		assert.Contains(t, log.String(), "new=tabel others=[table]", "a kind is new until its first machine is stored")
 	})
 }
 

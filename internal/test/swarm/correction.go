@@ -52,7 +52,12 @@ func (w *world) checkCorrections() {
 }
 
 func (w *world) connectForCorrections() {
-	o := w.options()
+	var warnings []string
+	// The leaderboards are no longer registered, and a kind is new until its first game is stored.
+	if w.on("leaderboard") && w.has("newkind") && w.Arenas == 0 {
+		warnings = append(warnings, warnNewKind)
+	}
+	o := w.options(warnings...)
 	o.RetainEvery = -1
 	w.moveClock(1)
 	w.connect(ctx, w.path(), o)

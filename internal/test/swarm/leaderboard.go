@@ -65,7 +65,7 @@ func (w *world) checkLeaderboards(ops []op) {
 		w.On[allFinal] = true
 	}
 	// A new leaderboard may meet any loss in the history. auditBoard checks which wins that may cost.
-	warnings := []string{"lost records", "set a record aside", "timeline was replaced", "a new kind was registered"}
+	warnings := []string{"lost records", "set a record aside", "timeline was replaced", warnNewKind}
 	if w.mayBeUnreadable() {
 		warnings = append(warnings, "cannot count a game")
 	}
