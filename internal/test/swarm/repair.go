@@ -140,7 +140,7 @@ func (w *world) liveRedactActor(n name, seq uint64) bool {
 		return false
 	}
 	// Only opRedact predicts what happens to keys and marks.
-	if r := old.record(seq); r.Key != "" || r.Actor == "" || r.Name == "_marked" {
+	if r := old.record(seq); r.storedKey() != "" || r.Actor == "" || r.Name == "_marked" {
 		return false
 	}
 	red := &redaction{seqs: []uint64{seq}, result: old.clone()}
