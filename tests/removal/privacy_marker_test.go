@@ -395,3 +395,21 @@ func TestRedact_KeepsTheSameKeyBeforeADeletion(t *testing.T) {
 		require.True(t, retry.Repeated, "the retry has deleted the new game")
 	})
 }
+
+// A write after a deletion has two records. Clearing the actor of one removes the key from both.
+func TestRedact_DropsTheKeyOfTheWholeWrite(t *testing.T) {
+	points = func() int { return 1 }
+	dbtest.Use(t, dbtest.Somewhere(t), salonKind1(v1), func(s *savepoint.Store[salon1]) {
+		ctx := t.Context()
+		dbtest.Must(t)(s.Append(ctx, "g", said1{}))
+		dbtest.Must(t)(s.Delete(ctx, "g"))
+		head := dbtest.Succeeds[savepoint.Head](t)(s.Append(ctx, "g", said1{}, savepoint.By("ann"), savepoint.Key("1")))
+		require.NoError(t, s.Redact(ctx, "g", []uint64{head.Seq - 1}, func(r *savepoint.Record[salon1]) error {
+			r.Actor = ""
+			return nil
+		}))
+		last := dbtest.Records(t, s, "g")[head.Seq-1]
+		require.Equal(t, "ann", last.Actor)
+		require.Empty(t, last.Key)
+	})
+}
