@@ -69,7 +69,9 @@ func (w *world) checkLeaderboards(ops []op) {
 	if w.mayBeUnreadable() {
 		warnings = append(warnings, "cannot count a game")
 	}
-	if w.Imported > 0 || w.on("fork") || w.on("restrategy") { // The index keeps no marker for the first record of such a log.
+	// The command can also fork a game.
+	forked := w.on("fork") || slices.ContainsFunc(w.Model.names(), func(n name) bool { return w.Model[n].First > 0 })
+	if w.Imported > 0 || forked || w.on("restrategy") { // The index keeps no marker for the first record of such a log.
 		warnings = append(warnings, warnPassed)
 	}
 	w.open(warnings...)
