@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -72,4 +73,43 @@ func TestRun_WarnsOnceOfCompactedGames(t *testing.T) {
 	assert.EqualValues(t, 3, l.db.Stats().Feeds["leaderboard"].Losses)
 	l.close()
 	assert.Equal(t, 1, strings.Count(l.logged.String(), "lost records"), l.logged.String())
+}
+
+// Count and Purge restore an archived game in order to count it, so a new leaderboard whose first
+// batch has passed some records of a fork loses no win. Unarchive cannot know that, and reports them.
+func TestRun_ForkRestoredDuringABatchIsCounted(t *testing.T) {
+	for _, step := range []string{"count", "purge"} {
+		t.Run(step, func(t *testing.T) {
+			path, dir := tempFile(t), t.TempDir()
+			synctest.Test(t, func(t *testing.T) {
+				resume := make(chan struct{})
+				l := setup{options: savepoint.Options{Archive: archive.Dir(dir)}, winner: func(d *duel) Player {
+					if d.Winner == "cat" {
+						<-resume
+					}
+					return duelWinner(d)
+				}}.open(t, path)
+				l.play("z", "pass fork")
+				l.play("z-fork", "pass")
+				l.play("a", "cat")
+				l.play("open", strings.Repeat("pass ", 300)) // more than a batch
+				l.play("z-fork", "ann delete pass bob compact")
+				l.ok(l.db.Vacuum(l.ctx))
+
+				l.run()
+				if step == "count" {
+					l.ok(nil, l.Count(l.ctx, "z-fork"))
+				} else {
+					l.play("z-fork", "purge")
+				}
+				losses := l.db.Stats().Feeds["leaderboard"].Losses
+				close(resume)
+				synctest.Wait()
+				assert.ElementsMatch(t, []string{"ANN:1", "BOB:1", "CAT:1"}, strings.Fields(l.best()))
+				assert.EqualValues(t, 1, losses)
+				l.close()
+				assert.Contains(t, l.logged.String(), "has passed these archived records")
+			})
+		})
+	}
 }
