@@ -6,7 +6,7 @@ replace github.com/liap-tui/savepoint => ../
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/liap-tui/savepoint v0.0.0-20270105105338-babffdecbe9a
+	github.com/liap-tui/savepoint v0.0.0-20270105141424-a1f113d281aa
 	github.com/stretchr/testify v1.12.1
 )
 
