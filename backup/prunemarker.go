@@ -26,7 +26,7 @@ import (
 const (
 	announceFor = 30 * time.Second // how long a prune tries to store or remove its marker
 	deleteFor   = 5 * time.Minute  // how long it sends deletes under one marker
-	settleFor   = time.Second      // how long it then waits for their outcome, even if it is canceled
+	settleFor   = time.Second      // how long it waits for their outcome after an error or a cancellation
 	// pruningFor is the life of the marker. It allows for late deletes and for different clocks.
 	pruningFor = deleteFor + lateManifest
 )

@@ -19,7 +19,7 @@ import (
 // without ReportPassed the loss would go unnoticed.
 type Restoration struct {
 	Next   uint64            // the position of the first record restored so far, or 0
-	lowest map[string]uint64 // the lowest position of each projection since the marker was removed
+	lowest map[string]uint64 // the lowest position at which ReportPassed has found each projection
 }
 
 // ReportPassed is called before the records of a segment are restored. It logs and counts a loss for
