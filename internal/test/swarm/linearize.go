@@ -116,6 +116,10 @@ func (s *orderSearch) hash() uint64 {
 			maphash.WriteComparable(&h, [...]int64{r.Time, r.State.Gold, r.State.Core.Trail, r.due()})
 			maphash.WriteComparable(&h, r.Move)
 			maphash.WriteComparable(&h, r.Joint)
+			if r.Move == (move{}) { // Only its state distinguishes a save, as of package keep, from another.
+				c := &r.State.Core
+				fmt.Fprint(&h, c.Stage, c.Players, c.Counts, c.Roll, c.Deadline, c.Patience, len(c.Padding), r.State.Extra)
+			}
 		}
 	}
 	return h.Sum64()

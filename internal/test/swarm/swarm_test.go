@@ -110,6 +110,30 @@ func TestLinearize_KeptRedaction(t *testing.T) {
 	}
 }
 
+// TestLinearize_PurgeBetweenTwoSaves overlaps two first saves of a game of keep with a purge. Either
+// can remain, and the two possible records differ only in their state.
+func TestLinearize_PurgeBetweenTwoSaves(t *testing.T) {
+	for _, remains := range []int64{0, 1} {
+		w := newWorld(environment{}, newHandover(newSetup(1, featureSet{"keep": true, "hybrid": true}, "")))
+		n := name{w.KeepKind, "a"}
+		at := func(stage int64) *game { return &game{Gold: 1, Core: core{Stage: stage}} }
+		save := func(stage int64) *call {
+			return &call{start: 1, end: 2, effects: []func() bool{func() bool {
+				d := w.draft(n)
+				err := d.keep(*at(stage))
+				w.Model[n] = d.finish("")
+				return err == nil && d.seq() == 1
+			}}}
+		}
+		purge := &call{start: 1, end: 2, effects: []func() bool{func() bool {
+			delete(w.Model, n)
+			return true
+		}}}
+		_, ok := w.linearize([]*call{save(0), save(1), purge}, []name{n}, map[name]sighting{n: {seq: 1, state: at(remains)}})
+		assert.True(t, ok, "stage %d remains", remains)
+	}
+}
+
 // TestKeptRedaction_Tags redacts a game of keep whose base a concurrent compaction has moved.
 // Redact removes only the snapshots after the base that it found.
 func TestKeptRedaction_Tags(t *testing.T) {
