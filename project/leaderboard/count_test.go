@@ -132,6 +132,14 @@ func TestRun_SeveralFinalPhases(t *testing.T) {
 	assert.Equal(t, "ANN:1 BOB:1", l.catchUp())
 }
 
+// A win that is taken back still has renamed its player, who keeps an earlier win.
+func TestRun_KeepsTheNameFromAWinThatWasTakenBack(t *testing.T) {
+	winner := func(d *duel) Player { return Player{ID: strings.ToLower(d.Winner), Name: d.Winner} }
+	l := setup{winner: winner}.open(t, savepoint.Memory)
+	l.play("a", "ann count delete Ann count undo")
+	assert.Equal(t, "Ann:1", l.catchUp())
+}
+
 func TestRun_AnyID(t *testing.T) {
 	winner := func(d *duel) Player { return Player{ID: d.Winner, Name: d.Winner[:1]} }
 	l := setup{winner: winner}.open(t, savepoint.Memory)

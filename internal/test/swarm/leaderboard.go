@@ -43,6 +43,7 @@ type board struct {
 	// optional holds the games that were over before the leaderboard started, and that it may be
 	// unable to read.
 	optional map[life]bool
+	before   model // the games when the leaderboard started
 }
 
 // A life identifies one of the games under an ID.
@@ -107,7 +108,7 @@ func (w *world) startBoards(running context.Context) (boards []*board) {
 			continue
 		}
 		number := strconv.Itoa(k)
-		b := &board{kind: k, optional: w.optionalLives(k)}
+		b := &board{kind: k, optional: w.optionalLives(k), before: maps.Clone(w.Model)}
 		b.names = leaderboard.Names{Scores: "score" + number, Markers: "marker" + number, Projection: "leaderboard" + number}
 		var err error
 		b.Board, err = s.(ranker).newBoard(&b.names)
@@ -190,14 +191,34 @@ func (w *world) awaitBoards(boards []*board) {
 	}
 }
 
+// passingScores returns the scores, by winner, of the final states that the leaderboard may have
+// counted while the games were played on. A player keeps the name from a win that was taken back.
+func (w *world) passingScores(b *board) map[string][]int64 {
+	scores := map[string][]int64{}
+	for n, m := range w.Model {
+		for seq := max(b.before[n].seq(), m.First); n.Kind == b.kind && seq < m.seq(); seq++ {
+			if r := m.record(seq); !r.Deleted && w.isFinal(r.State) {
+				id := winnerOf(r.State).ID
+				scores[id] = append(scores[id], r.State.Extra.Score)
+			}
+		}
+	}
+	return scores
+}
+
+// isFinal reports whether Kind.Final lists the phase of a game.
+func (w *world) isFinal(g game) bool {
+	return slices.Contains(w.final(), w.phase(w.Version, g.Core.Stage))
+}
+
 // auditBoard compares the scores with the finished games of the model.
 func (w *world) auditBoard(b *board) error {
 	least, most := map[string]int{}, map[string]int{}
-	scores := map[string][]int64{}
+	scores := w.passingScores(b)
 	for l, seq := range w.lastStates(b.kind) {
 		g := w.Model[l.name].record(seq).State
 		id := winnerOf(g).ID
-		if id == "" || !slices.Contains(w.final(), w.phase(w.Version, g.Core.Stage)) {
+		if id == "" || !w.isFinal(g) {
 			continue
 		}
 		scores[id] = append(scores[id], g.Extra.Score)
