@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
 
@@ -59,6 +60,21 @@ func (k *Kind) leavesNewerPhase(from, to string) bool {
 func (k *Kind) KnowsPhase(phase string) bool {
 	_, known := k.inPhases.Load(phase)
 	return known
+}
+
+// CheckStorablePhase returns an error if Register would reject the kind for a machine in the state
+// st. Writes to which Legal does not apply call it, so that the release can always start again.
+func (db *DB) CheckStorablePhase(k *Kind, id string, st *any) error {
+	// These are the cases that checkPhases in package registration accepts.
+	if k.Legal == nil || k.RolledBack || k.Fields.AnyPhase {
+		return nil
+	}
+	phase, err := db.PhaseOfLoaded(k, id, st)
+	if err != nil || k.KnowsPhase(phase) || k.Fields.Waiver.LacksPhase(phase) {
+		return err
+	}
+	return fmt.Errorf("%w: the machine would be in phase %q, which Legal does not list: list that phase first",
+		errs.ErrOtherRules, phase)
 }
 
 // setUpcastPhase updates the phase in the head of an upcast state, because migrations may rename

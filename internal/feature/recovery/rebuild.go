@@ -109,6 +109,9 @@ func (r *rebuilder) rebuildHeld(ctx context.Context, m *core.Machine) (*core.Ack
 	if err == nil {
 		err = r.Kind.Validate(r.Kind.Value(r.Replay.State))
 	}
+	if err == nil {
+		err = r.db.CheckStorablePhase(r.Kind, r.ID, &r.Replay.State)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -146,6 +146,9 @@ func (r *recoverer) recoverHeld(ctx context.Context, m *core.Machine) (ack *core
 		r.db.Metrics.CountSucceeded(core.OpRecover, r.rep.Took)
 		return nil, nil
 	}
+	if err := r.db.CheckStorablePhase(r.kind, r.id, &found.State); err != nil {
+		return nil, err
+	}
 	if r.split, err = history.SplitBy(ctx, r.db, r.kind, r.id, r.rep.Head, r.rep.Seq); err != nil {
 		return nil, err
 	}

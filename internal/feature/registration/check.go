@@ -261,6 +261,7 @@ func (c *checker) checkEvents(ctx context.Context, k *core.Kind, n *kindnote.Not
 // checkPhases rejects a kind whose Legal omits a phase that machines are in, because they could
 // never leave it. After a rollback to this version, it ignores the machines of this and older
 // versions, because the engine may still count them under the newer version's phase names.
+// [core.DB.CheckStorablePhase] must accept no more than checkPhases does.
 func (c *checker) checkPhases(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
 	if k.Legal == nil {
 		return nil, nil

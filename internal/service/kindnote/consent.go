@@ -116,6 +116,11 @@ func (w *Waiver) LacksEvent(name string) bool {
 	return w != nil && slices.Contains(w.Needed.Events, name)
 }
 
+// LacksPhase reports whether Phase has permitted the release to lack a phase.
+func (w *Waiver) LacksPhase(name string) bool {
+	return w != nil && slices.Contains(w.Needed.Phases, name)
+}
+
 // LacksFields reports whether Field has permitted the release to lack anything.
 func (w *Waiver) LacksFields() bool { return w != nil && len(w.Needed.Fields) > 0 }
 
