@@ -334,6 +334,7 @@ func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savep
 		i.c.kinds[n], i.snapshotOnly[k.names()[0]] = k.keepingRecords(o.Strategy)
 	}
 	err := bridge.Of(db).Stage(ctx, o, func(staged any) (bool, error) {
+		bridge.Of(staged.(*savepoint.DB)).LeaveRollbacks()
 		err := i.run(ctx, staged.(*savepoint.DB), false)
 		return i.changed, err
 	})

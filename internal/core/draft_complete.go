@@ -92,11 +92,19 @@ func (d *Draft) completeInTx(ctx context.Context) (w engine.Write, err error) {
 	return w, err
 }
 
-// auditResult returns an error if the draft's events leave a state that cannot be decoded. It makes
-// an exception if the state was already undecodable before the write. Earlier releases of the
-// library allowed that, and such a machine may need several events to reach a decodable state
-// again.
+// auditResult returns an error if the draft's last state must not be stored.
 func (d *Draft) auditResult() error {
+	if err := d.checkResultPhase(); err != nil {
+		return err
+	}
+	return d.checkResultDecodable()
+}
+
+// checkResultDecodable returns an error if the draft's events leave a state that cannot be decoded.
+// It makes an exception if the state was already undecodable before the write. Earlier releases of
+// the library allowed that, and such a machine may need several events to reach a decodable state
+// again.
+func (d *Draft) checkResultDecodable() error {
 	m := d.Machine
 	k := m.Kind
 	if !d.state.appended || !k.SelfCoded() {

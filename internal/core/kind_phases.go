@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
 
@@ -62,19 +61,44 @@ func (k *Kind) KnowsPhase(phase string) bool {
 	return known
 }
 
-// CheckStorablePhase returns an error if Register would reject the kind for a machine in the state
-// st. Writes to which Legal does not apply call it, so that the release can always start again.
-func (db *DB) CheckStorablePhase(k *Kind, id string, st *any) error {
-	// These are the cases that checkPhases in package registration accepts.
-	if k.Legal == nil || k.RolledBack || k.Fields.AnyPhase {
+// mayStorePhase reports whether Register would accept the kind again with a machine in a phase.
+// It must accept no more than checkPhases in package registration.
+func (k *Kind) mayStorePhase(phase string) bool {
+	return k.Legal == nil || k.KnowsPhase(phase) || k.Fields.AnyPhase || k.RolledBack || k.Fields.Waiver.LacksPhase(phase)
+}
+
+// checkResultPhase refuses a write that leads into a phase that would keep this release from
+// starting again. That is possible with records to which Legal does not apply, such as an undo.
+func (d *Draft) checkResultPhase() error {
+	m := d.Machine
+	stays := m.Exists() && d.Head.Phase == m.Head.Phase && d.Head.Version == m.Head.Version
+	if stays || d.Seq == m.Seq || d.Head.Deleted {
 		return nil
 	}
-	phase, err := db.PhaseOfLoaded(k, id, st)
-	if err != nil || k.KnowsPhase(phase) || k.Fields.Waiver.LacksPhase(phase) {
+	forOlderRelease := d.Head.Version != m.Kind.PackedVersion || d.olderPhase != ""
+	if forOlderRelease || m.Kind.mayStorePhase(d.Head.Phase) {
+		return nil
+	}
+	return m.unlistedPhase(d.Head.Phase)
+}
+
+// CheckPhaseOf is like checkResultPhase, for a state that is not in a draft yet, as in a dry run.
+func (m *Machine) CheckPhaseOf(db *DB, st *any) error {
+	if m.Kind.Legal == nil {
+		return nil
+	}
+	phase, err := db.PhaseOfLoaded(m.Kind, m.ID, st)
+	if err != nil || m.Kind.mayStorePhase(phase) {
 		return err
 	}
-	return fmt.Errorf("%w: the machine would be in phase %q, which Legal does not list: list that phase first",
-		errs.ErrOtherRules, phase)
+	return m.unlistedPhase(phase)
+}
+
+// unlistedPhase returns the *RefusedError for a write that would end in a phase that Legal lacks.
+func (m *Machine) unlistedPhase(phase string) error {
+	illegal := fmt.Errorf("%w: the machine would end in phase %q, which Legal does not list: list the phase, choose another point, or correct the code that leads there",
+		savepoint.ErrIllegal, phase)
+	return m.refusal("", errors.New(savepoint.NotPossible), illegal)
 }
 
 // setUpcastPhase updates the phase in the head of an upcast state, because migrations may rename

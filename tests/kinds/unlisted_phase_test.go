@@ -2,6 +2,7 @@ package kinds_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -28,15 +29,16 @@ func TestLegal_NoWayBackToADroppedPhase(t *testing.T) {
 	})
 	refused := func(_ any, err error) {
 		t.Helper()
-		dbtest.AssertError(t, err, savepoint.ErrNoPoint, `phase "turn"`, "Legal does not list")
+		dbtest.AssertError(t, err, savepoint.ErrIllegal, `phase "turn"`, "Legal does not list")
 	}
 	dbtest.Use(t, at, withoutTurns(), func(s *savepoint.Store[table.State]) {
 		refused(s.Recover(ctx, "g", savepoint.RecoverOptions{To: inTurn, DryRun: true}))
 		refused(s.Recover(ctx, "g", savepoint.RecoverOptions{To: inTurn}))
 		refused(s.Fork(ctx, "g", inTurn, "fork"))
-		refused(s.Update(ctx, "g", func(m *savepoint.Machine[table.State]) error {
-			_, err := m.Preview(inTurn)
-			return err
+		refused(nil, s.DB().Update(ctx, func(tx *savepoint.Tx) error {
+			m, err := s.In(tx, "g")
+			require.NoError(t, err)
+			return m.RevertTo(inTurn)
 		}))
 		head, err := s.Update(ctx, "g", func(m *savepoint.Machine[table.State]) error {
 			return m.RevertTo(savepoint.BeforeLast())
@@ -44,6 +46,7 @@ func TestLegal_NoWayBackToADroppedPhase(t *testing.T) {
 		refused(head, err)
 		assert.ErrorIs(t, err, savepoint.ErrRefused)
 
+		assert.Equal(t, "scoring", dbtest.Load(t, s, "g").Value.Phase)
 		then, err := s.At(ctx, "g", inTurn)
 		require.NoError(t, err)
 		assert.Equal(t, "turn", then.Phase, "the past stays readable")
@@ -68,7 +71,7 @@ func (e misspelled) Apply(s *table.State, _ savepoint.Meta) error {
 func TestLegal_RebuildToAnUnlistedPhase(t *testing.T) {
 	at, ctx := dbtest.Somewhere(t), t.Context()
 	k := table.Kind()
-	k.Recorded = true
+	k.Snapshot.OnClose = savepoint.Off
 	dbtest.Use(t, at, k, func(s *savepoint.Store[table.State]) {
 		dbtest.Must(t)(s.Append(ctx, "g", table.Moved{To: "scoring"}))
 	})
@@ -76,7 +79,67 @@ func TestLegal_RebuildToAnUnlistedPhase(t *testing.T) {
 	for _, dry := range []bool{false, true} {
 		dbtest.Use(t, at, k, func(s *savepoint.Store[table.State]) {
 			_, err := s.Rebuild(ctx, "g", savepoint.RebuildOptions{DryRun: dry})
-			dbtest.AssertError(t, err, savepoint.ErrNoPoint, `phase "scoring!"`, "Legal does not list")
+			dbtest.AssertError(t, err, savepoint.ErrIllegal, `phase "scoring!"`, "Legal does not list")
 		})
 	}
+}
+
+// playedThroughTurn returns a place with a game whose three records lead to the phases "waiting",
+// "turn" and "scoring".
+func playedThroughTurn(t *testing.T) dbtest.Place {
+	at := dbtest.Somewhere(t)
+	dbtest.Use(t, at, table.Kind(), func(s *savepoint.Store[table.State]) {
+		dbtest.AppendAll[table.State](t, s, "g", &table.Noted{Text: "hello"}, table.Deal(), table.Moved{To: "scoring"})
+	})
+	return at
+}
+
+// An Update that undoes two moves only passes through the dropped phase, so Register has no objection.
+func TestLegal_TwoUndosInOneUpdate(t *testing.T) {
+	at := playedThroughTurn(t)
+	dbtest.Use(t, at, withoutTurns(), func(s *savepoint.Store[table.State]) {
+		head, err := s.Update(t.Context(), "g", func(m *savepoint.Machine[table.State]) error {
+			if err := m.RevertTo(savepoint.BeforeLast()); err != nil {
+				return err
+			}
+			return m.RevertTo(savepoint.BeforeLast())
+		})
+		require.NoError(t, err)
+		assert.Equal(t, "waiting", head.Phase)
+	})
+	dbtest.Use(t, at, withoutTurns(), func(*savepoint.Store[table.State]) {})
+}
+
+// The phase that is stored is that of the state after Resume.
+func TestLegal_ResumeChangesThePhase(t *testing.T) {
+	resume := func(t *testing.T, to string, point uint64) error {
+		at, k := playedThroughTurn(t), withoutTurns()
+		k.Resume = func(s *table.State, _ time.Duration) { s.Phase = to }
+		later := savepoint.Options{Now: func() time.Time { return time.Now().Add(time.Minute) }}
+		var err error
+		dbtest.UseWith(t, at, later, k, func(s *savepoint.Store[table.State]) {
+			_, err = s.Recover(t.Context(), "g", savepoint.RecoverOptions{To: savepoint.AtSeq(point)})
+		})
+		dbtest.UseWith(t, at, later, k, func(*savepoint.Store[table.State]) {})
+		return err
+	}
+	t.Run("to a listed one", func(t *testing.T) { assert.NoError(t, resume(t, "waiting", 2)) })
+	t.Run("to an unlisted one", func(t *testing.T) { assert.ErrorIs(t, resume(t, "paused", 1), savepoint.ErrIllegal) })
+}
+
+// Go may keep a write of a SnapshotOnly kind in memory, so the refusal cannot wait for its snapshot.
+func TestLegal_UnsavedRevertToADroppedPhase(t *testing.T) {
+	at, k := dbtest.Somewhere(t), withoutTurns()
+	k.Strategy = savepoint.SnapshotOnly
+	dbtest.Use(t, at, table.KindOf(k.Strategy), func(s *savepoint.Store[table.State]) {
+		dbtest.Must(t)(s.Append(t.Context(), "g", table.Deal()))
+		dbtest.Must(t)(s.Append(t.Context(), "g", table.Moved{To: "scoring"}))
+	})
+	dbtest.Use(t, at, k, func(s *savepoint.Store[table.State]) {
+		_, err := s.GoUpdate(t.Context(), "g", func(m *savepoint.Machine[table.State]) error {
+			return m.RevertTo(savepoint.AtSeq(1))
+		}).Wait(t.Context())
+		assert.ErrorIs(t, err, savepoint.ErrIllegal)
+	})
+	dbtest.Use(t, at, k, func(*savepoint.Store[table.State]) {})
 }

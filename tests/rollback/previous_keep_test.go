@@ -127,38 +127,6 @@ func TestPrevious_KeepLeavesANewPhase(t *testing.T) {
 	must(pots.Save(ctx, "g", game))
 }
 
-// Only a running release can say which phases it has. After a rollback of the closed file, the
-// previous release may lack just the phases that games are in, so no game may return to another.
-func TestPrevious_RecoverToANewPhase(t *testing.T) {
-	previous := keep.Kind[pot]{Name: "pot", Phase: func(p *pot) string { return p.Stage }, Legal: map[string][]string{"open": {"over"}}}
-	newer := previous
-	newer.Legal = map[string][]string{"open": {"overtime"}, "overtime": {"over"}}
-	for _, closed := range []bool{false, true} {
-		ctx, path := t.Context(), shortPath(t)
-		pots, game := must(keep.Register(openServed(t, path), newer)), new(pot)
-		for _, game.Stage = range []string{"open", "overtime", "over"} {
-			must(pots.Save(ctx, "g", game))
-		}
-		if !closed {
-			rollBack(t, path, cli.KeepKind(previous))
-		}
-		require.NoError(t, pots.Machines().DB().Close())
-		if closed {
-			rollBack(t, path, cli.KeepKind(previous))
-		}
-		for range 2 { // The release must start again after the recovery.
-			pots = must(keep.Register(openServed(t, path), previous))
-			_, err := pots.Machines().Recover(ctx, "g", sp.RecoverOptions{To: sp.AtSeq(2)})
-			if closed {
-				assert.ErrorIs(t, err, sp.ErrNoPoint)
-			} else {
-				assert.NoError(t, err)
-			}
-			require.NoError(t, pots.Machines().DB().Close())
-		}
-	}
-}
-
 // Without the types, the changes of two minor versions apply to the same state.
 func TestShow_KeepAcrossMinorVersions(t *testing.T) {
 	ctx, path := t.Context(), shortPath(t)

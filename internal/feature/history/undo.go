@@ -115,10 +115,7 @@ func revertTarget(ctx context.Context, d *core.Draft, p Point) (s *core.LoadedSt
 	if err := d.DB.LogOf(k, m.ID).RetryPruned(ctx, func() error { return correct(ctx, d.DB, k, m.ID, s) }); err != nil {
 		return nil, 0, err
 	}
-	if err := k.CheckSaved(s.State); err != nil {
-		return nil, 0, err
-	}
-	return s, max(seq, s.Seq), d.DB.CheckStorablePhase(k, m.ID, &s.State)
+	return s, max(seq, s.Seq), k.CheckSaved(s.State)
 }
 
 // pointReaderOf returns a reader that also sees the draft's records.

@@ -109,17 +109,14 @@ func (r *rebuilder) rebuildHeld(ctx context.Context, m *core.Machine) (*core.Ack
 	if err == nil {
 		err = r.Kind.Validate(r.Kind.Value(r.Replay.State))
 	}
-	if err == nil {
-		err = r.db.CheckStorablePhase(r.Kind, r.ID, &r.Replay.State)
-	}
 	if err != nil {
 		return nil, err
 	}
 	r.rep.Differences = compare.Encoded(r.Kind, r.Kind.WithoutOrigin(old), r.Kind.WithoutOrigin(enc))
 	r.reportUncorrected()
 	r.rep.Took = time.Since(r.start)
-	if r.opt.DryRun {
-		return nil, nil
+	if err := m.CheckPhaseOf(r.db, &r.Replay.State); err != nil || r.opt.DryRun {
+		return nil, err
 	}
 	ack, err := r.store(ctx, m, latest.LoadedState, enc)
 	if err != nil {

@@ -71,7 +71,8 @@ func declined(err error) bool {
 	if _, gap := errors.AsType[*savepoint.GapError](err); gap {
 		return false
 	}
-	return errors.Is(err, savepoint.ErrConflict) || errors.Is(err, savepoint.ErrNoPoint) || errors.Is(err, savepoint.ErrNotFound)
+	return errors.Is(err, savepoint.ErrConflict) || errors.Is(err, savepoint.ErrNoPoint) ||
+		errors.Is(err, savepoint.ErrNotFound) || errors.Is(err, savepoint.ErrIllegal)
 }
 
 // recoverer holds the state of one recovery of one machine.
@@ -146,14 +147,11 @@ func (r *recoverer) recoverHeld(ctx context.Context, m *core.Machine) (ack *core
 		r.db.Metrics.CountSucceeded(core.OpRecover, r.rep.Took)
 		return nil, nil
 	}
-	if err := r.db.CheckStorablePhase(r.kind, r.id, &found.State); err != nil {
-		return nil, err
-	}
 	if r.split, err = history.SplitBy(ctx, r.db, r.kind, r.id, r.rep.Head, r.rep.Seq); err != nil {
 		return nil, err
 	}
 	if r.opt.DryRun {
-		return nil, nil
+		return nil, m.CheckPhaseOf(r.db, &found.State)
 	}
 	r.lostKey = r.kind.Erasable && r.rep.LostTo > 0 && r.db.Shredding.KeyIsUnknown(ctx, r.kind.KeyOf(r.id))
 	if found.Keys, found.Latest.Life, err = r.latestKeys(ctx, m, found); err != nil {

@@ -261,17 +261,16 @@ func (c *checker) checkEvents(ctx context.Context, k *core.Kind, n *kindnote.Not
 // checkPhases rejects a kind whose Legal omits a phase that machines are in, because they could
 // never leave it. After a rollback to this version, it ignores the machines of this and older
 // versions, because the engine may still count them under the newer version's phase names.
-// [core.DB.CheckStorablePhase] must accept no more than checkPhases does.
+// Writes rely on this; see mayStorePhase in package core.
 func (c *checker) checkPhases(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
 	if k.Legal == nil {
+		if migration.LeavesRollbacks(c.db) { // The command import removes Legal.
+			keepPermittedPhases(k)
+		}
 		return nil, nil
 	}
 	k.LearnPhases()
-	if w := k.Fields.Waiver; w != nil && !w.Probes() {
-		for _, phase := range slices.DeleteFunc(slices.Clone(w.Given.Phases), k.KnowsPhase) {
-			w.Phase(phase) // No machine may be in it now, but an undo can return there.
-		}
-	}
+	keepPermittedPhases(k)
 	counts, err := c.db.Kinds.Engine.Counts(ctx)
 	if err != nil {
 		return nil, err

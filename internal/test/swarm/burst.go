@@ -205,10 +205,12 @@ func (b *burst) player() *call {
 
 // steps returns random steps whose results the model can predict afterwards. That excludes RevertTo
 // to a seq, which depends on the snapshots that exist at the time, as does an undo of moves with
-// other rules. It also excludes an undo concurrent with a Redact, which would have to list the
-// undo's record before it exists.
+// other rules, or one that may be refused for its phase. It also excludes an undo concurrent with a
+// Redact, which would have to list the undo's record before it exists.
 func (b *burst) steps(n name) []step {
-	noUndo := b.redacts != nil || b.w.mayRefusePast(b.before[n])
+	m := b.before[n]
+	lacksPhase := m != nil && slices.ContainsFunc(m.Records, func(r record) bool { return b.w.mayRefusePhase(&r) })
+	noUndo := b.redacts != nil || b.w.mayRefusePast(m) || lacksPhase
 	return slices.DeleteFunc(b.w.randomSteps(n), func(s step) bool {
 		return s.what == "revert" || (noUndo && (s.what == "undo" || s.what == "redo"))
 	})

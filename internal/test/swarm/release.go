@@ -27,6 +27,7 @@ type release struct {
 	Previous int  // the version of the previous release, or 0 before the first update
 
 	Undeclared bool // an import has lost the declaration of the update's rule; see opExport
+	Unserved   bool // the update was rolled back in the closed file
 }
 
 // newMoves are the moves that only the update makes, with the features that add them.

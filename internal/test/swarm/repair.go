@@ -113,7 +113,7 @@ func (w *world) liveSetAndMaintain(n name) {
 
 func (w *world) liveRecover(n name) {
 	seq := w.randomSeq(n)
-	want := w.reachPlayed(n, seq)
+	want := w.reachForRecovery(n, seq)
 	var m *machine
 	if want == nil {
 		d := w.draft(n)
