@@ -36,7 +36,6 @@ type invalidKind struct {
 
 func (k invalidKind) register(*savepoint.DB) (machines, error)            { return nil, k.err }
 func (k invalidKind) firstNamed(string) registrar                         { return k }
-func (k invalidKind) importing() registrar                                { return k }
 func (k invalidKind) keepingRecords(savepoint.Strategy) (registrar, bool) { return k, false }
 
 // untypedKeep returns the registrar for a kind of package keep whose types are unknown.

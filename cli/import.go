@@ -129,9 +129,6 @@ func runImport(ctx context.Context, c *call, mapPath string, partial bool) (fail
 	if i.now == nil {
 		i.now = time.Now
 	}
-	for n, k := range c.kinds {
-		c.kinds[n] = k.importing()
-	}
 	source := func() iter.Seq2[*jsonl.Line, error] {
 		buffered := bufio.NewReader(countedReader{io.NopCloser(in), &i.read.Done})
 		if err := rejectBinary(c, buffered, mapPath); err != nil {
@@ -334,7 +331,6 @@ func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savep
 		i.c.kinds[n], i.snapshotOnly[k.names()[0]] = k.keepingRecords(o.Strategy)
 	}
 	err := bridge.Of(db).Stage(ctx, o, func(staged any) (bool, error) {
-		bridge.Of(staged.(*savepoint.DB)).LeaveRollbacks()
 		err := i.run(ctx, staged.(*savepoint.DB), false)
 		return i.changed, err
 	})
@@ -351,6 +347,7 @@ func (i *importer) runAtomically(ctx context.Context, db *savepoint.DB, o *savep
 // line that comes from an export.
 func (i *importer) run(ctx context.Context, db *savepoint.DB, untilExport bool) error {
 	i.db, i.kinds, i.seen = db, map[string]machines{}, map[machineName]*importedMachine{}
+	bridge.Of(db).IgnoreLegal() // An imported machine may begin in any phase.
 	i.paged = nil
 	i.changed = false
 	i.populated = map[string]bool{}

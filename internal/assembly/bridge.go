@@ -74,6 +74,7 @@ func (b Bridge) OpenProjection(name string) (any, error) {
 }
 
 func (b Bridge) LeaveRollbacks()  { migration.LeaveRollbacks(b.DB) }
+func (b Bridge) IgnoreLegal()     { registration.IgnoreLegal(b.DB) }
 func (b Bridge) SuccessorFailed() { migration.SuccessorFailed(b.DB) }
 
 func (b Bridge) Probe(notes map[string][]byte, register func() error) ([]repair.PreviousKind, error) {

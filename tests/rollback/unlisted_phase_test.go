@@ -92,3 +92,38 @@ func TestPrevious_RecoverToANewPhase(t *testing.T) {
 		requireStarts(t, path, without)
 	}
 }
+
+// A newer release without Legal can lead a game into a new phase after the command rollback. The
+// rollback permits that phase too, and an import before the previous release starts must keep it.
+func TestPrevious_ImportKeepsThePermissionForALatePhase(t *testing.T) {
+	for _, name := range []string{"without import", "with import"} {
+		t.Run(name, func(t *testing.T) {
+			without, with := overtimeKinds()
+			with.Legal = nil
+			path, other := shortPath(t), shortPath(t)
+			db := openServed(t, path)
+			pots, game := must(keep.Register(db, with)), &pot{Stage: "open"}
+			must(pots.Save(t.Context(), "g", game))
+			rollBack(t, path, cli.KeepKind(without))
+			game.Stage = "overtime"
+			must(pots.Save(t.Context(), "g", game))
+			require.NoError(t, db.Close())
+
+			if name == "with import" {
+				require.NoError(t, saveStages(t, other, without, "h", "open").Close())
+				importGame(t, other, path, without)
+			}
+			requireStarts(t, path, without)
+		})
+	}
+}
+
+// An import does not apply Legal, even if it is repeated after it has stored an unlisted phase.
+func TestImport_IgnoresLegal(t *testing.T) {
+	without, with := overtimeKinds()
+	path, other := shortPath(t), shortPath(t)
+	require.NoError(t, saveStages(t, other, with, "g", "open", "overtime").Close())
+	importGame(t, other, path, without)
+	importGame(t, other, path, without)
+	assert.Equal(t, "overtime", must(must(keep.Register(openServed(t, path), with)).Load(t.Context(), "g")).Phase)
+}

@@ -23,8 +23,7 @@ type processStart struct {
 // LeaveRollbacks keeps Register from canceling a rollback, because this process is only a tool.
 func LeaveRollbacks(db *core.DB) { core.Attached[processStart](db).leaveRollbacks = true }
 
-// LeavesRollbacks reports whether LeaveRollbacks was called.
-func LeavesRollbacks(db *core.DB) bool { return core.Attached[processStart](db).leaveRollbacks }
+func leavesRollbacks(db *core.DB) bool { return core.Attached[processStart](db).leaveRollbacks }
 
 // SuccessorFailed declares that this process has opened the database again after a failed handover.
 func SuccessorFailed(db *core.DB) { core.Attached[processStart](db).resumed = true }
@@ -69,7 +68,7 @@ func NoteRelease(db *core.DB, k *core.Kind) {
 		db.Log.Warn("cannot record the start of a kind's version: if it was being rolled back, run migrate without -to",
 			"kind", k.Name, "error", err)
 	}
-	if r == nil || db.Options.Shared || LeavesRollbacks(db) {
+	if r == nil || db.Options.Shared || leavesRollbacks(db) {
 		return
 	}
 	m := &Migrator{DB: db, Kind: k, rep: new(savepoint.MigrateReport), starting: true}

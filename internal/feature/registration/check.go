@@ -258,19 +258,27 @@ func (c *checker) checkEvents(ctx context.Context, k *core.Kind, n *kindnote.Not
 	return problems, nil
 }
 
+// importing is attached to a database.
+type importing struct{ ignoresLegal bool }
+
+// IgnoreLegal makes the kinds that are registered from now on accept any phase and any transition.
+// Unlike a kind without Legal, they keep the phases that a rollback has permitted their release.
+func IgnoreLegal(db *core.DB) { core.Attached[importing](db).ignoresLegal = true }
+
 // checkPhases rejects a kind whose Legal omits a phase that machines are in, because they could
 // never leave it. After a rollback to this version, it ignores the machines of this and older
 // versions, because the engine may still count them under the newer version's phase names.
 // Writes rely on this; see mayStorePhase in package core.
 func (c *checker) checkPhases(ctx context.Context, k *core.Kind, n *kindnote.Note) (problems []string, err error) {
 	if k.Legal == nil {
-		if migration.LeavesRollbacks(c.db) { // The command import removes Legal.
-			keepPermittedPhases(k)
-		}
 		return nil, nil
 	}
 	k.LearnPhases()
-	keepPermittedPhases(k)
+	if w := k.Fields.Waiver; w != nil && !w.Probes() {
+		for _, phase := range slices.DeleteFunc(slices.Clone(w.Given.Phases), k.KnowsPhase) {
+			w.Phase(phase) // No machine may be in it now, but an undo can return there.
+		}
+	}
 	counts, err := c.db.Kinds.Engine.Counts(ctx)
 	if err != nil {
 		return nil, err
@@ -283,6 +291,10 @@ func (c *checker) checkPhases(ctx context.Context, k *core.Kind, n *kindnote.Not
 		if !k.Fields.Waiver.Phase(count.Phase) && !(k.RolledBack && count.Schema <= k.PackedVersion) {
 			stuck[count.Phase] += count.Machines
 		}
+	}
+	if core.Attached[importing](c.db).ignoresLegal {
+		k.Legal = nil
+		return nil, nil
 	}
 	for phase, n := range stuck {
 		if k.Fields.AnyPhase {

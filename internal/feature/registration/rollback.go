@@ -26,16 +26,6 @@ func (c *checker) waiverFor(k *core.Kind, n *kindnote.Note) *kindnote.Waiver {
 	return n.WaiverFor(k.PackedVersion)
 }
 
-// keepPermittedPhases keeps the consent for each phase that the kind lacks. No machine may be in it
-// now, but an undo can return there.
-func keepPermittedPhases(k *core.Kind) {
-	if w := k.Fields.Waiver; w != nil && !w.Probes() {
-		for _, phase := range slices.DeleteFunc(slices.Clone(w.Given.Phases), k.KnowsPhase) {
-			w.Phase(phase)
-		}
-	}
-}
-
 // recordRollbackTime returns the time up to which a rollback has declared that records may follow
 // other rules. If k is the release that a rollback waits for, that covers all records so far, and
 // is stored. So a rollback that fails or is abandoned declares nothing.

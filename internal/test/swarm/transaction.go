@@ -54,12 +54,17 @@ func (w *world) predictTransaction(t *transaction) (drafts []*draft, err error) 
 		p := w.predict(&write{game: n, options: t.options, plan: func(d *draft) error {
 			return d.steps(t.callbacks[i].steps)
 		}})
-		if p.err != nil || p.repeated {
+		if p.atEnd { // The error of a later game comes first.
+			err = p.err
+		} else if p.err != nil || p.repeated {
 			return nil, p.err
 		}
 		if p.draft != nil {
 			drafts = append(drafts, p.draft)
 		}
+	}
+	if err != nil {
+		return nil, err
 	}
 	var sides []name
 	for _, d := range drafts {
