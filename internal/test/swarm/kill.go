@@ -45,6 +45,7 @@ type note struct {
 	Resolved   *name           `json:",omitempty"` // the Ack of the game's record Seq has resolved
 	Seq        uint64          `json:",omitempty"`
 	Machine    *machine        `json:",omitempty"`
+	Later      []*machine      `json:",omitempty"` // with Durable, the states to which a timer may have led since
 	Atomic     map[name]uint64 `json:",omitempty"` // all of the games reach these seqs, or none does
 	Redacted   *name           `json:",omitempty"`
 	Roll       string          `json:",omitempty"` // an entry of handover.Dice, with Die
@@ -301,7 +302,7 @@ func (w *world) readNotes(notes []byte) (possible map[name][]*machine, atomic ma
 		case n.Redacted != nil:
 			w.redacted = append(w.redacted, *n.Redacted)
 		case n.Durable != nil:
-			possible[*n.Durable] = []*machine{n.Machine}
+			possible[*n.Durable] = append([]*machine{n.Machine}, n.Later...)
 		case n.Resolved != nil:
 			states := possible[*n.Resolved]
 			first := slices.IndexFunc(states, func(m *machine) bool { return m.seq() >= n.Seq })

@@ -1,7 +1,10 @@
 package swarm
 
 import (
+	"bytes"
 	"encoding/json"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -148,6 +151,32 @@ func TestKeptRedaction_Tags(t *testing.T) {
 	m, err := w.afterRedaction(n, &redaction{who: "dee", base: 2})
 	require.NoError(t, err)
 	assert.Equal(t, []uint64{2}, m.Tagged)
+}
+
+// TestNotes_KillAfterAnOverdueSave saves a game whose timer is due at once, and then fires. Wherever
+// a kill ends the notes after the save has begun, they must allow for the timer's record.
+func TestNotes_KillAfterAnOverdueSave(t *testing.T) {
+	start := func() *world {
+		return newWorld(environment{}, newHandover(newSetup(1, featureSet{"timers": true, "hybrid": true}, "")))
+	}
+	child, n, path := start(), name{0, "a"}, filepath.Join(t.TempDir(), "notes")
+	var err error
+	child.notes, err = os.Create(path)
+	require.NoError(t, err)
+	d := child.draft(n)
+	d.addSaved(game{Core: core{Deadline: child.Clock}})
+	child.commit(n, d.finish(""))
+	require.NoError(t, child.notes.Close())
+
+	notes, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.NotEmpty(t, notes)
+	var written []byte
+	for line := range bytes.Lines(notes) {
+		written = append(written, line...)
+		possible, _, _ := start().readNotes(written)
+		assert.True(t, slices.ContainsFunc(possible[n], func(m *machine) bool { return m.last().Timer }))
+	}
 }
 
 // TestLinearize gives the search two appends with their results, and the final state.
