@@ -135,3 +135,25 @@ func TestRun_StartsAtSavedPosition(t *testing.T) {
 		}
 	})
 }
+
+// A compaction overtakes a projection, and Unarchive brings the records back. After a restart,
+// retention leaves them until the projection has read them.
+func TestRetention_WaitsForUnarchivedRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, k := memory.New(), scoreKind()
+		k.Retention.MaxRecords = 1
+		o := savepoint.Options{Archive: archive.Dir(t.TempDir()), RetainEvery: -1}
+		s := must(savepoint.Register(openOn(t, store, o), k))
+		add(t, s, "m", 1, 2)
+		catchUp(t, s, project.Options{})
+		add(t, s, "m", 3, 4, 5)
+		must(s.Compact(t.Context(), "m", savepoint.Latest()))
+		must(s.Unarchive(t.Context(), "m"))
+		require.NoError(t, s.DB().Close())
+
+		s = must(savepoint.Register(openOn(t, store, o), k))
+		assert.Equal(t, 2, retain(t, s.DB()))
+		assert.Empty(t, catchUp(t, s, project.Options{}))
+		assert.Equal(t, 3, retain(t, s.DB()), "two more of the game, and one marker of catchUp")
+	})
+}

@@ -282,6 +282,11 @@ func (w *world) awaitProjections() {
 			if err := w.audit(b, name != "project"); err != nil {
 				return fmt.Errorf("%w: %+v", err, w.db.Stats().Feeds[name])
 			}
+			// A reported loss excuses all records up to a base, but Unarchive may have brought them back.
+			excused := w.mayPassArchived() || slices.ContainsFunc(b.Rows, func(r row) bool { return r.Fate == compacted })
+			if stats := w.db.Stats().Feeds[name]; excused && stats.Lag > 0 {
+				return fmt.Errorf("it is still reading: %+v", stats)
+			}
 			if b.Position == "" {
 				return nil
 			}
