@@ -149,3 +149,29 @@ func TestPrevious_ImportOfACopyThatLacksAType(t *testing.T) {
 	_, err = readImported(strings.Replace(export, ", for the previous release", "", 1))
 	require.ErrorIs(t, err, sp.ErrNoPoint, "no rollback explains the loss")
 }
+
+// A redaction by the previous release drops the goblet from the state that was handed back. An
+// export does not say so, and that state then contradicts the move before it.
+func TestPrevious_ImportOfARedactedStateThatLacksAType(t *testing.T) {
+	newer := shelfKind[newAward]()
+	newer.Strategy = sp.EventSourced
+	ctx, path, to := t.Context(), shelfRolledBack(t, newer), shortPath(t)
+	old := served(t, path, shelfKind[oldAward]())
+	require.NoError(t, old.Redact(ctx, "g", []uint64{2}, func(r *sp.Record[shelf[oldAward]]) error {
+		r.Event = awarded[oldAward]{"erased"}
+		return nil
+	}))
+	require.NoError(t, old.DB().Close())
+	games := served(t, path, newer)
+	require.Equal(t, "erased", must(games.At(ctx, "g", sp.AtSeq(2))).Value.Owner)
+	latest := must(games.Load(ctx, "g")).Value
+	require.NoError(t, games.DB().Close())
+
+	var export, log bytes.Buffer
+	require.Zero(t, cli.Run(ctx, []string{"export", path}, nil, &export, &log, cli.Kind(newer)), "%s", &log)
+	require.Zero(t, cli.Run(ctx, []string{"import", to, "-"}, &export, &log, &log, cli.Kind(newer)), "%s", &log)
+	games = open(t, to, newer)
+	require.Equal(t, latest, must(games.Load(ctx, "g")).Value)
+	_, err := games.At(ctx, "g", sp.AtSeq(2))
+	require.ErrorIs(t, err, sp.ErrNoPoint)
+}

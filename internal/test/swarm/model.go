@@ -81,6 +81,7 @@ type record struct {
 	Lossy      bool   // Down has dropped the score, which only version NamedBy and later ones read
 	ByUpdate   bool   // the update wrote it
 	HandsBack  bool   // it has the state for the previous release
+	Stripped   bool   // it hands back a state that had lost a registered type in a redaction when it was exported
 	Recorded   bool   // it is a move that was stored with its state
 	Redacted   bool   // Redact has passed it to the callback
 	Foreign    bool   // a release with other rules for its move has met it

@@ -170,7 +170,9 @@ func (s *setup) mayRefuseAt(m *machine, seq uint64) bool {
 	// result of a changed rule.
 	later := m.Records[min(max(seq, m.First), m.seq())-m.First+1:]
 	dropped := slices.ContainsFunc(later, func(r record) bool { return r.Lossy && r.NamedBy > s.Version })
-	return m.hasForeign() || s.cannotReplay(m, m.First) || dropped
+	// An export does not say which types a redacting release lacked; see docs/CAVEATS.md.
+	stripped := slices.ContainsFunc(later, func(r record) bool { return r.Stripped })
+	return m.hasForeign() || s.cannotReplay(m, m.First) || dropped || stripped
 }
 
 // refusesPast reports whether the state after record seq is refused, because the release replays the
