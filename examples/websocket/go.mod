@@ -8,8 +8,8 @@ replace github.com/liap-tui/savepoint/s3 => ../../s3
 
 require (
 	github.com/coder/websocket v1.8.16
-	github.com/liap-tui/savepoint v0.0.0-20270105143547-263be6bce78e
-	github.com/liap-tui/savepoint/s3 v0.0.0-20270105143547-263be6bce78e
+	github.com/liap-tui/savepoint v0.0.0-20270105170336-5e971f65b6ed
+	github.com/liap-tui/savepoint/s3 v0.0.0-20270105170336-5e971f65b6ed
 	github.com/stretchr/testify v1.12.1
 )
 

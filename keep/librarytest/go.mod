@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/emirpasic/gods v1.18.1
 	github.com/google/btree v1.1.3
-	github.com/liap-tui/savepoint v0.0.0-20270105143547-263be6bce78e
+	github.com/liap-tui/savepoint v0.0.0-20270105170336-5e971f65b6ed
 	github.com/looplab/fsm v1.0.3
 	github.com/notnil/chess v1.10.0
 	github.com/stretchr/testify v1.12.1

@@ -10,9 +10,9 @@ replace (
 )
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270105143547-263be6bce78e
-	github.com/liap-tui/savepoint/engine/etcd v0.0.0-20270105143547-263be6bce78e
-	github.com/liap-tui/savepoint/engine/postgres v0.0.0-20270105143547-263be6bce78e
+	github.com/liap-tui/savepoint v0.0.0-20270105170336-5e971f65b6ed
+	github.com/liap-tui/savepoint/engine/etcd v0.0.0-20270105170336-5e971f65b6ed
+	github.com/liap-tui/savepoint/engine/postgres v0.0.0-20270105170336-5e971f65b6ed
 	github.com/stretchr/testify v1.12.1
 	go.etcd.io/etcd/client/v3 v3.7.5
 	go.uber.org/zap v1.27.1
