@@ -110,7 +110,7 @@ func TestLegal_TwoUndosInOneUpdate(t *testing.T) {
 	dbtest.Use(t, at, withoutTurns(), func(*savepoint.Store[table.State]) {})
 }
 
-// The phase that is stored is that of the state after Resume.
+// Resume can change the phase, and the check applies to its result.
 func TestLegal_ResumeChangesThePhase(t *testing.T) {
 	resume := func(t *testing.T, to string, point uint64) error {
 		at, k := playedThroughTurn(t), withoutTurns()

@@ -104,9 +104,8 @@ func TestPrevious_RegisteredTypeWithEvents(t *testing.T) {
 
 func TestPrevious_KeepLeavesANewPhase(t *testing.T) {
 	ctx, path := t.Context(), shortPath(t)
-	previous := keep.Kind[pot]{Name: "pot", Phase: func(p *pot) string { return p.Stage }, Legal: map[string][]string{"open": {"over"}}}
-	newer := previous
-	newer.Version, newer.Legal = sp.V(1, 1, 0), map[string][]string{"open": {"overtime"}, "overtime": {"over"}}
+	previous, newer := overtimeKinds()
+	newer.Version = sp.V(1, 1, 0)
 	pots := must(keep.Register(openServed(t, path), previous))
 	must(pots.Save(ctx, "g", &pot{Stage: "open"}))
 	require.NoError(t, pots.Machines().DB().Close())

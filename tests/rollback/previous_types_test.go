@@ -155,7 +155,7 @@ func TestPrevious_ImportOfACopyThatLacksAType(t *testing.T) {
 func TestPrevious_ImportOfARedactedStateThatLacksAType(t *testing.T) {
 	newer := shelfKind[newAward]()
 	newer.Strategy = sp.EventSourced
-	ctx, path, to := t.Context(), shelfRolledBack(t, newer), shortPath(t)
+	ctx, path := t.Context(), shelfRolledBack(t, newer)
 	old := served(t, path, shelfKind[oldAward]())
 	require.NoError(t, old.Redact(ctx, "g", []uint64{2}, func(r *sp.Record[shelf[oldAward]]) error {
 		r.Event = awarded[oldAward]{"erased"}
@@ -167,10 +167,7 @@ func TestPrevious_ImportOfARedactedStateThatLacksAType(t *testing.T) {
 	latest := must(games.Load(ctx, "g")).Value
 	require.NoError(t, games.DB().Close())
 
-	var export, log bytes.Buffer
-	require.Zero(t, cli.Run(ctx, []string{"export", path}, nil, &export, &log, cli.Kind(newer)), "%s", &log)
-	require.Zero(t, cli.Run(ctx, []string{"import", to, "-"}, &export, &log, &log, cli.Kind(newer)), "%s", &log)
-	games = open(t, to, newer)
+	games = open(t, reimported(t, path, cli.Kind(newer)), newer)
 	require.Equal(t, latest, must(games.Load(ctx, "g")).Value)
 	_, err := games.At(ctx, "g", sp.AtSeq(2))
 	require.ErrorIs(t, err, sp.ErrNoPoint)
