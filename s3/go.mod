@@ -11,7 +11,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/sts v1.57.3
 	github.com/aws/smithy-go v1.33.0
 	github.com/golang/snappy v1.0.0
-	github.com/liap-tui/savepoint v0.0.0-20270105170336-5e971f65b6ed
+	github.com/liap-tui/savepoint v0.0.0-20270105175517-2208a2869e08
 	github.com/stretchr/testify v1.12.1
 )
 

@@ -9,8 +9,8 @@ replace (
 
 require (
 	github.com/jackc/pgx/v5 v5.14.1
-	github.com/liap-tui/savepoint v0.0.0-20270105170336-5e971f65b6ed
-	github.com/liap-tui/savepoint/servertest v0.0.0-20270105170336-5e971f65b6ed
+	github.com/liap-tui/savepoint v0.0.0-20270105175517-2208a2869e08
+	github.com/liap-tui/savepoint/servertest v0.0.0-20270105175517-2208a2869e08
 	github.com/stretchr/testify v1.12.1
 )
 

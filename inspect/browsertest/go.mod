@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.24.0
-	github.com/liap-tui/savepoint v0.0.0-20270105170336-5e971f65b6ed
+	github.com/liap-tui/savepoint v0.0.0-20270105175517-2208a2869e08
 	github.com/stretchr/testify v1.12.1
 )
 

@@ -7,7 +7,7 @@ replace github.com/liap-tui/savepoint => ../../
 require (
 	github.com/emirpasic/gods v1.18.1
 	github.com/google/btree v1.1.3
-	github.com/liap-tui/savepoint v0.0.0-20270105170336-5e971f65b6ed
+	github.com/liap-tui/savepoint v0.0.0-20270105175517-2208a2869e08
 	github.com/looplab/fsm v1.0.3
 	github.com/notnil/chess v1.10.0
 	github.com/stretchr/testify v1.12.1

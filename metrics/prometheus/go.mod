@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/liap-tui/savepoint => ../..
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270105170336-5e971f65b6ed
+	github.com/liap-tui/savepoint v0.0.0-20270105175517-2208a2869e08
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.72.0
 	github.com/stretchr/testify v1.12.1

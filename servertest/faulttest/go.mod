@@ -10,9 +10,9 @@ replace (
 )
 
 require (
-	github.com/liap-tui/savepoint v0.0.0-20270105170336-5e971f65b6ed
-	github.com/liap-tui/savepoint/engine/etcd v0.0.0-20270105170336-5e971f65b6ed
-	github.com/liap-tui/savepoint/engine/postgres v0.0.0-20270105170336-5e971f65b6ed
+	github.com/liap-tui/savepoint v0.0.0-20270105175517-2208a2869e08
+	github.com/liap-tui/savepoint/engine/etcd v0.0.0-20270105175517-2208a2869e08
+	github.com/liap-tui/savepoint/engine/postgres v0.0.0-20270105175517-2208a2869e08
 	github.com/stretchr/testify v1.12.1
 	go.etcd.io/etcd/client/v3 v3.7.5
 	go.uber.org/zap v1.27.1
