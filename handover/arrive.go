@@ -198,8 +198,6 @@ func (p *process) takeOver(ctx context.Context, old *peer, again bool) error {
 		return errOtherNetwork
 	}
 	p.step("welcomed")
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	var found findings.Report
 	warm, err := p.rehearse(ctx, old, &found)
 	if err != nil {

@@ -34,9 +34,9 @@ func TestReleased_FileIsGone(t *testing.T) {
 	assert.NoFileExists(t, h.path)
 }
 
-// TestReleased_AnotherProcessWritesAndCrashes checks that the new process does not use the old
-// one's index for lists if it lacks a move. That move is only in the journal, so the stored heads
-// are still those that the old process left.
+// TestReleased_AnotherProcessWritesAndCrashes checks that the new process lists a game by a move
+// that the old one has not seen. That move is only in the journal, so the stored heads are still
+// those that the old process left.
 func TestReleased_AnotherProcessWritesAndCrashes(t *testing.T) {
 	h, ctx := newHost(t), t.Context()
 	started := make(chan *savepoint.Store[game], 1)

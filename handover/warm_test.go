@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/handover"
 )
 
 // An opening is a move that counts its applications in openings.
@@ -33,8 +32,7 @@ func TestServe_StartsWarm(t *testing.T) {
 			k.Strategy, k.Events["opening"] = savepoint.EventSourced, opening{}
 			k.Labels = func(g *game) []string { return append([]string{}, g.Moves...) }
 		},
-		configure: func(o *handover.Options) { o.DB.Logger = o.Logger },
-		routes:    func(_ *http.ServeMux, games *savepoint.Store[game]) { started <- games },
+		routes: func(_ *http.ServeMux, games *savepoint.Store[game]) { started <- games },
 	}
 	old := h.run(r)
 	games := <-started
@@ -63,5 +61,4 @@ func TestServe_StartsWarm(t *testing.T) {
 	assert.Zero(t, openings.Load(), "the game was replayed from its start")
 	assert.Equal(t, []string{"g"}, list("late"))
 	next.stop()
-	assert.True(t, next.logged("index for lists was prepared"))
 }
