@@ -6,23 +6,17 @@ package term
 import (
 	"os"
 	"strings"
+
+	"golang.org/x/term"
 )
 
 // Width is the number of columns that output should fit in.
 const Width = 80
 
-// IsTerminal reports whether a stream is a character device other than /dev/null.
+// IsTerminal reports whether a stream is a terminal.
 func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
-		return false
-	}
-	null, err := os.Stat(os.DevNull)
-	return err != nil || !os.SameFile(info, null)
+	return ok && term.IsTerminal(int(f.Fd()))
 }
 
 // Wrap breaks text into lines that fit in width.
