@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/core"
 	values "github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -26,7 +26,7 @@ func specOf(kind any, state reflect.Type, changed any, migrations []Migration) *
 		Given:      reflect.ValueOf(kind).Elem(),
 		StateType:  state,
 		Funcs:      core.KindFuncs{StateIsDoc: state == reflect.TypeFor[Doc](), ContentOf: contentOf},
-		Patched:    bridge.PatchedOf(changed),
+		Patched:    exchange.PatchedOf(changed),
 		Migrations: convertEach(migrations, Migration.internal),
 	}
 	copyFields(spec, kind)

@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/diskrate"
 	"github.com/liap-tui/savepoint/cli/internal/term"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 )
 
 func benchCommand() *command {
@@ -90,7 +90,7 @@ func (noted) Apply(n *struct{ Notes int }, _ savepoint.Meta) error { n.Notes++; 
 // appends measures the events per second that the writers can append. Each writer has its own
 // machine and waits for every append to be durable.
 func appends(ctx context.Context, path string, writers int, took time.Duration) (rate float64, err error) {
-	db, err := savepoint.OpenContext(bridge.WithScratch(ctx), path, nil)
+	db, err := savepoint.OpenContext(exchange.WithScratch(ctx), path, nil)
 	if err != nil {
 		return 0, err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/jsonl"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -20,7 +21,7 @@ import (
 
 // keepRegistrar returns the registrar for a keep.Kind.
 func keepRegistrar(name string, kind any) registrar {
-	k, err := bridge.KeepKind(kind)
+	k, err := exchange.KeepKind(kind)
 	if err != nil {
 		return invalidKind{typedKind[keep.Document]{savepoint.Kind[keep.Document]{Name: name}}, err}
 	}
@@ -40,7 +41,7 @@ func (k invalidKind) keepingRecords(savepoint.Strategy) (registrar, bool) { retu
 
 // untypedKeep returns the registrar for a kind of package keep whose types are unknown.
 func untypedKeep(name string, version savepoint.Version) registrar {
-	k := bridge.UntypedKind(name).(savepoint.Kind[keep.Document])
+	k := exchange.UntypedKind(name).(savepoint.Kind[keep.Document])
 	k.Version = version
 	return typedKind[keep.Document]{k}
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/display"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -103,9 +103,9 @@ func (d *database) shownAt(ctx context.Context, head savepoint.Head, m *pointFla
 }
 
 // storedAt returns the head of a machine at point p, and its state in encoded form.
-func storedAt(ctx context.Context, db *savepoint.DB, kind, id string, p savepoint.Point) (savepoint.Head, bridge.Stored, error) {
-	var stored bridge.Stored
-	for st, err := range db.States(bridge.WithStored(ctx, &stored), kind, id, p) {
+func storedAt(ctx context.Context, db *savepoint.DB, kind, id string, p savepoint.Point) (savepoint.Head, exchange.Stored, error) {
+	var stored exchange.Stored
+	for st, err := range db.States(exchange.WithStored(ctx, &stored), kind, id, p) {
 		return st.Head, stored, err
 	}
 	return savepoint.Head{}, stored, savepoint.ErrNotFound // unreachable: there is always a first value

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 )
 
 // Options controls who may use the inspector and who may run actions. The zero value is suitable
@@ -127,7 +127,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Cache-Control", "no-store")
-	r = r.WithContext(bridge.WithInspection(r.Context()))
+	r = r.WithContext(exchange.WithInspection(r.Context()))
 	if _, err := url.ParseQuery(r.URL.RawQuery); err != nil { // otherwise a filter would be ignored silently
 		writeError(w, wrongf("invalid URL query: %w; write %% as %%25 and ; as %%3B", err))
 	} else if err := v.data(w, r); err != nil {

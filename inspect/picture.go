@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/display"
 )
 
@@ -62,7 +62,7 @@ type picture struct {
 
 // of draws the given state with the function for its type. It returns the zero picture if there is
 // no such function.
-func (all pictures) of(stored *bridge.Stored) (p picture) {
+func (all pictures) of(stored *exchange.Stored) (p picture) {
 	draw := all[stored.Type]
 	if draw == nil {
 		return p

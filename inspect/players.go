@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/view"
 )
 
@@ -21,7 +22,7 @@ type View struct {
 	// Set by ViewOf.
 	kind    string
 	viewers func(state any) map[string]string
-	see     bridge.See
+	see     exchange.See
 
 	// Set by PictureOf.
 	state reflect.Type
@@ -38,7 +39,7 @@ type View struct {
 //
 // A View is not access control: anyone who can open the inspector can still select the full state.
 func ViewOf[S, V any](v *view.View[S, V], viewers func(state *S) map[string]string) View {
-	of := bridge.ViewOf(v)
+	of := exchange.ViewOf(v)
 	return View{
 		kind:    of.Kind(),
 		viewers: func(state any) map[string]string { return viewers(&state.(*savepoint.State[S]).Value) },
@@ -63,7 +64,7 @@ func byKind(views []View) map[string]View {
 // show sets st.viewers to the names of the players whose views are available. If name is not empty,
 // show also replaces the state in st with what that player sees, or fails if there is no such
 // player.
-func (v View) show(db *savepoint.DB, st *state, stored *bridge.Stored, name string) (err error) {
+func (v View) show(db *savepoint.DB, st *state, stored *exchange.Stored, name string) (err error) {
 	defer func() {
 		if p := recover(); p != nil && name != "" { // the full state can be shown without the list of viewers
 			err = fmt.Errorf("computing the view of player %.60q panicked: %v", name, p)
@@ -117,8 +118,8 @@ func (v View) namesOf(ctx context.Context, db *savepoint.DB, head *savepoint.Hea
 	if head.Deleted {
 		at = savepoint.AtSeq(head.Seq - 1)
 	}
-	var latest bridge.Stored
-	for _, err := range db.States(bridge.WithStored(ctx, &latest), v.kind, head.ID, at) {
+	var latest exchange.Stored
+	for _, err := range db.States(exchange.WithStored(ctx, &latest), v.kind, head.ID, at) {
 		if err != nil {
 			return nil
 		}

@@ -5,13 +5,13 @@ import (
 	"iter"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/display"
 )
 
 // textOf returns the value of a state with UUIDs, decimals and the like as text.
-func textOf(ctx context.Context, texts *display.Reader, st *savepoint.State[savepoint.Doc], stored *bridge.Stored) map[string]any {
+func textOf(ctx context.Context, texts *display.Reader, st *savepoint.State[savepoint.Doc], stored *exchange.Stored) map[string]any {
 	// A Doc holds a state without named fields, such as a list, under the empty key.
 	if v, ok := st.Value[""]; ok && len(st.Value) == 1 {
 		doc, _ := codec.Document(stored.State) // cannot fail: States has already decoded it
@@ -26,8 +26,8 @@ func textOf(ctx context.Context, texts *display.Reader, st *savepoint.State[save
 // are searched or compared, and statesFrom for states that are displayed.
 func (h *handler) textStates(ctx context.Context, texts *display.Reader, kind, id string, p savepoint.Point) iter.Seq2[state, error] {
 	return func(yield func(state, error) bool) {
-		var stored bridge.Stored
-		for st, err := range h.db.States(bridge.WithStored(ctx, &stored), kind, id, p) {
+		var stored exchange.Stored
+		for st, err := range h.db.States(exchange.WithStored(ctx, &stored), kind, id, p) {
 			if !yield(state{State: st, text: textOf(ctx, texts, &st, &stored)}, err) {
 				return
 			}

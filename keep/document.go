@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/graph"
@@ -111,9 +111,9 @@ type Patch struct {
 	kindSlot
 }
 
-// kindSlot holds the result of [bridge.PatchedOf]. It is set only in the Patch that is listed in
+// kindSlot holds the result of [exchange.PatchedOf]. It is set only in the Patch that is listed in
 // savepoint.Kind.Events, which carries the description of the game's type to savepoint.Register.
-type kindSlot = unexported.Slot[*bridge.Patched]
+type kindSlot = unexported.Slot[*exchange.Patched]
 
 // MarshalMsgpack returns the stored form, which docs/internals/FORMAT.md specifies. The caller must not
 // modify it.

@@ -9,7 +9,7 @@ import (
 	"weak"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/service/unsaved"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -56,7 +56,7 @@ type binding struct {
 
 // A version is a stored state of a game. Its stamp is zero for a struct that has seen none.
 type version struct {
-	stamp  bridge.Stamp
+	stamp  exchange.Stamp
 	doc    []byte // with the struct's IDs; immutable, and usually shared with the cache; nil if unknown
 	game   generation
 	purges uint64
@@ -154,7 +154,7 @@ func (r *registry) bind(all *bindings, id string, at opening) (b *binding) {
 
 // read returns a binding for a struct that will be decoded from a stored state. If play is set,
 // the state is the latest one, and the application may continue the game from it.
-func (r *registry) read(id string, at opening, stamp bridge.Stamp, doc []byte, play bool) *binding {
+func (r *registry) read(id string, at opening, stamp exchange.Stamp, doc []byte, play bool) *binding {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	b := r.newBinding(id, at)
@@ -217,7 +217,7 @@ func (r *registry) withSlot(id string, fn func(*slot)) {
 	})
 }
 
-// removing implements bridge.Patched.Removing. A struct that has been stored notices a removal from
+// removing implements exchange.Patched.Removing. A struct that has been stored notices a removal from
 // the stamp. This is for one whose first save is still due.
 func (r *rooms) removing(id string) {
 	r.withSlot(id, func(s *slot) { s.removed = s.tickets })

@@ -7,6 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/codec/graph"
 )
 
@@ -65,7 +66,7 @@ func (s *store) logLosses(id string, t *tracked, losses graph.Losses) {
 
 // past returns how doc, the stored game at the stamp now, has come from what a struct has last
 // seen. It returns nil if that is unknown, or if someone else has played the game since.
-func (s *store) past(ctx context.Context, id string, t *tracked, now bridge.Stamp, doc []byte) *graph.Past {
+func (s *store) past(ctx context.Context, id string, t *tracked, now exchange.Stamp, doc []byte) *graph.Past {
 	var seen version
 	var interrupted interruption
 	sameOpening := false
@@ -80,7 +81,7 @@ func (s *store) past(ctx context.Context, id string, t *tracked, now bridge.Stam
 		seen.doc = doc
 	}
 	past := &graph.Past{Doc: seen.doc, Version: versionOf(seen.stamp)}
-	explained := func(from bridge.Stamp) bool { return s.bridge.Explain(ctx, s.typ.Name, id, from, now, past, doc) }
+	explained := func(from exchange.Stamp) bool { return s.bridge.Explain(ctx, s.typ.Name, id, from, now, past, doc) }
 	switch {
 	case seen.doc == nil:
 		return nil
@@ -94,7 +95,7 @@ func (s *store) past(ctx context.Context, id string, t *tracked, now bridge.Stam
 	return past
 }
 
-func versionOf(at bridge.Stamp) graph.Version { return graph.Version{Seq: at.Seq, Sum: at.Digest} }
+func versionOf(at exchange.Stamp) graph.Version { return graph.Version{Seq: at.Seq, Sum: at.Digest} }
 
 // revert implements [Store.Revert].
 func (s *store) revert(ctx context.Context, id string, game any, p savepoint.Point, opts ...savepoint.WriteOption) (savepoint.Head, error) {
@@ -131,7 +132,7 @@ func (s *store) revert(ctx context.Context, id string, game any, p savepoint.Poi
 		}
 		return nil
 	}, opts...)
-	r.finish(v.outcome, s.unfinished(err), err)
+	r.finish(v.outcome, bridge.UnfinishedAck(err), err)
 	if errors.Is(err, errNoGame) {
 		err = classified{err, savepoint.ErrNoPoint}
 	}

@@ -220,7 +220,7 @@ func (h *arcadeHost) save() { save(h.T, h.store, "a", h.arcade) }
 
 // set assigns a number below 128.
 func (h *arcadeHost) set(path string, n byte) {
-	must(bridge.Of(h.store.Machines().DB()).(repair.Repairer).Repair(h.Context(), repair.Request{Op: repair.Set, Kind: "arcade", ID: "a",
+	must(bridge.Of(h.store.Machines().DB()).Repair(h.Context(), repair.Request{Op: repair.Set, Kind: "arcade", ID: "a",
 		Assignments: []edit.Assignment{{Path: path, Value: []byte{n}}}}))
 }
 

@@ -53,7 +53,7 @@ func (v *saving) warnOfTakeover(m *savepoint.Machine[Document], doc []byte) {
 	}
 }
 
-// correct implements bridge.Patched.Corrected. The ID is remembered until its next save or its
+// correct implements exchange.Patched.Corrected. The ID is remembered until its next save or its
 // removal, even if no struct of the game is in memory.
 func (r *rooms) correct(id string) {
 	r.locked(func() {

@@ -38,7 +38,7 @@ func register(db *savepoint.DB, k *anyKind) (*store, error) {
 	if err != nil {
 		return nil, err
 	}
-	options := bridge.Of(db).Options().(*savepoint.Options)
+	options := bridge.Of(db).Options()
 	if options.Now != nil {
 		g.rooms.since = options.Now()
 	}
@@ -46,7 +46,7 @@ func register(db *savepoint.DB, k *anyKind) (*store, error) {
 	if !options.ReadOnly {
 		names, err := namesOf(db, options.Engine)
 		if err != nil {
-			return nil, bridge.Of(db).Errorf("register %s: %w", k.Name, err)
+			return nil, bridge.Errorf("register %s: %w", k.Name, err)
 		}
 		g.rooms.registry = registryAt(db, names, k.Name, k.goType)
 	}
@@ -68,17 +68,8 @@ func register(db *savepoint.DB, k *anyKind) (*store, error) {
 	return s, nil
 }
 
-func (s *store) failedAck(err error) *savepoint.Ack {
-	return s.bridge.FailedAck(err).(*savepoint.Ack)
-}
-
-// unfinished returns the Ack of the write that has returned err, if its caller stopped waiting.
-func (s *store) unfinished(err error) *savepoint.Ack {
-	return s.bridge.UnfinishedAck(err).(*savepoint.Ack)
-}
-
 func (s *store) errorf(operation, id string, err error) error {
-	return s.bridge.Errorf("%s %s %.60q: %w", operation, s.typ.Name, id, err)
+	return bridge.Errorf("%s %s %.60q: %w", operation, s.typ.Name, id, err)
 }
 
 var errNilGame = classified{errors.New("the game is nil"), savepoint.ErrBadEvent}
@@ -95,7 +86,7 @@ func (c classified) Unwrap() []error { return []error{c.error, c.class} }
 // runTimers implements [Store.RunTimers].
 func (s *store) runTimers(ctx context.Context, expire func(ctx context.Context, id string) error) error {
 	if s.typ.Deadline == nil || expire == nil {
-		return s.bridge.Errorf("run timers of %s: %w: set Kind.Deadline, and pass a non-nil function to RunTimers", s.typ.Name, savepoint.ErrUnsupported)
+		return bridge.Errorf("run timers of %s: %w: set Kind.Deadline, and pass a non-nil function to RunTimers", s.typ.Name, savepoint.ErrUnsupported)
 	}
 	return s.bridge.RunTimers(ctx, s.typ.Name, expire)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
@@ -55,7 +56,7 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 	k.Snapshot = savepoint.SnapshotPolicy{Events: 3, Keep: -1}
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	clock := func() time.Time { at = at.Add(time.Second); return at }
-	db, err := savepoint.OpenContext(bridge.WithScratch(ctx), savepoint.Memory, &savepoint.Options{Now: clock})
+	db, err := savepoint.OpenContext(exchange.WithScratch(ctx), savepoint.Memory, &savepoint.Options{Now: clock})
 	if err != nil {
 		return err
 	}

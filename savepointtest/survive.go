@@ -9,7 +9,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -38,7 +38,7 @@ func survives[S any](k savepoint.Kind[S], old *golden) (problems []string) {
 	k.Final = nil
 	k.SnapshotWhen = nil
 	k.Strategy, k.Retention = savepoint.EventSourced, savepoint.RetentionPolicy{}
-	db, err := savepoint.OpenContext(bridge.WithScratch(context.Background()), "golden", &savepoint.Options{Engine: e})
+	db, err := savepoint.OpenContext(exchange.WithScratch(context.Background()), "golden", &savepoint.Options{Engine: e})
 	if err != nil {
 		return []string{err.Error()}
 	}

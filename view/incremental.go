@@ -6,6 +6,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 )
 
 // NewIncremental is like [New], but can show a player the secrets of others if see modifies the
@@ -42,7 +43,7 @@ func (v *View[S, V]) keepsReplicas() bool { return v.incremental.Load() && !v.re
 
 // showLatest returns what a viewer may see of the state in r, and updates or clears mine, the
 // watcher's replica. If ok is false and err is nil, the watcher needs a read that includes a copy.
-func (v *View[S, V]) showLatest(id, viewer string, mine *bridge.Replica, r *read[S, V]) (seen V, ok bool, err error) {
+func (v *View[S, V]) showLatest(id, viewer string, mine *exchange.Replica, r *read[S, V]) (seen V, ok bool, err error) {
 	latest := &r.latest
 	if mine.State != nil && v.keepsReplicas() && latest.Advance != nil && latest.Advance(mine) {
 		// If see is caught now, it may have modified the replica in earlier calls too.
@@ -50,7 +51,7 @@ func (v *View[S, V]) showLatest(id, viewer string, mine *bridge.Replica, r *read
 			return seen, true, nil
 		}
 	}
-	*mine = (bridge.Replica{})
+	*mine = (exchange.Replica{})
 	if latest.Copy == nil {
 		return seen, false, nil
 	}
@@ -62,7 +63,7 @@ func (v *View[S, V]) showLatest(id, viewer string, mine *bridge.Replica, r *read
 
 // showReplica calls see. It then either copies the result or clears the replica, so that the two
 // share no memory.
-func (v *View[S, V]) showReplica(id, viewer string, mine *bridge.Replica) V {
+func (v *View[S, V]) showReplica(id, viewer string, mine *exchange.Replica) V {
 	seen := v.call(id, &mine.State.(*savepoint.State[S]).Value, viewer)
 	if v.keepsReplicas() {
 		detached := seen
@@ -76,6 +77,6 @@ func (v *View[S, V]) showReplica(id, viewer string, mine *bridge.Replica) V {
 				"kind", v.games.Kind(), "id", id, "type", fmt.Sprintf("%T", seen), "error", err)
 		}
 	}
-	*mine = bridge.Replica{}
+	*mine = exchange.Replica{}
 	return seen
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/savepointtest"
 	"github.com/liap-tui/savepoint/view"
@@ -199,7 +200,7 @@ func TestWatch_RollbackAndImport(t *testing.T) {
 		w := watch(t.Context(), view.New(games, see), "ann")
 		w.has(t, []int{1}, nil)
 
-		var next bridge.Record
+		var next exchange.Record
 		require.NoError(t, bridge.Of(db).Records(t.Context(), "game", "g", 1, func(seq uint64, e *record.Envelope) bool {
 			next.After, next.Seq = seq, seq+1
 			next.Name, next.Time, next.Origin, next.Payload = e.Name, e.Time, e.Origin, bytes.Clone(e.Payload)

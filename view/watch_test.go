@@ -16,7 +16,6 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/view"
 )
@@ -32,26 +31,10 @@ func inMemory(t *testing.T, kind savepoint.Kind[game], fn func(t *testing.T, gam
 		games, err := savepoint.Register(db, kind)
 		require.NoError(t, err)
 		draw(t, games, "ann", 1)
-		open := new(atomic.Int32)
-		unexported.Set[*bridge.DB](db, new(bridge.DB(countingDB{bridge.Of(db), open})))
 		fn(t, games, view.New(games, see))
 		synctest.Wait()
-		require.Zero(t, open.Load(), "nothing is left of those who have gone")
+		require.Zero(t, bridge.Of(db).Viewers(kind.Name), "nothing is left of those who have gone")
 	})
-}
-
-// countingDB counts the subscriptions that have not been stopped.
-type countingDB struct {
-	bridge.DB
-	open *atomic.Int32
-}
-
-func (db countingDB) Subscribe(kind, id string) bridge.Subscription {
-	s := db.DB.Subscribe(kind, id)
-	stop := s.Stop
-	db.open.Add(1)
-	s.Stop = func() { db.open.Add(-1); stop() }
-	return s
 }
 
 func draw(t *testing.T, games *savepoint.Store[game], player string, card int) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/erasure/shredding"
@@ -71,7 +71,7 @@ func joinOutside(ctx context.Context, db *core.DB) (err error) {
 		}
 	}
 	readClaim(db)
-	if !db.Options.ReadOnly && db.Options.Engine == nil && !bridge.IsScratch(ctx) {
+	if !db.Options.ReadOnly && db.Options.Engine == nil && !exchange.IsScratch(ctx) {
 		warnOfCopy(db)
 		db.Backup.CheckRecorded(db.Background, db.Notes)
 	}
@@ -158,4 +158,16 @@ func openSources(db *core.DB) (all []core.Source) {
 		all = append(all, s)
 	}
 	return all
+}
+
+// UseArchive makes a read-only database that was opened on an engine use o.Archive and o.Encryption.
+func UseArchive(db *core.DB, o *config.Options) (err error) {
+	db.Options.Archive = o.Archive
+	if db.Shredding == nil && o.KeyStore != nil { // A server decrypts its file, but not the archive.
+		db.Options.KeyStore = o.KeyStore
+		db.Shredding = shredding.New(db.Engine, o.KeyStore, false)
+	}
+	readClaim(db)
+	db.OutsideKeys, err = sealing.New(o.Encryption)
+	return err
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/internal/config"
+	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/remote/protection"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -29,23 +30,25 @@ func SetupOf(path string, o config.Options) (*protection.Setup, error) {
 	return protectionSetup(&o, path, atURL), nil
 }
 
-func (b Bridge) Protection(ctx context.Context, next *protection.Inventory) (*protection.Inventory, error) {
-	db := b.DB
+// Protection describes what protects db, for a successor that has declared next.
+func Protection(ctx context.Context, db *core.DB, next *protection.Inventory) (*protection.Inventory, error) {
 	if db.Closed.Load() {
 		return nil, savepoint.ErrClosed
 	}
 	ctx, cancel := db.Tasks.Bind(ctx)
 	defer cancel(nil)
 	running := &protection.Running{
-		Setup:       protectionSetup(&db.Options, db.Path, db.Backup.HoldsArchive()),
-		ID:          db.OpenReport.Identity.ID,
-		Engine:      db.SealedEngine(),
-		File:        db.FileEngine(),
-		Notes:       db.Notes,
-		Backup:      db.Backup,
-		Mirrors:     db.Mirrors,
-		Sealing:     db.OutsideKeys,
-		LastSegment: b.lastSegment,
+		Setup:   protectionSetup(&db.Options, db.Path, db.Backup.HoldsArchive()),
+		ID:      db.OpenReport.Identity.ID,
+		Engine:  db.SealedEngine(),
+		File:    db.FileEngine(),
+		Notes:   db.Notes,
+		Backup:  db.Backup,
+		Mirrors: db.Mirrors,
+		Sealing: db.OutsideKeys,
+		LastSegment: func(ctx context.Context, machine string) (protection.Segment, bool) {
+			return lastSegment(ctx, db, machine)
+		},
 	}
 	return protection.Describe(ctx, running, next)
 }
@@ -65,8 +68,7 @@ func protectionSetup(o *config.Options, path string, archiveAtURL bool) *protect
 }
 
 // lastSegment identifies the archived segment that ends where a machine's log begins.
-func (b Bridge) lastSegment(ctx context.Context, machine string) (s protection.Segment, ok bool) {
-	db := b.DB
+func lastSegment(ctx context.Context, db *core.DB, machine string) (s protection.Segment, ok bool) {
 	name, id, _ := db.Kinds.MachineOf(machine)
 	log := db.LogOf(db.Kinds.FindOrStub(name), id)
 	_, h, err := log.ReadHead(ctx)

@@ -25,9 +25,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
+// A Repairer implements [repair.Owner] for a database.
+type Repairer struct{ DB *core.DB }
+
+// NoticeCorrupt implements [repair.Owner].
+func (b Repairer) NoticeCorrupt(ctx context.Context, errs ...error) { b.DB.NoticeCorrupt(ctx, errs...) }
+
 // Repair executes the repairs of the command-line tool, whether the tool has opened the file or
 // has asked a server through the admin socket.
-func (b Bridge) Repair(ctx context.Context, q repair.Request) (r repair.Result, err error) {
+func (b Repairer) Repair(ctx context.Context, q repair.Request) (r repair.Result, err error) {
 	defer savepoint.Guard("a repair", &err) // An operator's slip must not end the server.
 	switch q.Op {
 	case repair.RecoverAll:

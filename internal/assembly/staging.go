@@ -8,15 +8,14 @@ import (
 	"path/filepath"
 	"runtime"
 
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
-// Stage implements the Stage method of [bridge.Import]. It calls fn with a copy of the database. If
-// fn succeeds and has changed the copy, Stage replaces the database's file with the copy and closes
-// db. This is safe for three reasons:
+// Stage calls fn with a copy of the database. If fn succeeds and has changed the copy, Stage
+// replaces the database's file with the copy and closes db. This is safe for three reasons:
 //   - db keeps its file locked throughout, so no write by another process can be lost.
 //   - The copy is in a temporary directory beside the file. If the process is killed, the next
 //     import or backup there removes it.
@@ -70,7 +69,7 @@ func openCopy(ctx context.Context, db *core.DB, path string, o config.Options) (
 		return nil, err
 	}
 	o.Admin = false
-	staged, err := Open(bridge.WithScratch(context.Background()), path, &o, db.Doc)
+	staged, err := Open(exchange.WithScratch(context.Background()), path, &o, db.Doc)
 	if err != nil {
 		return nil, err
 	}

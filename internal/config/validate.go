@@ -11,8 +11,8 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
-	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/remote/offsite"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
@@ -88,7 +88,7 @@ func WarnUnusedVariables(ctx context.Context, o *Options, log *slog.Logger) {
 	if o == nil {
 		o = &Options{}
 	}
-	if o.ReadOnly || bridge.IsScratch(ctx) {
+	if o.ReadOnly || exchange.IsScratch(ctx) {
 		return
 	}
 	has := o.protection()

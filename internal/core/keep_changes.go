@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -15,8 +15,8 @@ import (
 // This file tells package keep whether a game has changed since a struct was loaded or saved.
 
 // StampOf returns the stamp of a machine whose latest record is seq, and whose head is h.
-func StampOf(seq uint64, h *record.Head) bridge.Stamp {
-	return bridge.Stamp{
+func StampOf(seq uint64, h *record.Head) exchange.Stamp {
+	return exchange.Stamp{
 		Seq:     seq,
 		Digest:  h.Digest,
 		Life:    h.Life,
@@ -29,13 +29,13 @@ func StampOf(seq uint64, h *record.Head) bridge.Stamp {
 
 // isLaterInSameLife reports whether a machine has gained records between the stamps then and now,
 // without being deleted or created again.
-func isLaterInSameLife(now, then bridge.Stamp) bool {
+func isLaterInSameLife(now, then exchange.Stamp) bool {
 	return now.Seq > then.Seq && now.Life == then.Life && now.Created == then.Created
 }
 
 // AssignedBetween returns the paths in the records between two stamps. ok is false unless the log
 // shows that only the command set and maintenance have written those records.
-func (db *DB) AssignedBetween(ctx context.Context, k *Kind, id string, from, to bridge.Stamp) (paths []string, ok bool) {
+func (db *DB) AssignedBetween(ctx context.Context, k *Kind, id string, from, to exchange.Stamp) (paths []string, ok bool) {
 	if !isLaterInSameLife(to, from) || !savepoint.KeepsEvents(k.Strategy) {
 		return nil, false
 	}
@@ -50,7 +50,7 @@ func (db *DB) AssignedBetween(ctx context.Context, k *Kind, id string, from, to 
 
 // allBetween reports whether the log leads from one stamp to the other, and accept returns true for
 // each record on the way. The digests also reveal a redaction of earlier records.
-func (l StoredLog) allBetween(ctx context.Context, from, to bridge.Stamp, accept func(*record.Envelope) bool) (bool, error) {
+func (l StoredLog) allBetween(ctx context.Context, from, to exchange.Stamp, accept func(*record.Envelope) bool) (bool, error) {
 	digest := record.Digest(from.Digest)
 	_, err := l.Walk(ctx, machinelog.Records(from.Seq, to.Seq), func(e *machinelog.Entry) error {
 		if e.Err != nil || !accept(e.Record) {
@@ -69,17 +69,17 @@ func mayChangeGame(r *record.Envelope) bool {
 	return isMove || restores
 }
 
-// keepWrite implements [bridge.KeepWrite].
+// keepWrite implements [exchange.KeepWrite].
 type keepWrite struct{ *Borrowed }
 
 // ForKeep marks the write as one that package keep makes itself, and returns its
-// [bridge.KeepWrite].
+// [exchange.KeepWrite].
 func (b *Borrowed) ForKeep() keepWrite {
 	b.Draft.byKeep = true
 	return keepWrite{b}
 }
 
-func (w keepWrite) Stamp() bridge.Stamp { return StampOf(w.Draft.Seq, &w.Draft.Head) }
+func (w keepWrite) Stamp() exchange.Stamp { return StampOf(w.Draft.Seq, &w.Draft.Head) }
 
 func (w keepWrite) LeavesNewerPhase(from, to string) bool {
 	return w.Draft.Machine.Kind.leavesNewerPhase(from, to)
@@ -105,13 +105,13 @@ func (w keepWrite) OriginsOf(id string) (record.Origins, error) {
 	return db.OriginsOf(w.Ctx, k, id, stored.Seq, h)
 }
 
-func (w keepWrite) OnlyMaintainedSince(then bridge.Stamp) (bool, error) {
+func (w keepWrite) OnlyMaintainedSince(then exchange.Stamp) (bool, error) {
 	return w.Draft.DB.OnlyMaintainedSince(w.Ctx, w.Draft.Machine, then)
 }
 
 // OnlyMaintainedSince reports whether the machine has had no move since it had the stamp then, and
 // has not been returned to an earlier state. It returns ErrCompacted if those records are gone.
-func (db *DB) OnlyMaintainedSince(ctx context.Context, m *Machine, then bridge.Stamp) (bool, error) {
+func (db *DB) OnlyMaintainedSince(ctx context.Context, m *Machine, then exchange.Stamp) (bool, error) {
 	now := StampOf(m.Seq, &m.Head)
 	if !isLaterInSameLife(now, then) {
 		return now == then, nil

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -28,7 +28,7 @@ type LogPages struct {
 	db       *DB
 	want     EventRange
 	upcaster Upcaster
-	asked    *bridge.Stored // the caller's request for stored data; nil if there is none
+	asked    *exchange.Stored // the caller's request for stored data; nil if there is none
 	// Check, if not nil, is called with the error of each page before its entries are delivered. If
 	// it returns an error, reading stops.
 	Check func(error) error

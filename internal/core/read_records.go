@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -51,7 +51,7 @@ func (db *DB) readEvents(
 	_, err := db.AwaitDurable(ctx, at.Kind, at.ID)
 	if err == nil {
 		log := db.PagesOf(at.Kind, at.ID, r)
-		log.asked = bridge.StoredOf(ctx)
+		log.asked = exchange.StoredOf(ctx)
 		err = log.Records(ctx, decode, yield)
 	}
 	if err != nil && !errors.Is(err, engine.Stop) {

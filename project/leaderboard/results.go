@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	values "github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -61,7 +62,7 @@ func (r results[S]) judge(game *savepoint.State[S]) (res result, err error) {
 
 // winnerOf returns the winner of one life of the machine that was created at the given time. The
 // error matches ErrNotFound if that machine has been purged.
-func (b *Board) winnerOf(ctx context.Context, id string, created time.Time, life bridge.Life) (Player, error) {
+func (b *Board) winnerOf(ctx context.Context, id string, created time.Time, life exchange.Life) (Player, error) {
 	if !b.mayBeFinal(life.Phase, life.Unsure) { // The state is not needed, and may not be readable.
 		return Player{}, nil
 	}

@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/liap-tui/savepoint"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 )
 
 // A Standing is one row of a leaderboard. It has no player ID, so you can send it to any visitor.
@@ -50,7 +50,7 @@ type ranking struct {
 	best   []Standing
 	seen   map[string]bool // the IDs of the scores in best
 
-	labeled bridge.LabelLister
+	labeled exchange.LabelLister
 }
 
 // fill adds the best scores, and those that may have risen past the search.

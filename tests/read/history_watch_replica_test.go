@@ -10,6 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 )
 
 // A walkCounter counts the walks of its state, each of which asks whether it is empty.
@@ -40,13 +41,13 @@ func TestReplica_WalksOncePerEvent(t *testing.T) {
 	defer db.Close()
 	rooms, err := savepoint.Register(db, savepoint.Kind[walkedRoom]{Name: "room", Events: savepoint.Events[walkedRoom]{"ticked": roomTicked{}}})
 	require.NoError(t, err)
-	var r bridge.Replica
+	var r exchange.Replica
 	var walks []int64
-	see := new(bridge.Reader)
+	see := new(exchange.Reader)
 	for i := range 200 {
 		_, err := rooms.Append(t.Context(), "g", roomTicked{})
 		require.NoError(t, err)
-		latest, err := bridge.Of(db).ReadLatest(t.Context(), "room", "g", &bridge.Changes{See: see, After: r.Seq, Origin: r.Origin, Copy: true})
+		latest, err := bridge.Of(db).ReadLatest(t.Context(), "room", "g", &exchange.Changes{See: see, After: r.Seq, Origin: r.Origin, Copy: true})
 		require.NoError(t, err)
 		if before := countedWalks.Load(); r.State != nil && latest.Advance(&r) {
 			walks = append(walks, countedWalks.Load()-before)

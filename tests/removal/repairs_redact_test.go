@@ -12,7 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
@@ -39,8 +39,8 @@ func (s *site) forget(edit func(*league), seqs ...uint64) (err error) {
 // storedRecords returns the payloads, paths and reasons of a game's records.
 func storedRecords(t *testing.T, db *savepoint.DB, kind string) string {
 	var all strings.Builder
-	var stored bridge.Stored
-	for _, err := range db.Events(bridge.WithStored(t.Context(), &stored), kind, "g", savepoint.EventRange{}) {
+	var stored exchange.Stored
+	for _, err := range db.Events(exchange.WithStored(t.Context(), &stored), kind, "g", savepoint.EventRange{}) {
 		require.NoError(t, err)
 		fmt.Fprintf(&all, "%q %q %s\n", stored.Record.Payload, stored.Record.Assigned, stored.Record.Because)
 	}

@@ -27,7 +27,7 @@ const TailField = "tail"
 // AfterGapField is the name of a field that is true on the lines whose state an import cannot
 // compute by replay. These are the lines that follow a range of missing records, up to the next
 // snapshot, the line of a nondeterministic event, and each snapshot that depends on Apply. See
-// bridge.Record.AfterGap.
+// exchange.Record.AfterGap.
 const AfterGapField = "after_gap"
 
 // RecordedField is the name of the field that holds the state after a recorded event. Export prints

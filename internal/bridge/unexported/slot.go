@@ -3,7 +3,7 @@
 //
 // The type embeds a [Slot] under an unexported alias:
 //
-//	type operations = unexported.Slot[*bridge.DB]
+//	type operations = unexported.Slot[*core.DB]
 //
 //	type DB struct{ operations }
 //

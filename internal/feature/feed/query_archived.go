@@ -15,7 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// SearchWithArchived implements bridge.Inspection.QueryWithArchived. It starts again if the log is
+// SearchWithArchived implements bridge.DB.QueryWithArchived. It starts again if the log is
 // rewritten, because records that move between the file and the archive could be missed in both.
 func SearchWithArchived(ctx context.Context, db *core.DB, q Query) (page savepoint.Page[savepoint.AnyRecord], err error) {
 	log := db.LogOf(db.Kinds.FindOrStub(q.Kind), q.ID)

@@ -7,21 +7,21 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/outdated"
 )
 
-// This file supports package view. See [bridge.Views].
+// This file supports package view. Package bridge documents the operations.
 
 // SubscribeView subscribes a view to a machine's commits. The caller must call the result's Stop.
-func SubscribeView(db *core.DB, k *core.Kind, id string) bridge.Subscription {
+func SubscribeView(db *core.DB, k *core.Kind, id string) exchange.Subscription {
 	key := k.KeyOf(id)
 	k.AddViewers(1)
 	sub := db.Notifier.Subscribe(key)
-	s := bridge.Subscription{
+	s := exchange.Subscription{
 		Changed: sub.Signal,
 		Closed:  db.Background.Done(),
 		Stop: func() {
@@ -39,7 +39,7 @@ func SubscribeView(db *core.DB, k *core.Kind, id string) bridge.Subscription {
 // writes that it has seen, and fails if one of them is rolled back. That must not end a watch, so
 // ReadForView then tries again. It also continues after the engine's timeout, until ctx is done or
 // the database stops.
-func ReadForView(ctx context.Context, db *core.DB, at core.Address, changes *bridge.Changes) (bridge.Latest, error) {
+func ReadForView(ctx context.Context, db *core.DB, at core.Address, changes *exchange.Changes) (exchange.Latest, error) {
 	r := viewRead{db: db, changes: changes}
 	for n := 1; ; n++ {
 		err := db.ReadDurable(ctx, at, r.take, r.setHead)
@@ -62,8 +62,8 @@ func ReadForView(ctx context.Context, db *core.DB, at core.Address, changes *bri
 // A viewRead collects what the watchers of a machine need.
 type viewRead struct {
 	db      *core.DB
-	changes *bridge.Changes
-	latest  bridge.Latest
+	changes *exchange.Changes
+	latest  exchange.Latest
 }
 
 func (r *viewRead) setHead(head savepoint.Head) error {
@@ -85,7 +85,7 @@ func sawFailedWrite(err error) bool {
 
 // CheckSee runs call, which passes state to the see function of a view, and reports it if see has
 // modified the state.
-func CheckSee(db *core.DB, k *core.Kind, id string, see *bridge.Reader, state any, call func()) {
+func CheckSee(db *core.DB, k *core.Kind, id string, see *exchange.Reader, state any, call func()) {
 	before, err := k.Encode(state)
 	call()
 	if err != nil {

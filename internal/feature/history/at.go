@@ -66,7 +66,7 @@ func publicHead(ctx context.Context, db *core.DB, a core.Address, s *core.Loaded
 	return h, nil
 }
 
-// SnapshotState implements [bridge.Results.SnapshotState]: it returns the *State[S] in the snapshot
+// SnapshotState implements bridge.DB.SnapshotState: it returns the *State[S] in the snapshot
 // at record seq, even if the machine was deleted there.
 func SnapshotState(ctx context.Context, db *core.DB, k *core.Kind, id string, seq uint64) (any, error) {
 	r, err := db.ReadState(ctx, Query(db, k.At(id), Point{What: PointSnapshot, Seq: seq}, AsReplayed).Show())

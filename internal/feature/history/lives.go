@@ -4,16 +4,16 @@ import (
 	"context"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// LivesFrom implements [bridge.Results.Lives]: it returns the lives of a machine, starting with the
+// LivesFrom implements bridge.DB.Lives: it returns the lives of a machine, starting with the
 // one that record from belongs to.
-func LivesFrom(ctx context.Context, db *core.DB, k *core.Kind, id string, from uint64) (lives bridge.Lives, err error) {
+func LivesFrom(ctx context.Context, db *core.DB, k *core.Kind, id string, from uint64) (lives exchange.Lives, err error) {
 	if _, err := db.AwaitDurable(ctx, k, id); err != nil {
 		return lives, err
 	}
@@ -25,16 +25,16 @@ func LivesFrom(ctx context.Context, db *core.DB, k *core.Kind, id string, from u
 }
 
 // livesOf is one attempt of LivesFrom.
-func livesOf(ctx context.Context, l core.StoredLog, from uint64) (bridge.Lives, error) {
+func livesOf(ctx context.Context, l core.StoredLog, from uint64) (exchange.Lives, error) {
 	w := lifeWalk{kind: l.Kind}
 	top, h, err := l.Read(ctx, machinelog.Records(max(from, 1)-1, engine.All), func(e *machinelog.Entry) error {
 		w.follow(e)
 		return nil
 	})
 	if err != nil {
-		return bridge.Lives{}, l.Explain(ctx, core.LogVersion{}, err)
+		return exchange.Lives{}, l.Explain(ctx, core.LogVersion{}, err)
 	}
-	lives := bridge.Lives{Created: core.TimeOf(h.Created), Base: h.Base, All: append(w.ended, w.current)}
+	lives := exchange.Lives{Created: core.TimeOf(h.Created), Base: h.Base, All: append(w.ended, w.current)}
 	if h.Base == 0 || from > h.Base {
 		return lives, nil
 	}
@@ -43,7 +43,7 @@ func livesOf(ctx context.Context, l core.StoredLog, from uint64) (bridge.Lives, 
 	seen := core.LogVersionOf(&top, &h)
 	base, err := l.Base(ctx, h.Base)
 	if err != nil {
-		return bridge.Lives{}, l.Explain(ctx, seen, err)
+		return exchange.Lives{}, l.Explain(ctx, seen, err)
 	}
 	w = lifeWalk{kind: l.Kind}
 	hidesLives := w.startAt(base) > 0 && from < h.Base
@@ -56,7 +56,7 @@ func livesOf(ctx context.Context, l core.StoredLog, from uint64) (bridge.Lives, 
 		return nil
 	})
 	if err != nil {
-		return bridge.Lives{}, l.Explain(ctx, seen, core.WrapEngineError(l.Kind, l.ID, err))
+		return exchange.Lives{}, l.Explain(ctx, seen, core.WrapEngineError(l.Kind, l.ID, err))
 	}
 	lives.All = append(w.ended, w.current)
 	if hidesLives {
@@ -68,14 +68,14 @@ func livesOf(ctx context.Context, l core.StoredLog, from uint64) (bridge.Lives, 
 // A lifeWalk divides the records of a machine into lives, as [record.Head.FollowLife] does.
 type lifeWalk struct {
 	kind    *core.Kind
-	ended   []bridge.Life
-	current bridge.Life
+	ended   []exchange.Life
+	current exchange.Life
 }
 
 // startAt starts the walk at the base of the log, and returns the number of earlier lives.
 func (w *lifeWalk) startAt(base *record.Snapshot) (earlier uint64) {
 	// The base may be at the record of a rollback; see mayHaveOtherPhase.
-	w.current = bridge.Life{Last: base.Seq, Phase: base.Phase, Unsure: true}
+	w.current = exchange.Life{Last: base.Seq, Phase: base.Phase, Unsure: true}
 	if !base.Deleted {
 		return base.Life
 	}

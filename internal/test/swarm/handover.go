@@ -14,7 +14,6 @@ import (
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/internal/remote/protection"
 	"github.com/liap-tui/savepoint/internal/succession"
 )
 
@@ -122,7 +121,7 @@ func (w *world) checkDeploys() {
 	check := func(change func(*sp.Options)) error {
 		o := w.options()
 		change(o)
-		setup, err := protection.SetupOf(w.path(), o)
+		setup, err := bridge.SetupOf(w.path(), o)
 		w.must("validate a successor's options", err)
 		old, err := bridge.Of(w.db).Protection(ctx, setup.Declare())
 		w.must("Protection", err)

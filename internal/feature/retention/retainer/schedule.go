@@ -52,7 +52,7 @@ func (r *Retainer) retainInBackground(ctx context.Context) {
 	}
 }
 
-// Hold implements bridge.Testing.HoldRetention.
+// Hold implements bridge.DB.HoldRetention.
 func (r *Retainer) Hold() (release func()) {
 	r.turn <- struct{}{}
 	return func() { <-r.turn }

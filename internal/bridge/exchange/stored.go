@@ -1,4 +1,4 @@
-package bridge
+package exchange
 
 import (
 	"context"
@@ -24,7 +24,7 @@ type Stored struct {
 type storedKey struct{}
 
 // WithStored returns a context that makes a loop over DB.States or DB.Events fill in *s before each
-// iteration. It is not a parameter of a method of [DB], because the public types Point, EventRange,
+// iteration. It is not a parameter of a method of bridge.DB, because the public types Point, EventRange,
 // State and AnyRecord would then all have to cross as any.
 func WithStored(ctx context.Context, s *Stored) context.Context {
 	return context.WithValue(ctx, storedKey{}, s)

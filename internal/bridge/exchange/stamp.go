@@ -1,4 +1,4 @@
-package bridge
+package exchange
 
 import "github.com/liap-tui/savepoint/internal/storage/record"
 

@@ -1,12 +1,10 @@
-package bridge
+package exchange
 
 import (
-	"context"
-
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// Record is one item to import with [Import.Put]: either a record of a machine, with all of its
+// Record is one item to import with bridge.DB.Put: either a record of a machine, with all of its
 // metadata, or a snapshot.
 type Record struct {
 	// After is the seq that the machine must be at, or 0 if the machine must not exist. The record
@@ -57,19 +55,4 @@ type Record struct {
 	OtherRules, Differs bool
 	// Invalid is set by Put if Validate rejects the state after a record of an export.
 	Invalid bool
-}
-
-// Import copies the records of another database verbatim, for the import command.
-type Import interface {
-	// Put adds a record to a machine of a registered kind, or returns an error if the record is
-	// rejected. The result is a *savepoint.Ack.
-	Put(ctx context.Context, kind, id string, r *Record) (any, error)
-	// Stage makes any number of writes atomic, by making them in a copy of the database file. It
-	// opens the copy with options, a *savepoint.Options, and calls fn with the resulting
-	// *savepoint.DB. If fn reports a change and no error, the copy replaces the file and the
-	// original database is closed.
-	//
-	// After an error or a crash, the original file is unchanged. There is one exception: after an
-	// error, a file that was newly created and is still empty is removed.
-	Stage(ctx context.Context, options any, fn func(staged any) (changed bool, err error)) error
 }

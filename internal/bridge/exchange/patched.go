@@ -1,7 +1,6 @@
-package bridge
+package exchange
 
 import (
-	"context"
 	"log/slog"
 	"reflect"
 
@@ -96,51 +95,6 @@ var (
 	// UntypedKind returns a savepoint.Kind[keep.Document] that needs no game type.
 	UntypedKind func(name string) any
 )
-
-// Package savepoint sets these functions for package keep. Their argument is a *savepoint.Ack.
-var (
-	// PeekAck returns the result of an Ack, if it has one. Unlike Ack.Wait, it does not count as
-	// having told the application.
-	PeekAck func(ack any) (done bool, err error)
-	// AckTold reports whether Wait or Err of this Ack has returned its error. It does not count that
-	// another call has waited for the same write.
-	AckTold func(ack any) bool
-)
-
-// Keep is what package keep needs from a database.
-type Keep interface {
-	// Errorf is like fmt.Errorf, for errors that callers of the library see. The message starts
-	// with the library's prefix, which appears only once.
-	Errorf(format string, args ...any) error
-	// FailedAck returns a *savepoint.Ack that has failed with err.
-	FailedAck(err error) any
-	// UnfinishedAck returns the *savepoint.Ack of the write that has returned err, if the caller
-	// stopped waiting for it, and otherwise a nil one.
-	UnfinishedAck(err error) any
-	// Patched returns the description of a registered kind of package keep.
-	Patched(kind string) *Patched
-	// LoadStamped is like Store.Load, but returns only the savepoint.Head. It passes the
-	// *keep.Document to locked, with the machine locked, and possibly more than once.
-	LoadStamped(ctx context.Context, kind, id string, locked func(document any, at Stamp)) (head values.Head, err error)
-	// DurableStamp returns the stamp in a game's stored head, if that can be read.
-	DurableStamp(ctx context.Context, kind, id string) (Stamp, bool)
-	// Explain completes past, which has the document of a game at the stamp from, with the
-	// assignments and redactions that have led to doc at the stamp to. It returns false if the game
-	// may have had any other change.
-	Explain(ctx context.Context, kind, id string, from, to Stamp, past *graphdoc.Past, doc []byte) bool
-	// KeepWrite marks the Update of a *savepoint.Machine as one by package keep.
-	KeepWrite(machine any) KeepWrite
-	// Misfits returns what would keep an encoded state of a registered kind from being loaded.
-	Misfits(kind string, state []byte) []graphdoc.Misfit
-	// InPlay returns an iter.Seq2[savepoint.Head, error] of the games that are neither deleted nor
-	// in a final phase. Its errors are the same as for Store.List.
-	InPlay(ctx context.Context, kind string) any
-	// RunTimers is Store.RunTimers for a kind of package keep. It calls expire for each passed
-	// deadline.
-	RunTimers(ctx context.Context, kind string, expire func(ctx context.Context, id string) error) error
-	// RedactGame is like Store.Redact, but redacts every stored state of a game.
-	RedactGame(ctx context.Context, kind, id string, r *Redaction) error
-}
 
 // A Redaction changes the states of a game. Its documents have the kind's current version.
 type Redaction struct {
