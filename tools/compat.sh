@@ -26,7 +26,7 @@ rm -rf "$tmp/internal/test/compat"
 mkdir -p "$tmp/internal/test"
 cp -r internal/test/compat "$tmp/internal/test"
 "$go" run -C "$tmp" ./internal/test/compat/write "$out"
-for module in engine/postgres engine/etcd/etcdtest; do
-	cp "$module/compat_test.go" "$tmp/$module"
-	COMPAT_WRITE=$out "$go" test -C "$tmp/$module" -count=1 -run '^TestReleases_Shards$' .
+for package in engine/postgres tests/integration/etcdtest; do
+	cp "$package/compat_test.go" "$tmp/$package"
+	COMPAT_WRITE=$out "$go" test -C "$tmp/$package" -count=1 -run '^TestReleases_Shards$' .
 done

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the deployment files of examples/websocket on Debian, in a virtual machine without a network
-# device. The test inside is tools/drill/guest. It needs root on linux/amd64, qemu-system-x86_64,
-# mkfs.ext4 and a statically linked minio, and for the first run debootstrap.
+# device. The test inside is tests/integration/drill/guest. It needs root on linux/amd64,
+# qemu-system-x86_64, mkfs.ext4 and a statically linked minio, and for the first run debootstrap.
 #
 #   DRILL_SYSTEM   a system from the debootstrap command below, which is only read. If the directory
 #                  is missing, it is created; the default is in the user's cache directory
@@ -39,7 +39,7 @@ mkdir "$files"
 
 echo "building the releases and the test"
 sh examples/websocket/testdata/releases.sh "$files"
-go test -C tools/drill -c -vet=off -o "$files/test" ./guest
+go test -C tests/integration/drill -c -vet=off -o "$files/test" ./guest
 cp -R examples/websocket/deploy "$files"
 cp "$(command -v minio)" "$files"
 

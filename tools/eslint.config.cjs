@@ -19,7 +19,7 @@ module.exports = [
 
 	// The browser tests inject this script and axe-core into the page.
 	{
-		files: ['inspect/browsertest/testdata/*.js'],
+		files: ['tests/integration/browsertest/testdata/*.js'],
 		languageOptions: { sourceType: 'script', globals: { probe: 'readonly', axe: 'readonly' } },
 	},
 

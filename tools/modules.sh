@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Verifies, builds, vets, lints and tests every module except the root.
+# Verifies, builds, vets, lints and tests every module except the root. Each folder of
+# tests/integration counts as a module, because they share little but a go.mod.
 #
 # usage: tools/modules.sh [DIRECTORY-TO-SKIP...]
 #
@@ -16,8 +17,8 @@ check() (
 	"$go" build -o /dev/null ./...
 	"$go" vet ./...
 	"$bin/staticcheck" ./...
-	# make browser runs the tests of inspect/browsertest.
-	if [[ $1 != ./inspect/browsertest && $vetted != *" ${1#./} "* ]]; then
+	# make browser runs the tests of browsertest.
+	if [[ $1 != ./tests/integration/browsertest && $vetted != *" ${1#./} "* ]]; then
 		"$go" test -timeout "${TIMEOUT:-20m}" -vet=off -json ./... | "$bin/testlog"
 	fi
 )
@@ -50,5 +51,7 @@ done
 # the longest of those, in s3, early.
 first=./protobuf
 echo "$first" | in_parallel 1
-find . -mindepth 2 -name go.mod -not -path '*/testdata/*' -not -path './bin/*' |
-	sed 's|/go.mod$||' | sort -r | grep -vxF -e "$first" ${skipped[@]+"${skipped[@]}"} | in_parallel 2
+{
+	find . -mindepth 2 -name go.mod -not -path '*/testdata/*' -not -path './bin/*' | sed 's|/go.mod$||'
+	find ./tests/integration -mindepth 1 -maxdepth 1 -type d
+} | sort -r | grep -vxF -e "$first" -e ./tests/integration ${skipped[@]+"${skipped[@]}"} | in_parallel 2

@@ -135,12 +135,12 @@ func testDifferentMachines(s *servers) {
 
 func testLoad(s *servers) {
 	a, b := s.two()
-	h := newCallHistory()
+	h := newCallHistory("m")
 	for n := range 20 {
 		for i, x := range []server{a, b} {
-			require.NoError(s, h.add(s.Context(), x.Store, "m", added{"x", fmt.Sprint(i, n)}))
-			require.NoError(s, h.load(s.Context(), a.Store, "m"))
-			require.NoError(s, h.load(s.Context(), b.Store, "m"))
+			require.NoError(s, h.add(s.Context(), x.Store, added{"x", fmt.Sprint(i, n)}))
+			require.NoError(s, h.load(s.Context(), a.Store))
+			require.NoError(s, h.load(s.Context(), b.Store))
 			require.NoError(s, a.View(s.Context(), "m", func(st *savepoint.State[ledger]) error {
 				assert.Equal(s, 2*n+i+1, st.Value.N, "a write that one server acknowledged is visible on all servers")
 				return nil
@@ -164,14 +164,14 @@ func testByTurns(s *servers) {
 // testAtOnce writes and reads one machine concurrently, from several goroutines on both servers.
 func testAtOnce(s *servers, goroutines int) {
 	a, b := s.two()
-	h := newCallHistory()
+	h := newCallHistory("m")
 	var acked, refused atomic.Int64
 	var wg sync.WaitGroup
 	for i, x := range []server{a, b} {
 		for g := range goroutines {
 			wg.Go(func() {
 				for n := range 200 / goroutines {
-					switch err := h.add(s.Context(), x.Store, "m", added{fmt.Sprint(i), fmt.Sprint(i, g, n)}); {
+					switch err := h.add(s.Context(), x.Store, added{fmt.Sprint(i), fmt.Sprint(i, g, n)}); {
 					case err == nil:
 						acked.Add(1)
 					case errors.Is(err, savepoint.ErrConflict) || errors.Is(err, savepoint.ErrAborted): // after 16 conflicts
@@ -179,7 +179,7 @@ func testAtOnce(s *servers, goroutines int) {
 					default:
 						assert.NoError(s, err)
 					}
-					assert.NoError(s, h.load(s.Context(), x.Store, "m"))
+					assert.NoError(s, h.load(s.Context(), x.Store))
 				}
 			})
 		}

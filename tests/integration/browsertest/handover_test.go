@@ -20,7 +20,7 @@ func TestTable_Handover(t *testing.T) {
 
 // TestNginx_Handover uses the location block of the nginx configuration that the manual links to.
 func TestNginx_Handover(t *testing.T) {
-	config, err := os.ReadFile("../../examples/websocket/deploy/nginx.conf")
+	config, err := os.ReadFile("../../../examples/websocket/deploy/nginx.conf")
 	require.NoError(t, err)
 	block := regexp.MustCompile(`(?s)(location / \{.*\})\s*\}`).FindSubmatch(config)
 	require.NotNil(t, block)

@@ -33,8 +33,8 @@ func buildOld(t *testing.T) string {
 	}
 	dir := t.TempDir()
 	mod, binary := filepath.Join(dir, "old.mod"), filepath.Join(dir, "old.exe")
-	require.NoError(t, os.WriteFile(mod, bytes.Replace(read("../go.mod"), []byte("notnil/chess v1.10.0"), []byte("notnil/chess v1.5.0"), 1), 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "old.sum"), slices.Concat(read("../go.sum"), read("testdata/chess-1.5.0.sum")), 0o600))
+	require.NoError(t, os.WriteFile(mod, bytes.Replace(read("../../go.mod"), []byte("notnil/chess v1.10.0"), []byte("notnil/chess v1.5.0"), 1), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "old.sum"), slices.Concat(read("../../go.sum"), read("testdata/chess-1.5.0.sum")), 0o600))
 	build := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-modfile", mod, "-o", binary)
 	build.Env = append(os.Environ(), "GOWORK=off")
 	output, err := build.CombinedOutput()

@@ -17,7 +17,7 @@ import (
 )
 
 func read(t *testing.T) string {
-	text, err := os.ReadFile("../../../examples/websocket/deploy/kubernetes.yaml")
+	text, err := os.ReadFile("../../../../examples/websocket/deploy/kubernetes.yaml")
 	require.NoError(t, err)
 	return string(text)
 }

@@ -101,7 +101,7 @@ func (c *club) serveRecipe(address string) (shutdown func()) {
 	names := view.New(c.games, func(g *game.Game, _ string) []string { return []string{g.Players[0].Name, g.Players[1].Name} })
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /live/{id}", func(w http.ResponseWriter, r *http.Request) { names.Serve(w, r, r.PathValue("id"), "") })
-	mux.HandleFunc("GET /follow.js", func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, "../../view/testdata/follow.js") })
+	mux.HandleFunc("GET /follow.js", func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, "../../../view/testdata/follow.js") })
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `<!doctype html><h1></h1><script src="follow.js"></script><script>
 			const say = text => { document.querySelector('h1').textContent = text; };

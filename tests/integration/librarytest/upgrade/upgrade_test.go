@@ -11,7 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/keep"
-	"github.com/liap-tui/savepoint/keep/librarytest"
+	"github.com/liap-tui/savepoint/tests/integration/librarytest"
 )
 
 type Room struct {

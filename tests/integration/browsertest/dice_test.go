@@ -23,7 +23,7 @@ var buildDice = sync.OnceValues(func() ([]byte, error) {
 	if out, err := build(); err != nil { // launch could not build in a different directory.
 		return out, err
 	}
-	return exec.Command("sh", "../../examples/websocket/testdata/releases.sh", programs).CombinedOutput()
+	return exec.Command("sh", "../../../examples/websocket/testdata/releases.sh", programs).CombinedOutput()
 })
 
 // tapSockets records the page's traffic in wire. A socket withholds from the page the messages

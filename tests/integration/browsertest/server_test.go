@@ -116,7 +116,7 @@ func serve(t testing.TB, h http.Handler) string {
 }
 
 var build = sync.OnceValues(func() ([]byte, error) {
-	return exec.Command("go", "build", "-C", "../..", "-ldflags=-s", "-o", programs, "./examples/liaptui", "./cmd/savepoint").CombinedOutput()
+	return exec.Command("go", "build", "-C", "../../..", "-ldflags=-s", "-o", programs, "./examples/liaptui", "./cmd/savepoint").CombinedOutput()
 })
 
 // A process is a running liaptui or savepoint command.
