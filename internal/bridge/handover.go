@@ -2,7 +2,6 @@ package bridge
 
 import (
 	"context"
-	"io"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/assembly"
@@ -40,17 +39,10 @@ func SetupOf(path string, o *savepoint.Options) (*protection.Setup, error) {
 	return assembly.SetupOf(path, *assembly.Root.Options(o))
 }
 
-// SendIndexes writes to w what a successor needs to build the indexes for its lists. It returns
-// when ctx is done or the file has been closed.
-func (b DB) SendIndexes(ctx context.Context, w io.Writer) error {
-	return b.core.Catalog.Send(ctx, w)
-}
-
 // WarmUp is called on an extract after its rehearsal, and returns the argument for
-// succession.WithWarmStart. passed reports whether the rehearsal found no problem. indexes is nil
-// or the output of SendIndexes, and is read until it ends, even after the extract is closed.
-func (b DB) WarmUp(ctx context.Context, indexes io.Reader, passed bool) any {
-	return assembly.WarmUp(ctx, b.core, indexes, passed)
+// succession.WithWarmStart. passed reports whether the rehearsal found no problem.
+func (b DB) WarmUp(ctx context.Context, passed bool) any {
+	return assembly.WarmUp(ctx, b.core, nil, passed)
 }
 
 // Rehearse is like DB.Rehearse, and also fills in report.

@@ -5,7 +5,6 @@ package operations_test
 import (
 	"bytes"
 	"context"
-	"io"
 	"log/slog"
 	"sync/atomic"
 	"testing"
@@ -82,14 +81,11 @@ func (h warmHandover) run(t *testing.T, ctx context.Context) (inherited bool) {
 func warmUp(t *testing.T, ctx context.Context, old *savepoint.DB, o savepoint.Options, register func(*savepoint.DB)) context.Context {
 	extract := dbtest.NewPath(t)
 	require.NoError(t, bridge.Of(old).Extract(ctx, extract))
-	r, w := io.Pipe()
-	t.Cleanup(func() { r.Close() })
-	go func() { w.CloseWithError(bridge.Of(old).SendIndexes(ctx, w)) }()
 	o.ReadOnly = true
 	db := dbtest.Open(t, extract, &o)
 	defer db.Close()
 	register(db)
-	return succession.WithWarmStart(ctx, bridge.Of(db).WarmUp(ctx, r, true))
+	return succession.WithWarmStart(ctx, bridge.Of(db).WarmUp(ctx, true))
 }
 
 func leave(t *testing.T, ctx context.Context, old *savepoint.DB) {

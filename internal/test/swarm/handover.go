@@ -1,10 +1,8 @@
 package swarm
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"strings"
@@ -37,8 +35,7 @@ func (w *world) handOver(n name, next release) bool {
 	w.flush()
 	w.awaitBackground()
 	w.checkDeploys()
-	warm, stop := w.warmUp(n, next)
-	defer stop()
+	warm := w.warmUp(n, next)
 	w.tick(n)
 	prepared, released, finished := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	verdict := make(chan error)
@@ -149,30 +146,27 @@ func (w *world) checkDeploys() {
 }
 
 // warmUp usually rehearses the next release and prepares a warm start, as the new process does, and
-// then changes a game. The caller must call stop.
-func (w *world) warmUp(n name, next release) (warm any, stop func()) {
+// then changes a game.
+func (w *world) warmUp(n name, next release) (warm any) {
 	if w.chance(4) {
-		return nil, func() {}
+		return nil
 	}
 	old, path := bridge.Of(w.db), w.file(fmt.Sprintf("warm-%d.db", w.Tick))
 	w.must("Extract", old.Extract(ctx, path))
-	sending, cancel := context.WithCancel(ctx)
-	from, to := io.Pipe()
-	go func() { to.CloseWithError(old.SendIndexes(sending, to)) }()
 	running := w.release
 	w.release = next
 	w.inCopy(path, w.options(warnErased), func() {
 		if next != running {
 			w.rehearse()
 		}
-		warm = bridge.Of(w.db).WarmUp(ctx, from, true)
+		warm = bridge.Of(w.db).WarmUp(ctx, true)
 	})
 	w.release = running
 	w.must("remove the extract", os.Remove(path))
 	w.opAppend(n)
 	w.flush()
 	w.awaitBackground()
-	return warm, func() { cancel(); from.Close() }
+	return warm
 }
 
 // opRehearse checks that the running application passes its own rehearsal, on the open database and
