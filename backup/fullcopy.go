@@ -24,7 +24,7 @@ import (
 type copier struct {
 	backup     *Continuous
 	client     *continuous.Client
-	source     engine.Backuper
+	source     engine.File
 	tempParent string // the directory for temporary files
 	rate       int64
 	awaitLog   func(ctx context.Context, change uint64) error // returns once the log is stored up to a change
@@ -38,7 +38,7 @@ type copier struct {
 	intact map[string]bool // the chunks that were found intact (true) or corrupt (false) since the latest copy
 }
 
-func newCopier(c *Continuous, source engine.Backuper, tempParent string, rate int64) *copier {
+func newCopier(c *Continuous, source engine.File, tempParent string, rate int64) *copier {
 	copies := &copier{
 		backup:     c,
 		client:     c.client.OnFailure(c.copyFailed),

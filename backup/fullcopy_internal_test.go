@@ -14,11 +14,16 @@ import (
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
-// copiesUpTo is a store whose full copies end at this change.
-type copiesUpTo uint64
+// copiesUpTo returns a file whose full copies end at this change.
+func copiesUpTo(change uint64) engine.File { return fakeFile{change: change} }
 
-func (c copiesUpTo) Backup(_ context.Context, path string, _ engine.BackupOptions) (engine.BackupReport, error) {
-	return engine.BackupReport{Change: uint64(c), Time: time.Now()}, os.WriteFile(path, []byte("a store"), 0o600)
+type fakeFile struct {
+	engine.File
+	change uint64
+}
+
+func (f fakeFile) Backup(_ context.Context, path string, _ engine.BackupOptions) (engine.BackupReport, error) {
+	return engine.BackupReport{Change: f.change, Time: time.Now()}, os.WriteFile(path, []byte("a store"), 0o600)
 }
 
 // TestFullCopy_Requests checks that a full copy satisfies only the requests for changes that it

@@ -98,7 +98,7 @@ func checkExternal(ctx context.Context, c *call, d *database) (x external, _ err
 }
 
 func runCheck(ctx context.Context, c *call, d *database) (engine.CheckReport, error) {
-	checker, ok := contract.As[engine.Checker](d.engine)
+	checker, ok := contract.As[engine.File](d.engine)
 	if !ok {
 		return engine.CheckReport{}, fmt.Errorf("%w: the engine does not keep checksums", savepoint.ErrUnsupported)
 	}

@@ -25,7 +25,7 @@ is listed with its machine. A running server does this automatically once a day.
 }
 
 func runScrub(ctx context.Context, c *call, d *database) error {
-	s, ok := contract.As[engine.Scrubber](d.engine)
+	s, ok := contract.As[engine.File](d.engine)
 	if d.live != nil {
 		return fmt.Errorf("%w: a running server scrubs its file automatically once a day; run \"info\" to see the result", savepoint.ErrUnsupported)
 	}

@@ -10,22 +10,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
-// A Checker is an Engine that can verify that its database contains exactly what was written.
-type Checker interface {
-	// Check reads all stored values and compares them with the database's running checksums, which
-	// cover many values each and are updated by every write. This detects values that are lost,
-	// stale or misplaced, even if each value looks valid on its own.
-	//
-	// Check reads in chunks of a few megabytes. A concurrent commit waits for at most one chunk,
-	// and does not make the comparison fail. If ctx is done, Check returns ctx.Err() and a report
-	// on the part that it has read. If the database's running checksums are missing or unreadable,
-	// there is nothing to compare with, and the error matches ErrUnsupported.
-	Check(ctx context.Context) (CheckReport, error)
-}
-
 type onRead struct{}
 
-// WithRead returns a context that makes a [Checker] or a [Rekeyer] report its progress. Both read
+// WithRead returns a context that makes the methods of a [File] report their progress. They read
 // the database in chunks, and call fn after each chunk with the chunk's size in bytes. fn must not
 // call the engine.
 func WithRead(ctx context.Context, fn func(read int64)) context.Context {

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"context"
 	"time"
 )
 
@@ -48,12 +47,4 @@ type CopyReport struct {
 	// had been assigned when the last of these groups began.
 	Beyond    int64
 	BeyondPos uint64
-}
-
-// A Pauser is an Engine that can temporarily stop modifying its files.
-type Pauser interface {
-	// Pause first brings the database's files up to date with all commits so far. It then calls fn,
-	// and returns fn's error. Nothing is written to the files while fn runs; commits wait. ctx can
-	// cancel the wait before fn starts, but does not interrupt fn.
-	Pause(ctx context.Context, fn func() error) error
 }

@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"errors"
-	"time"
 )
 
 // Several processes can open engines on the same database, in one of two modes.
@@ -28,15 +27,6 @@ type Listener interface {
 	// it starts and after it reconnects. The callback must not block. Listen returns ctx.Err() when
 	// ctx is done, or ErrClosed if the engine is closed.
 	Listen(ctx context.Context, heard func(machine string)) error
-}
-
-// A Timeouter is an Engine whose calls stop waiting for an unreachable database. savepoint applies
-// the same limit to calls that wait for [Owner.Held] or behind other calls. With other engines,
-// those calls wait until their context is done.
-type Timeouter interface {
-	// Timeout returns how long a call waits before it fails with ErrUnavailable, or 0 for no limit.
-	// The result never changes.
-	Timeout() time.Duration
 }
 
 // ErrLost means that another process now owns the database.

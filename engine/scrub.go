@@ -1,20 +1,5 @@
 package engine
 
-import "context"
-
-// A Scrubber is an Engine that can gradually read everything it stores from disk, so that
-// corruption is found while backups still contain the intact data.
-type Scrubber interface {
-	// Scrub reads every page and value, bypassing the operating system's caches where possible. It
-	// verifies each against its own checksum. To detect lost or stale values, it also verifies the
-	// checksums that cover many values each, as [Checker.Check] does.
-	//
-	// Scrub reads a few pages at a time, and a write waits for at most one such read. If ctx is
-	// done or Pass.Rest returns an error, Scrub returns that error and a report on the part that it
-	// has read.
-	Scrub(ctx context.Context, p Pass) (CheckReport, error)
-}
-
 // A Pass configures one run of Scrub.
 type Pass struct {
 	// From tells the scrub where to start. It is "" for the beginning of the database. To resume an

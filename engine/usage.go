@@ -1,16 +1,5 @@
 package engine
 
-import "context"
-
-// A Bucketer is an Engine that can report how its database's space is used.
-type Bucketer interface {
-	// Buckets returns the size of each bucket in the database. It reads the database in chunks, so
-	// that the scan neither blocks Commit nor delays the reuse of freed space for long. Commits can
-	// therefore happen between chunks, which makes the figures approximate. They are exact if
-	// nothing is committed during the call. If ctx is done, Buckets returns ctx.Err().
-	Buckets(ctx context.Context) (Usage, error)
-}
-
 // Usage describes the contents of an engine's database and the space that they occupy.
 //
 // If nothing was committed while it was measured, Pages is the sum of FreePages, SystemPages and

@@ -312,7 +312,7 @@ func (a *action) rebuild(ctx context.Context) (out outcome, err error) {
 
 func (a *action) backup(ctx context.Context) (outcome, error) {
 	db := a.h.db
-	if _, ok := contract.As[engine.Backuper](bridge.Of(db).Engine()); !ok {
+	if _, ok := contract.As[engine.File](bridge.Of(db).Engine()); !ok {
 		return outcome{}, fmt.Errorf("%w: the database is not in a file, so there is nothing to copy", savepoint.ErrUnsupported)
 	}
 	dir, err := filepath.Abs(cmp.Or(a.h.backups, filepath.Dir(beside.Locate(db.Path()).Home())))

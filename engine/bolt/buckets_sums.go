@@ -167,8 +167,6 @@ func mix(h uint64) uint64 {
 	return h ^ h>>32
 }
 
-var _ engine.Checker = (*Engine)(nil)
-
 // headsSum returns the stored checksum of the heads as text, or "" if it cannot be read.
 func (e *Engine) headsSum() (sum string) {
 	_ = e.view(func(tx *txn) error {

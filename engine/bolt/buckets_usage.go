@@ -10,9 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
 )
 
-var _ engine.Bucketer = (*Engine)(nil)
-
-// Buckets implements [engine.Bucketer]. It returns how much space each bbolt bucket of the file
+// Buckets implements [engine.Engine]. It returns how much space each bbolt bucket of the file
 // occupies. It reads the pages of the buckets in many short read transactions, because one long
 // transaction would prevent the reuse of freed pages and make the file grow.
 func (e *Engine) Buckets(ctx context.Context) (engine.Usage, error) {

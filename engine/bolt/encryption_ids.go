@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt/internal/siv"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 	"github.com/liap-tui/savepoint/internal/threshold"
@@ -138,20 +139,31 @@ func (h *HiddenIDs) Scan(ctx context.Context, prefix, after string, limit int, f
 	})
 }
 
-// Feed implements [engine.Feeder]. It calls fn for the records of all machines after a position, in
+// Heads implements [engine.Engine].
+func (h *HiddenIDs) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
+	return contract.HeadsByLoad(ctx, h, machines, fn)
+}
+
+// Written implements [engine.Engine]. The argument machine has the ID in plaintext.
+func (h *HiddenIDs) Written(ctx context.Context, machine string) (kind uint32, schema uint64, err error) {
+	kind, schema, err = h.Engine.Written(ctx, h.hide(machine))
+	return kind, schema, h.showError(err)
+}
+
+// Feed implements [engine.Engine]. It calls fn for the records of all machines after a position, in
 // position order and with the machine IDs decrypted. It returns the position from which a later
 // call can continue.
 func (h *HiddenIDs) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
 	return h.Engine.Feed(ctx, after, limit, h.showRecords(fn))
 }
 
-// Query implements [engine.Querier]. It calls fn for the records that q selects, with the machine
+// Query implements [engine.Engine]. It calls fn for the records that q selects, with the machine
 // IDs decrypted.
 func (h *HiddenIDs) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
 	return h.Engine.Query(ctx, q, h.showRecords(fn))
 }
 
-// Scrub implements [engine.Scrubber]. It checks the file for corruption as [Engine.Scrub] does, and
+// Scrub implements [engine.File]. It checks the file for corruption as [Engine.Scrub] does, and
 // decrypts the machine IDs that it reports to p.Found.
 func (h *HiddenIDs) Scrub(ctx context.Context, p engine.Pass) (engine.CheckReport, error) {
 	if found := p.Found; found != nil {

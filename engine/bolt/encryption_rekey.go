@@ -14,8 +14,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
-var _ engine.Rekeyer = (*Engine)(nil)
-
 // rekeying holds the state of one call of [Engine.Rekey]. The call first switches all new writes to
 // the current key, so one pass over the buckets finds every value that uses another key.
 type rekeying struct {

@@ -37,7 +37,7 @@ func noteOf(key string, answer *etcdserverpb.ResponseOp) (value []byte, err erro
 	return value, nil
 }
 
-// Notes implements engine.Contents.
+// Notes implements engine.Engine.
 func (s *shardEngine) Notes(ctx context.Context) ([]string, error) {
 	within, end, err := s.begin(ctx)
 	if err != nil {

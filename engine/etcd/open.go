@@ -24,14 +24,9 @@ type owned struct{ *shardEngine }
 type shared struct{ *shardEngine }
 
 var (
-	_ engine.Owner      = owned{}
-	_ engine.Listener   = shared{}
-	_ engine.Engine     = (*shardEngine)(nil)
-	_ engine.Feeder     = (*shardEngine)(nil)
-	_ engine.Querier    = (*shardEngine)(nil)
-	_ engine.Reporter   = (*shardEngine)(nil)
-	_ engine.Contents   = (*shardEngine)(nil)
-	_ engine.HeadReader = (*shardEngine)(nil)
+	_ engine.Owner    = owned{}
+	_ engine.Listener = shared{}
+	_ engine.Engine   = (*shardEngine)(nil)
 )
 
 // Open opens a shard in the cluster that client is connected to, creating the shard if it does not
@@ -254,7 +249,7 @@ func (e owned) Held() error { return cmp.Or(e.witness.Err(), e.lease.held()) }
 // Lost implements engine.Owner.
 func (e owned) Lost() <-chan struct{} { return e.lease.lost }
 
-// OpenReport implements engine.Reporter.
+// OpenReport implements engine.Engine.
 func (s *shardEngine) OpenReport() engine.OpenReport { return s.report }
 
 // closeTime is how long Close waits for the cluster. If it times out, the shard is released when

@@ -10,13 +10,8 @@ import (
 )
 
 var (
-	_ engine.Feeder        = (*Engine)(nil)
-	_ engine.Querier       = (*Engine)(nil)
-	_ engine.HeadReader    = (*Engine)(nil)
+	_ engine.Engine        = (*Engine)(nil)
 	_ engine.ChangeTracker = (*Engine)(nil)
-	_ engine.Reporter      = (*Engine)(nil)
-	_ engine.Bucketer      = (*Engine)(nil)
-	_ engine.Contents      = (*Engine)(nil)
 	_ engine.Listener      = (*Shared)(nil)
 	_ engine.Owner         = (*Owned)(nil)
 )
@@ -83,7 +78,7 @@ func (e *Engine) Scan(ctx context.Context, prefix, after string, limit int, fn f
 	return e.scan(ctx, prefix, after, limit, fn)
 }
 
-// Heads implements [engine.HeadReader]. It calls fn with the head of each of the given machines
+// Heads implements [engine.Engine]. It calls fn with the head of each of the given machines
 // that exists.
 func (e *Engine) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
 	return e.heads(ctx, machines, fn)
@@ -143,32 +138,32 @@ func (e *Engine) Limits() engine.Limits { return e.limits }
 // tables and indexes, but not the server's free space.
 func (e *Engine) Size(ctx context.Context) (engine.Size, error) { return e.size(ctx) }
 
-// Feed implements [engine.Feeder]. It calls fn for the records of all machines, in position order,
+// Feed implements [engine.Engine]. It calls fn for the records of all machines, in position order,
 // starting at the first position greater than the argument after. It stops after limit records; 0
 // means no limit. It returns the position from which a later call can continue.
 func (e *Engine) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
 	return e.feed(ctx, after, limit, fn)
 }
 
-// History implements [engine.Feeder]. It returns the ranges of positions that this shard has
+// History implements [engine.Engine]. It returns the ranges of positions that this shard has
 // assigned, each with a random ID. A feed reader uses them to check that a position that it saved
 // earlier came from this shard, and not from a copy that has diverged.
 func (e *Engine) History(ctx context.Context) (engine.History, error) { return e.timeline(ctx) }
 
-// Query implements [engine.Querier]. The PostgreSQL server filters the events.
+// Query implements [engine.Engine]. The PostgreSQL server filters the events.
 func (e *Engine) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
 	return e.query(ctx, q, fn)
 }
 
-// Buckets implements [engine.Bucketer], reporting each table as a bucket. It reads every row, which
+// Buckets implements [engine.Engine], reporting each table as a bucket. It reads every row, which
 // is slow in a large shard.
 func (e *Engine) Buckets(ctx context.Context) (engine.Usage, error) { return e.buckets(ctx) }
 
-// Notes implements [engine.Contents]. It returns the sorted names of all values stored with
+// Notes implements [engine.Engine]. It returns the sorted names of all values stored with
 // SetNote.
 func (e *Engine) Notes(ctx context.Context) ([]string, error) { return e.noteNames(ctx) }
 
-// Written implements [engine.Contents]. It returns the kind and schema version of the latest write
+// Written implements [engine.Engine]. It returns the kind and schema version of the latest write
 // to a machine, or zeros if the machine does not exist.
 func (e *Engine) Written(ctx context.Context, machine string) (kind uint32, schema uint64, err error) {
 	return e.written(ctx, machine)
@@ -195,7 +190,7 @@ func (e *Engine) Rewind(ctx context.Context) error {
 	return e.rewrite(ctx, func() error { return e.writer.rewind(ctx) })
 }
 
-// OpenReport implements [engine.Reporter]. It returns what the engine found when it opened the
+// OpenReport implements [engine.Engine]. It returns what the engine found when it opened the
 // shard.
 func (e *Engine) OpenReport() engine.OpenReport { return e.report }
 

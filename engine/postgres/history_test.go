@@ -55,7 +55,7 @@ func TestHistory_Failover(t *testing.T) {
 		require.NoError(t, err)
 	}
 	feed := func(e engine.Engine) error {
-		_, err := e.(engine.Feeder).Feed(ctx, 0, 0, func(engine.Record) error { return nil })
+		_, err := e.Feed(ctx, 0, 0, func(engine.Record) error { return nil })
 		return err
 	}
 	for _, e := range sleepers {
@@ -106,9 +106,9 @@ func TestHistory_UnannouncedEra(t *testing.T) {
 		UPDATE %[1]q.state SET pos = 1`, shard))
 	require.NoError(t, err)
 	require.NoError(t, e.SetNote(ctx, "n", []byte("x")))
-	h, err := e.(engine.Feeder).History(ctx)
+	h, err := e.History(ctx)
 	require.NoError(t, err)
-	require.Equal(t, h, e.(engine.Witness).Witnessed())
+	require.Equal(t, h, e.(engine.Server).Witnessed())
 }
 
 func TestHistory_OwnerRestarts(t *testing.T) {

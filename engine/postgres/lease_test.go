@@ -37,7 +37,7 @@ func TestLease_TakenOver(t *testing.T) {
 	resume := mine.Hang()
 	late := s.Go(t.Context(), "m", added{"late"})
 	next := open(t, postgres.Options{Shard: shard, Lease: leaseOfTests, Addr: "10.0.0.2:7350"})
-	require.False(t, next.(engine.Reporter).OpenReport().Clean)
+	require.False(t, next.OpenReport().Clean)
 	require.ErrorIs(t, mine.Held(), engine.ErrUnavailable, "what is in memory may be old")
 	_, other := tallies(t, next, savepoint.Options{})
 	_, err = other.Append(t.Context(), "m", added{"2"})
@@ -80,7 +80,7 @@ func TestLease_Closed(t *testing.T) {
 	shard, admin := newShard(), administrator(t)
 	for range 3 {
 		e := open(t, postgres.Options{Shard: shard, Lease: time.Hour, Wait: -1})
-		require.True(t, e.(engine.Reporter).OpenReport().Clean)
+		require.True(t, e.OpenReport().Clean)
 		require.NoError(t, e.Close())
 	}
 	addr, until, err := postgres.OwnerOf(t.Context(), admin, shard)

@@ -33,7 +33,7 @@ func TestLoadMany_RepeatedCopy(t *testing.T) {
 	require.NoError(t, db.Close())
 
 	command := cli.Copies("", func(_ context.Context, _, _ string, write bool) (transfer.Target, error) {
-		return p.open(t, postgres.Options{Shard: shard, ReadOnly: !write, Lease: time.Hour}).(transfer.Target), nil
+		return p.open(t, postgres.Options{Shard: shard, ReadOnly: !write, Lease: time.Hour}), nil
 	})
 	copies := func(args ...string) string {
 		var out, errs strings.Builder
@@ -94,36 +94,4 @@ func TestLoadMany_LostConnection(t *testing.T) {
 	trim := engine.Write{Machine: "m", Expect: events, Seq: events, TrimTo: 1, Token: [16]byte{'t'}}
 	require.ErrorIs(t, interrupted(keys, trim), engine.ErrChanged)
 	require.ErrorIs(t, interrupted(keys[:1], engine.Write{Machine: "m", Expect: events, Purge: true}), engine.ErrChanged)
-}
-
-// masking is an application's wrapper whose Load hides the contents of all records.
-type masking struct{ *postgres.Owned }
-
-func (m masking) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
-	return m.Owned.Load(ctx, machine, want, func(it engine.Item) error {
-		it.Bytes = []byte("masked")
-		return fn(it)
-	})
-}
-
-func TestLoadMany_DoesNotBypassAWrapper(t *testing.T) {
-	e := masking{open(t, postgres.Options{Shard: newShard()}).(*postgres.Owned)}
-	db, s := tallies(t, e, savepoint.Options{NoVerify: true})
-	require.NoError(t, s.Go(t.Context(), "m", added{"x"}).Err())
-	require.NoError(t, s.Go(t.Context(), "m", added{"x"}).Err())
-	t.Run("days", func(t *testing.T) {
-		require.Contains(t, daysOf(t, db, "kind=tally"), `"lost":2`)
-	})
-	t.Run("digest", func(t *testing.T) {
-		e := masking{open(t, postgres.Options{Shard: newShard()}).(*postgres.Owned)}
-		defer e.Close()
-		require.NoError(t, commit(t.Context(), e, appendTo("m", 0, 2)))
-		want, err := transfer.Digest(t.Context(), struct{ transfer.Source }{e})
-		require.NoError(t, err)
-		for _, wrapper := range []transfer.Source{e, &e, struct{ masking }{e}} {
-			have, err := transfer.Digest(t.Context(), wrapper)
-			require.NoError(t, err)
-			require.Equal(t, want, have)
-		}
-	})
 }

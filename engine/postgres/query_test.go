@@ -58,7 +58,7 @@ func storeTimes(t *testing.T, e engine.Engine, times []int64) {
 }
 
 // checkQuery compares the result of q with the times that storeTimes has stored.
-func checkQuery(t *testing.T, e engine.Querier, times []int64, q engine.Query) {
+func checkQuery(t *testing.T, e engine.Engine, times []int64, q engine.Query) {
 	t.Helper()
 	var want, got []uint64
 	for i, at := range times {

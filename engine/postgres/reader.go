@@ -149,7 +149,7 @@ func (r *reader) note(ctx context.Context, name string) (value []byte, err error
 	return value, err
 }
 
-// noteNames implements Notes of engine.Contents.
+// noteNames implements Notes of engine.Engine.
 func (r *reader) noteNames(ctx context.Context) (names []string, err error) {
 	err = r.read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		names = nil
@@ -167,7 +167,7 @@ func (r *reader) noteNames(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
-// written implements Written of engine.Contents.
+// written implements Written of engine.Engine.
 func (r *reader) written(ctx context.Context, machine string) (kind uint32, schema uint64, err error) {
 	var k, v int64
 	err = r.one(ctx, "SELECT kind, schema FROM @.machines WHERE key = $1", []any{[]byte(machine)}, &k, &v)
@@ -206,7 +206,7 @@ func (r *reader) size(ctx context.Context) (s engine.Size, err error) {
 	return s, err
 }
 
-// buckets implements Buckets of engine.Bucketer, with a bucket for each table. It reads every row.
+// buckets implements Buckets of engine.Engine, with a bucket for each table. It reads every row.
 func (r *reader) buckets(ctx context.Context) (u engine.Usage, err error) {
 	size, err := r.size(ctx)
 	if err != nil {
@@ -265,7 +265,7 @@ func (r *reader) scan(ctx context.Context, prefix, after string, limit int, fn f
 	}
 }
 
-// heads implements Heads of engine.HeadReader.
+// heads implements Heads of engine.Engine.
 func (r *reader) heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
 	for some := range slices.Chunk(machines, scanPage) {
 		keys := make(column, len(some))

@@ -22,7 +22,7 @@ import (
 // eras returns the number of eras in the engine's shard.
 func eras(t *testing.T, e engine.Engine) int {
 	t.Helper()
-	h, err := e.(engine.Feeder).History(t.Context())
+	h, err := e.History(t.Context())
 	require.NoError(t, err)
 	return len(h.Eras)
 }
@@ -80,7 +80,7 @@ func TestRecovery_OneProcessCrashes(t *testing.T) {
 	defer admin.Close(ctx)
 	_, err = admin.Exec(ctx, "INSERT INTO lost.eras (id, after, place) VALUES (7, 0, '')")
 	require.NoError(t, err)
-	_, err = misled.(engine.Feeder).History(ctx)
+	_, err = misled.History(ctx)
 	require.ErrorIs(t, err, engine.ErrStopped)
 }
 

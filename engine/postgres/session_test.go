@@ -191,12 +191,12 @@ func TestErrors(t *testing.T) {
 		"Scan":    func() error { return e.Scan(t.Context(), "", "", 0, func(string, engine.Head) error { return nil }) },
 		"Counts":  func() error { _, err := e.Counts(t.Context()); return err },
 		"Size":    func() error { _, err := e.Size(t.Context()); return err },
-		"Feed":    func() error { _, err := e.(engine.Feeder).Feed(t.Context(), 0, 0, record); return err },
-		"History": func() error { _, err := e.(engine.Feeder).History(t.Context()); return err },
-		"Query":   func() error { return e.(engine.Querier).Query(t.Context(), engine.Query{}, record) },
-		"Buckets": func() error { _, err := e.(engine.Bucketer).Buckets(t.Context()); return err },
-		"Notes":   func() error { _, err := e.(engine.Contents).Notes(t.Context()); return err },
-		"Written": func() error { _, _, err := e.(engine.Contents).Written(t.Context(), "m"); return err },
+		"Feed":    func() error { _, err := e.Feed(t.Context(), 0, 0, record); return err },
+		"History": func() error { _, err := e.History(t.Context()); return err },
+		"Query":   func() error { return e.Query(t.Context(), engine.Query{}, record) },
+		"Buckets": func() error { _, err := e.Buckets(t.Context()); return err },
+		"Notes":   func() error { _, err := e.Notes(t.Context()); return err },
+		"Written": func() error { _, _, err := e.Written(t.Context(), "m"); return err },
 		"OwnerOf": func() error { _, _, err := postgres.OwnerOf(t.Context(), gateway, shard); return err },
 	}
 	for code, want := range map[string]error{"53100": engine.ErrDiskFull, "42501": fs.ErrPermission, "08006": engine.ErrUnavailable, "57P03": engine.ErrUnavailable, "53300": engine.ErrUnavailable} {

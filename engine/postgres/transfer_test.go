@@ -54,7 +54,7 @@ func TestTransfer(t *testing.T) {
 		db, s := tallies(t, e, savepoint.Options{})
 		play(t, db, s, round)
 		require.NoError(t, db.Close())
-		requireCopy(t, openFile(t, path), open(t, postgres.Options{Shard: shard}).(transfer.Source))
+		requireCopy(t, openFile(t, path), open(t, postgres.Options{Shard: shard}))
 	}
 	db, s := tallies(t, open(t, postgres.Options{Shard: shard}), savepoint.Options{})
 	pos, err := db.FeedPos(t.Context(), "reader")
@@ -71,7 +71,7 @@ func TestTransfer(t *testing.T) {
 	require.NoError(t, db.Close())
 
 	back := filepath.Join(t.TempDir(), "back.db")
-	requireCopy(t, open(t, postgres.Options{Shard: shard, ReadOnly: true}).(transfer.Source), openFile(t, back))
+	requireCopy(t, open(t, postgres.Options{Shard: shard, ReadOnly: true}), openFile(t, back))
 	_, s = tallies(t, openFile(t, back), savepoint.Options{})
 	st, err := s.Load(t.Context(), "m1")
 	require.NoError(t, err)

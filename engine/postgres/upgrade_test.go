@@ -64,7 +64,7 @@ func TestUpgrade_WhileInUse(t *testing.T) {
 		require.NoError(t, commit(ctx, e, appendTo("events", events, int64(events+1))))
 		events++
 		found := 0
-		require.NoError(t, follower.(engine.Querier).Query(ctx, engine.Query{MinTime: int64(events), MaxTime: 100}, func(engine.Record) error { found++; return nil }))
+		require.NoError(t, follower.Query(ctx, engine.Query{MinTime: int64(events), MaxTime: 100}, func(engine.Record) error { found++; return nil }))
 		require.Equal(t, 1, found)
 	}
 	awaitBlocked(t, shard, "ADD COLUMN")

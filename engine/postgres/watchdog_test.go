@@ -23,7 +23,7 @@ func TestTimeout_HungServer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second) // less than the limit of a transaction
 	defer cancel()
 	read := func() error { _, err := e.Note(ctx, "n"); return err }
-	search := func() error { return e.(engine.Querier).Query(ctx, engine.Query{}, nil) }
+	search := func() error { return e.Query(ctx, engine.Query{}, nil) }
 	write := func() error { return e.SetNote(ctx, "n", []byte("x")) }
 	p.hung.Store(true)
 	var calls sync.WaitGroup
@@ -120,7 +120,7 @@ func TestTimeout_SlowSearchOnFullServer(t *testing.T) {
 	require.NoError(t, err)
 	execute(t, shard, "DROP TABLE @.snapshots; CREATE VIEW @.snapshots AS SELECT ''::bytea AS bytes FROM pg_sleep(2.8);"+
 		"GRANT SELECT ON @.snapshots TO PUBLIC; ALTER ROLE "+role+" CONNECTION LIMIT 2")
-	_, err = e.(engine.Bucketer).Buckets(ctx)
+	_, err = e.Buckets(ctx)
 	require.NoError(t, err)
 }
 
@@ -130,6 +130,6 @@ func TestTimeout_SlowSearch(t *testing.T) {
 	e := open(t, postgres.Options{Shard: shard, Timeout: 2 * time.Second})
 	defer e.Close()
 	execute(t, shard, "DROP TABLE @.snapshots; CREATE VIEW @.snapshots AS SELECT ''::bytea AS bytes FROM pg_sleep(2.8)")
-	_, err := e.(engine.Bucketer).Buckets(t.Context())
+	_, err := e.Buckets(t.Context())
 	require.NoError(t, err)
 }

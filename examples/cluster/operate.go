@@ -19,5 +19,5 @@ func openShard(ctx context.Context, url, shard string, write bool) (transfer.Tar
 	if err != nil {
 		return nil, err
 	}
-	return e.(transfer.Target), nil
+	return e, nil
 }

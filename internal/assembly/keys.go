@@ -13,14 +13,14 @@ import (
 // KeyUse implements DB.KeyUse of the root package. It reports how much of the file is encrypted
 // with each key.
 func KeyUse(ctx context.Context, db *core.DB) ([]engine.KeyUse, error) {
-	count := func(r engine.Rekeyer) ([]engine.KeyUse, error) { return r.KeyUse(ctx) }
+	count := func(r engine.File) ([]engine.KeyUse, error) { return r.KeyUse(ctx) }
 	return keyedEngine(ctx, db, "count the values under each key in", count)
 }
 
 // Rekey implements DB.Rekey of the root package. It encrypts all data in the file with the current
 // key, and returns the use of the keys afterwards.
 func Rekey(ctx context.Context, db *core.DB) ([]engine.KeyUse, error) {
-	rekey := func(r engine.Rekeyer) ([]engine.KeyUse, error) {
+	rekey := func(r engine.File) ([]engine.KeyUse, error) {
 		file := encryptedFile(db)
 		if file != nil {
 			if err := db.Backup.RetireKeys(ctx, db.Notes, file); err != nil {
@@ -41,11 +41,11 @@ func Rekey(ctx context.Context, db *core.DB) ([]engine.KeyUse, error) {
 }
 
 // keyedEngine calls call, and adds the keys that only the backup needs to its result.
-func keyedEngine(ctx context.Context, db *core.DB, doing string, call func(engine.Rekeyer) ([]engine.KeyUse, error)) ([]engine.KeyUse, error) {
+func keyedEngine(ctx context.Context, db *core.DB, doing string, call func(engine.File) ([]engine.KeyUse, error)) ([]engine.KeyUse, error) {
 	if db.Closed.Load() {
 		return nil, savepoint.ErrClosed
 	}
-	r, ok := contract.As[engine.Rekeyer](db.Engine)
+	r, ok := contract.As[engine.File](db.Engine)
 	if !ok {
 		return nil, savepoint.Outwardf("%s %s: %w: the engine does not support encryption",
 			doing, db.Path, savepoint.ErrUnsupported)

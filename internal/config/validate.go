@@ -124,6 +124,6 @@ func (o *Options) protection() boltbridge.Protection {
 	if e, ok := o.Engine.(*bolt.Engine); ok {
 		return boltbridge.FileOf(e).Protection()
 	}
-	_, encrypts := o.Engine.(engine.Rekeyer) // There is no cheap way to tell whether it has keys.
+	_, encrypts := o.Engine.(engine.File) // There is no cheap way to tell whether it has keys.
 	return boltbridge.Protection{Encrypted: encrypts}
 }

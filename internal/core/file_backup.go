@@ -71,7 +71,7 @@ func (db *DB) Pause(ctx context.Context, fn func() error) error {
 	if err := db.Callbacks.Check(); err != nil {
 		return savepoint.Outwardf("pause: %w", err)
 	}
-	p, ok := contract.As[engine.Pauser](db.Engine)
+	p, ok := contract.As[engine.File](db.Engine)
 	if !ok {
 		return fmt.Errorf("%w: pause: the database is not in a file", savepoint.ErrUnsupported)
 	}
@@ -90,11 +90,11 @@ func (db *DB) Pause(ctx context.Context, fn func() error) error {
 }
 
 // backuper returns the engine's Backuper. It fails if the database is closed or has no file.
-func (db *DB) backuper() (engine.Backuper, error) {
+func (db *DB) backuper() (engine.File, error) {
 	if db.Closed.Load() {
 		return nil, savepoint.ErrClosed
 	}
-	b, ok := contract.As[engine.Backuper](db.Engine)
+	b, ok := contract.As[engine.File](db.Engine)
 	if !ok {
 		return nil, fmt.Errorf("%w: backup: the database is not in a file", savepoint.ErrUnsupported)
 	}

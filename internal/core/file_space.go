@@ -15,12 +15,7 @@ func (db *DB) Buckets(ctx context.Context) (engine.Usage, error) {
 	if db.Closed.Load() {
 		return engine.Usage{}, savepoint.ErrClosed
 	}
-	b, ok := contract.As[engine.Bucketer](db.Engine)
-	if !ok {
-		return engine.Usage{}, savepoint.Outwardf("buckets of %s: %w: the engine does not report its space usage",
-			db.Path, savepoint.ErrUnsupported)
-	}
-	u, err := b.Buckets(ctx)
+	u, err := db.Engine.Buckets(ctx)
 	if err != nil {
 		return engine.Usage{}, savepoint.Outwardf("buckets of %s: %w", db.Path, err)
 	}
@@ -49,7 +44,7 @@ func (db *DB) Vacuum(ctx context.Context) (engine.VacuumReport, error) {
 	if err := db.Callbacks.CheckAlone(); err != nil {
 		return engine.VacuumReport{}, savepoint.Outwardf("vacuum: %w", err)
 	}
-	v, ok := contract.As[engine.Vacuumer](db.Engine)
+	v, ok := contract.As[engine.File](db.Engine)
 	if !ok {
 		return engine.VacuumReport{}, fmt.Errorf("%w: vacuum: the database is not in a file",
 			savepoint.ErrUnsupported)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"path/filepath"
 
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core/quarantine"
 	"github.com/liap-tui/savepoint/internal/run/async"
@@ -16,7 +15,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/service/health"
 	"github.com/liap-tui/savepoint/internal/service/hooks"
 	"github.com/liap-tui/savepoint/internal/service/outdated"
-	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/internal/sys/beside"
@@ -42,10 +40,7 @@ func New(path string, opt config.Options, above Upcalls, doc savepoint.PublicDoc
 func (db *DB) UseEngine() error {
 	db.Callbacks = callback.NewMarks(db.Options.Waiting)
 	db.openNotes()
-	db.OpenReport.Clean = true
-	if r, ok := contract.As[engine.Reporter](db.Engine); ok {
-		db.OpenReport = r.OpenReport()
-	}
+	db.OpenReport = db.Engine.OpenReport()
 	db.Metrics = newMetrics()
 	db.Metrics.size.Local = db.Options.Engine == nil
 	return db.readEras()

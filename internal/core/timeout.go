@@ -13,7 +13,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 )
 
-// EngineTimeout applies the timeout of an [engine.Timeouter] to calls that wait for the engine
+// EngineTimeout applies the timeout of an [engine.Server] to calls that wait for the engine
 // outside the engine: for the lease, in the write queue, or behind another call. When one call
 // times out, those that wait behind it fail too, so that their timeouts do not add up.
 //
@@ -39,7 +39,7 @@ const (
 )
 
 func newEngineTimeout(e engine.Engine) *EngineTimeout {
-	t, ok := contract.As[engine.Timeouter](e)
+	t, ok := contract.As[engine.Server](e)
 	if !ok || t.Timeout() <= 0 {
 		return nil
 	}

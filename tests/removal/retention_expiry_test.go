@@ -342,7 +342,8 @@ func TestPurgeAfter_WaitsForAProjection(t *testing.T) {
 // vacuumCounter is an engine whose first vacuum fails, and whose commits take a millisecond.
 type vacuumCounter struct {
 	*faulty.Engine
-	vacuums atomic.Int64
+	engine.File // nil
+	vacuums     atomic.Int64
 }
 
 func (e *vacuumCounter) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
@@ -18,5 +19,8 @@ const engineTimeout = 3 * time.Second
 // impatient is an owned engine with a timeout.
 type impatient struct{ owned }
 
-// Timeout implements engine.Timeouter.
+// Timeout implements engine.Server.
 func (impatient) Timeout() time.Duration { return engineTimeout }
+
+// Witnessed implements engine.Server. The tests that use it save no feed positions.
+func (impatient) Witnessed() engine.History { return engine.History{} }

@@ -22,7 +22,7 @@ import (
 // crashed is a store whose last owner did not close it.
 type crashed struct{ *memory.Owned }
 
-// OpenReport implements engine.Reporter.
+// OpenReport implements engine.Engine.
 func (crashed) OpenReport() engine.OpenReport { return engine.OpenReport{} }
 
 // TestOwner_TakenOver has another process take over the store. The first process stops immediately,

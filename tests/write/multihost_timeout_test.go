@@ -101,8 +101,11 @@ func TestTimeout_WatchContinues(t *testing.T) {
 // impatientShare is a shared engine with a timeout.
 type impatientShare struct{ engine.Engine }
 
-// Timeout implements engine.Timeouter.
+// Timeout implements engine.Server.
 func (impatientShare) Timeout() time.Duration { return engineTimeout }
+
+// Witnessed implements engine.Server. The tests that use it save no feed positions.
+func (impatientShare) Witnessed() engine.History { return engine.History{} }
 
 // TestTimeout_OutdatedView checks that a view does not mistake a newer release for an outage.
 func TestTimeout_OutdatedView(t *testing.T) {

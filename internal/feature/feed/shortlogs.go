@@ -31,7 +31,7 @@ type ShortLogs struct {
 // nothing unless the engine is an [engine.BulkLoader].
 func ReadShortLogs(ctx context.Context, db *core.DB, k *core.Kind, ids []string) ShortLogs {
 	s := ShortLogs{db, k, map[string][]engine.Item{}}
-	reader, ok := contract.AsBulkLoader(db.Engine)
+	reader, ok := contract.As[engine.BulkLoader](db.Engine)
 	if !ok || !savepoint.KeepsEvents(k.Strategy) {
 		return s
 	}

@@ -37,9 +37,9 @@ func ForgetDamages(ctx context.Context, db *core.DB) error {
 }
 
 // ScrubStore returns the scrub.Store through which package scrub accesses this database. ok is false
-// if the engine does not support scrubbing.
+// unless this process has opened a file.
 func ScrubStore(db *core.DB) (store scrub.Store, ok bool) {
-	e, ok := contract.As[engine.Scrubber](db.Engine)
+	e, _ := contract.As[engine.File](db.Engine)
 	store = scrub.Store{
 		Engine:   e,
 		Log:      db.Log,
@@ -57,5 +57,5 @@ func ScrubStore(db *core.DB) (store scrub.Store, ok bool) {
 		},
 		GivenUp: db.GivenUp,
 	}
-	return store, ok
+	return store, db.FileEngine() != nil
 }

@@ -83,7 +83,7 @@ func (n *Notifier) Committed(steps []engine.Step, stopped bool) {
 }
 
 // Listen wakes waiting readers when other processes write, until ctx is done. It returns an error
-// only if the database has lost writes; see engine.Witness.
+// only if the database has lost writes; see engine.Server.
 func (n *Notifier) Listen(ctx context.Context, l engine.Listener, log *slog.Logger) error {
 	for {
 		err := l.Listen(ctx, n.heard)

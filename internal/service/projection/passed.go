@@ -25,7 +25,7 @@ type Restoration struct {
 // ReportPassed is called before the records of a segment are restored. It logs and counts a loss for
 // each projection that has skipped one of them, and had not reached the marker. A batch in progress
 // counts as processed, although it may yet fail and be read again.
-func (r *Registry) ReportPassed(ctx context.Context, feed engine.Feeder, m Machine, records []archive.Record, state *Restoration) error {
+func (r *Registry) ReportPassed(ctx context.Context, feed engine.Engine, m Machine, records []archive.Record, state *Restoration) error {
 	if len(records) == 0 {
 		return nil
 	}
@@ -60,7 +60,7 @@ func (r *Registry) ReportPassed(ctx context.Context, feed engine.Feeder, m Machi
 }
 
 // hasSkipped reports whether a reader at pos may have passed one of the records without being told.
-func hasSkipped(ctx context.Context, feed engine.Feeder, pos uint64, records []archive.Record) (bool, error) {
+func hasSkipped(ctx context.Context, feed engine.Engine, pos uint64, records []archive.Record) (bool, error) {
 	unread := sort.Search(len(records), func(i int) bool { return records[i].Pos > pos })
 	if unread == 0 {
 		return false, nil

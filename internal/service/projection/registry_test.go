@@ -138,7 +138,7 @@ func TestPurges_MergeWithinAKind(t *testing.T) {
 
 // markerAt is a feed whose next entry is at the given position.
 type markerAt struct {
-	engine.Feeder
+	engine.Engine
 	pos uint64
 }
 

@@ -6,10 +6,7 @@ import (
 	"iter"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/storage/contract"
-	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
-	"github.com/liap-tui/savepoint/keystore"
 )
 
 // ErrMissing is the Err of a Stored whose machine does not exist.
@@ -56,11 +53,7 @@ func Scan(ctx context.Context, e engine.Engine, prefix, after string, limit int)
 func Lookup(ctx context.Context, e engine.Engine, keys []string) iter.Seq2[*Stored, error] {
 	return func(yield func(*Stored, error) bool) {
 		r := reader{yield: yield}
-		if many, ok := contract.As[engine.HeadReader](e); ok {
-			r.end(r.readTogether(ctx, many, keys))
-		} else {
-			r.end(r.readEach(ctx, e, keys))
-		}
+		r.end(r.read(ctx, e, keys))
 	}
 }
 
@@ -90,7 +83,7 @@ func (r *reader) end(err error) {
 	}
 }
 
-func (r *reader) readTogether(ctx context.Context, e engine.HeadReader, keys []string) error {
+func (r *reader) read(ctx context.Context, e engine.Engine, keys []string) error {
 	next := 0
 	err := e.Heads(ctx, keys, func(key string, raw engine.Head) error {
 		for ; keys[next] != key; next++ {
@@ -103,22 +96,4 @@ func (r *reader) readTogether(ctx context.Context, e engine.HeadReader, keys []s
 		err = r.pass(keys[next], engine.Head{Err: ErrMissing})
 	}
 	return err
-}
-
-func (r *reader) readEach(ctx context.Context, e engine.Engine, keys []string) error {
-	for _, key := range keys {
-		raw, err := machinelog.Log{Source: e, Key: key}.Head(ctx)
-		switch {
-		case errors.Is(err, engine.ErrDamaged), errors.Is(err, keystore.ErrNoKey):
-			raw.Err = err
-		case err != nil:
-			return err
-		case raw.Number == 0:
-			raw.Err = ErrMissing
-		}
-		if err := r.pass(key, raw); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -74,7 +74,7 @@ func TestScan(t *testing.T) {
 func TestLookup(t *testing.T) {
 	e, keys := threeGames(t), keysOf("a", "b", "c", "cc", "d", "f", "g", "h")
 	want := []string{"a missing", "b round0", "c missing", "cc missing", "d unreadable", "f round2", "g missing", "h missing"}
-	for _, e := range []engine.Engine{e, e.Engine} { // with and without engine.HeadReader
+	for _, e := range []engine.Engine{e, e.Engine} { // together, and with a Load each
 		for n := 1; n <= len(want); n++ {
 			assert.Equal(t, want[:n], describe(Lookup(t.Context(), e, keys), n))
 		}

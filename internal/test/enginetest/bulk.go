@@ -20,7 +20,7 @@ func skipWithoutLoadMany(s *subject) {
 // checkLoadMany compares what LoadMany delivers with the results of Load and Written.
 func (s *subject) checkLoadMany(machines []string, snapshots bool) {
 	s.t.Helper()
-	contents, _ := s.e.(engine.Contents)
+	contents := s.e
 	asked := slices.Clone(machines)
 	var keys []string
 	var items []item

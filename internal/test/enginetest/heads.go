@@ -18,16 +18,9 @@ func keysOf(headings []heading) (keys []string) {
 	return keys
 }
 
-func skipWithoutHeads(s *subject) {
-	if _, ok := s.e.(engine.HeadReader); !ok {
-		s.t.Skip("the engine is not a HeadReader")
-	}
-}
-
 func testHeads(s *subject) {
 	// Every third machine exists. The keys before, after and between them do not, nor does a key
 	// that is too long.
-	skipWithoutHeads(s)
 	require.Empty(s.t, s.heads([]string{"a", "b"}))
 	var writes []engine.Write
 	for i := 0; i < len(hostileKeys); i += 3 {
@@ -67,13 +60,12 @@ func testHeads(s *subject) {
 }
 
 func testHeadsStop(s *subject) {
-	skipWithoutHeads(s)
 	var keys []string
 	for i := range 300 {
 		keys = append(keys, fmt.Sprintf("%03d", i))
 		s.store(grow(keys[i], 0, 1))
 	}
 	s.checkStop([]int{1, 2, 128, 129, 256, 300}, func(ctx context.Context, call func() error) error {
-		return s.e.(engine.HeadReader).Heads(ctx, keys, func(string, engine.Head) error { return call() })
+		return s.e.Heads(ctx, keys, func(string, engine.Head) error { return call() })
 	})
 }

@@ -6,8 +6,6 @@ import (
 	"strings"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/liap-tui/savepoint/engine"
 )
 
 func testNotes(s *subject) {
@@ -96,10 +94,7 @@ func testSwapNote(s *subject) {
 }
 
 func testContents(s *subject) {
-	c, ok := s.e.(engine.Contents)
-	if !ok {
-		s.t.Skip("the engine does not implement Contents")
-	}
+	c := s.e
 	require.Empty(s.t, must(s, c.Notes))
 	w := grow("a", 0, 1)
 	w.Kind, w.Schema = 3, 5
@@ -116,7 +111,7 @@ func testContents(s *subject) {
 			require.Equal(s.t, want, [2]uint64{uint64(kind), schema}, machine)
 		}
 		s.reopen()
-		c = s.e.(engine.Contents)
+		c = s.e
 	}
 }
 

@@ -235,11 +235,11 @@ func (s *subject) scan(prefix, after string, limit int) []heading {
 	return got
 }
 
-// heads returns the heads that Heads delivers. The engine must be an engine.HeadReader.
+// heads returns the heads that Heads delivers.
 func (s *subject) heads(machines []string) (got []heading) {
 	s.t.Helper()
 	asked := slices.Clone(machines)
-	err := s.e.(engine.HeadReader).Heads(s.ctx(), machines, func(machine string, h engine.Head) error {
+	err := s.e.Heads(s.ctx(), machines, func(machine string, h engine.Head) error {
 		h.Bytes = bytes.Clone(h.Bytes)
 		got = append(got, heading{machine, h})
 		return h.Err
@@ -269,9 +269,7 @@ func (s *subject) all() map[string]stored {
 	s.t.Helper()
 	all := make(map[string]stored)
 	scanned := s.scan("", "", 0)
-	if _, ok := s.e.(engine.HeadReader); ok {
-		require.Equal(s.t, scanned, s.heads(keysOf(scanned)), "the heads of Scan and Heads")
-	}
+	require.Equal(s.t, scanned, s.heads(keysOf(scanned)), "the heads of Scan and Heads")
 	for _, at := range scanned {
 		h, items := s.load(at.machine, everything)
 		require.Equal(s.t, at.head, h, "head of %.40q in Scan and Load", at.machine)

@@ -2,6 +2,7 @@ package enginetest
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 
@@ -11,8 +12,8 @@ import (
 )
 
 func testBuckets(s *subject) {
-	if _, ok := s.e.(engine.Bucketer); !ok {
-		s.t.Skip("the engine is not a Bucketer")
+	if _, err := s.e.Buckets(s.ctx()); errors.Is(err, engine.ErrUnsupported) {
+		s.t.Skip("the engine cannot measure its space")
 	}
 	var random [200_000]byte // does not compress
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(random[:])
@@ -35,10 +36,10 @@ func testBuckets(s *subject) {
 
 	over, cancel := context.WithCancel(s.ctx())
 	cancel()
-	_, err := s.e.(engine.Bucketer).Buckets(over)
+	_, err := s.e.Buckets(over)
 	require.ErrorIs(s.t, err, context.Canceled)
 	require.NoError(s.t, s.e.Close())
-	_, err = s.e.(engine.Bucketer).Buckets(s.ctx())
+	_, err = s.e.Buckets(s.ctx())
 	require.ErrorIs(s.t, err, engine.ErrClosed)
 }
 
@@ -47,7 +48,7 @@ func testBuckets(s *subject) {
 // concurrently.
 func storedBytes(s *subject) (bytes int64) {
 	s.t.Helper()
-	u, err := s.e.(engine.Bucketer).Buckets(s.ctx())
+	u, err := s.e.Buckets(s.ctx())
 	require.NoError(s.t, err)
 	var names []string
 	pages := u.FreePages + u.SystemPages

@@ -87,5 +87,5 @@ func (w *world) openShard(_ context.Context, url, name string, write bool) (tran
 	if err != nil {
 		return nil, err
 	}
-	return e.(transfer.Target), nil
+	return e, nil
 }

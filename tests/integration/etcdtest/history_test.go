@@ -27,7 +27,7 @@ func TestHistory_Restored(t *testing.T) {
 		}
 		writer, follower := start(etcd.Options{Shared: shared}), start(etcd.Options{ReadOnly: true})
 		follow := func() error {
-			_, err := follower.(engine.Feeder).Feed(ctx, 0, 0, func(engine.Record) error { return nil })
+			_, err := follower.Feed(ctx, 0, 0, func(engine.Record) error { return nil })
 			return err
 		}
 		if shared { // An era that loses nothing stops nobody.
@@ -38,7 +38,7 @@ func TestHistory_Restored(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, store(ctx, writer, "g", 1))
 		require.NoError(t, follow())
-		require.Equal(t, writer.(engine.Witness).Witnessed(), follower.(engine.Witness).Witnessed())
+		require.Equal(t, writer.(engine.Server).Witnessed(), follower.(engine.Server).Witnessed())
 
 		_, err = client.Delete(ctx, shard+"\x00", clientv3.WithPrefix())
 		require.NoError(t, err)

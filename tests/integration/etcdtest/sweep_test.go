@@ -54,7 +54,7 @@ func TestSweep_MachinesThatComeAndGo(t *testing.T) {
 	}
 	require.Eventually(t, func() bool { return spans() < 2*rounds }, 20*time.Second, 20*time.Millisecond, "no spans are removed")
 	lost, there := map[string]uint64{}, map[string]uint64{} // the latest seq
-	_, err = e.(engine.Feeder).Feed(ctx, 0, 0, func(r engine.Record) error {
+	_, err = e.Feed(ctx, 0, 0, func(r engine.Record) error {
 		if errors.Is(r.Err, engine.ErrTrimmed) {
 			lost[r.Machine] = r.Seq
 		} else {
@@ -97,7 +97,7 @@ func TestRestore_OtherMachines(t *testing.T) {
 	commit(second...)
 	commit(back)
 	var got []string
-	_, err = e.(engine.Feeder).Feed(ctx, 0, 0, func(r engine.Record) error {
+	_, err = e.Feed(ctx, 0, 0, func(r engine.Record) error {
 		got = append(got, fmt.Sprint(r.Pos, r.Machine, string(r.Bytes), r.Err))
 		return nil
 	})

@@ -28,7 +28,7 @@ func TestTransfer(t *testing.T) {
 	shard := func() transfer.Source {
 		e, err := etcd.Open(ctx, client, opt)
 		require.NoError(t, err)
-		return e.(transfer.Source)
+		return e
 	}
 	copied := func(from, to transfer.Source) {
 		_, err := transfer.Copy(ctx, from, to, nil)

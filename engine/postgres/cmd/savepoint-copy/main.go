@@ -21,5 +21,5 @@ func open(ctx context.Context, url, shard string, write bool) (transfer.Target, 
 	if err != nil {
 		return nil, err
 	}
-	return e.(transfer.Target), nil
+	return e, nil
 }

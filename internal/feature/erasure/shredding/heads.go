@@ -50,20 +50,14 @@ func (e *Engine) passHeads(ctx context.Context, heads []machineHead, fn func(mac
 	return nil
 }
 
-// headReader wraps the inner engine's HeadReader and decrypts the heads.
-type headReader struct {
-	engine.HeadReader
-	e *Engine
-}
-
-// Heads implements engine.HeadReader.
-func (r headReader) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
+// Heads implements engine.Engine.
+func (e *Engine) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
 	for some := range slices.Chunk(machines, page) {
 		var heads []machineHead
-		if err := r.HeadReader.Heads(ctx, some, collectHeads(&heads)); err != nil {
+		if err := e.Engine.Heads(ctx, some, collectHeads(&heads)); err != nil {
 			return err
 		}
-		if err := r.e.passHeads(ctx, heads, fn); errors.Is(err, engine.Stop) {
+		if err := e.passHeads(ctx, heads, fn); errors.Is(err, engine.Stop) {
 			return nil
 		} else if err != nil {
 			return err

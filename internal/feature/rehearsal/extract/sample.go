@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -122,7 +123,9 @@ type sampleLayer struct {
 
 func (l *sampleLayer) Inner() engine.Engine { return l.Engine }
 
-func (l *sampleLayer) Around(_, ability any) any { return ability }
+func (l *sampleLayer) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
+	return contract.HeadsByLoad(ctx, l, machines, fn)
+}
 
 func (l *sampleLayer) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	head, err := l.Engine.Load(ctx, machine, want, fn)

@@ -58,7 +58,7 @@ type Env struct {
 	Yielder  func() *pace.Yielder
 	Remote   bool             // the database is on the network
 	Shared   bool             // other processes write to the kind's machines
-	Feed     engine.Feeder    // lists their writes; nil if it cannot
+	Feed     engine.Engine    // lists their writes
 	Notifier *notify.Notifier // signals their writes
 }
 

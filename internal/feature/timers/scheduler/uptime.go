@@ -17,7 +17,7 @@ import (
 
 // UptimeEnv is what an Uptime needs from its database.
 type UptimeEnv struct {
-	Records  engine.Querier // nil if the engine has no queries
+	Records  engine.Engine
 	Opened   engine.History // as it was when the database was opened
 	Notes    notes.Store
 	Tasks    *task.Group
@@ -182,7 +182,7 @@ func (u *Uptime) positionsOfServer(note *serverNote) (after, last uint64) {
 // timeOfLastRecord returns the time of the last readable record in a range of positions, or 0.
 func (u *Uptime) timeOfLastRecord(ctx context.Context, after, last uint64) (at int64, err error) {
 	const tries = 16 // The last records may be corrupt or erased.
-	if u.env.Records == nil || after >= last {
+	if after >= last {
 		return 0, nil
 	}
 	err = u.env.Records.Query(ctx, engine.Query{After: after, Before: last + 1, Newest: true, Limit: tries}, func(r engine.Record) error {

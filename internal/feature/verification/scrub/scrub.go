@@ -25,7 +25,7 @@ import (
 
 // Store is what a Scrub needs from the database.
 type Store struct {
-	Engine   engine.Scrubber
+	Engine   engine.File
 	Log      *slog.Logger
 	Every    time.Duration // pause between passes
 	Size     func() int64  // size of the file

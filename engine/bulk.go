@@ -2,23 +2,13 @@ package engine
 
 import "context"
 
-// Contents is an Engine whose contents can be copied to another engine. Its methods return stored
-// data that such a copy needs and that [Engine.Load] does not return.
-type Contents interface {
-	// Notes returns the names of all notes, sorted.
-	Notes(ctx context.Context) ([]string, error)
-	// Written returns the Kind and Schema of the latest write to a machine, or zeros if the machine
-	// does not exist.
-	Written(ctx context.Context, machine string) (kind uint32, schema uint64, err error)
-}
-
 // A BulkLoader is an Engine that can read many machines in fewer round trips than one Load per
-// machine. A struct that embeds a BulkLoader may override Load, so savepoint reads it only with Load.
+// machine.
 type BulkLoader interface {
 	// LoadMany visits each of the given machines that exists. The keys in machines are unique and
 	// sorted in byte order, and are visited in that order. For each, it calls item with the snapshots,
 	// if they are requested, and then the events, both in seq order. It then calls end with the head,
-	// as Scan delivers it, and the results of [Contents.Written]. Corrupt items have Err set.
+	// as Scan delivers it, and the results of [Engine.Written]. Corrupt items have Err set.
 	//
 	// If a machine is written to after some of its items were delivered, LoadMany may fail with
 	// ErrChanged. The rules for callbacks, Stop and ctx are described on [Engine].
