@@ -29,7 +29,7 @@ func (p *process) begin(ctx context.Context) error {
 	deadline := time.Now().Add(cmp.Or(p.DB.LockTimeout, lockTimeout))
 	var locked error
 	for attempts := 0; ; {
-		old, err := p.dialControl()
+		old, err := dial(p.socket, p.Timeout)
 		switch {
 		case err != nil:
 			return err
@@ -96,7 +96,7 @@ func (p *process) openUnlessServed(ctx context.Context) (*savepoint.DB, error) {
 
 // served reports whether a process listens on the handover socket.
 func (p *process) served() bool {
-	old, _ := p.dialControl() // begin dials again and reports any error.
+	old, _ := dial(p.socket, p.Timeout) // begin dials again and reports any error.
 	if old != nil {
 		old.close()
 	}
@@ -107,9 +107,7 @@ func (p *process) served() bool {
 // is closed.
 func (p *process) beginAlone(ctx context.Context, db *savepoint.DB) error {
 	// Remove any extract that a killed process left behind.
-	for _, socket := range p.sockets {
-		atomicfile.RemoveTemp(filepath.Dir(socket))
-	}
+	atomicfile.RemoveTemp(p.dir())
 	err := awaitAddress(ctx, p.Timeout, p.listen)
 	if addressInUse(err) {
 		path, _ := filepath.Abs(p.Path) // It fails only without a working directory.
@@ -183,7 +181,7 @@ func (p *process) listen() (err error) {
 func (p *process) takeOver(ctx context.Context, old *peer, again bool) error {
 	old.startReceiving()
 	p.step("connected")
-	welcome, err := old.call(ctx, message{Type: msgHello, Version: protocolVersion, Timeout: p.Timeout}, msgWelcome, extractTimeout)
+	welcome, err := old.call(ctx, message{Type: msgHello, Timeout: p.Timeout}, msgWelcome, extractTimeout)
 	if err != nil {
 		return err
 	}
@@ -261,7 +259,7 @@ func (p *process) arrive(ctx context.Context, old *peer, warm any) error {
 	}
 	p.step("has socket")
 	p.serveTerm(t)
-	_ = old.send(message{Type: msgServing, Adopts: p.front.adopts, Private: p.front.private != nil}) // It fails only if old is gone.
+	_ = old.send(message{Type: msgServing, Adopts: p.front.adopts}) // It fails only if old is gone.
 	p.Logger.Info("handover: took over", "from", old.pid, "startup", time.Since(began))
 	p.step("serving")
 	return nil

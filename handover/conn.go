@@ -34,14 +34,10 @@ type plainConn struct {
 	successor   *peer  // set by moveTo
 }
 
-// sendTo passes c to next, after which the caller closes it. A private connection just ends if next
-// has no private port, because an older release would neither serve nor close it.
+// sendTo passes c to next, after which the caller closes it.
 func (c *plainConn) sendTo(next *peer, unread []byte) error {
 	m := message{Type: msgConnection, Unread: unread}
 	if c.private {
-		if !next.private {
-			return nil
-		}
 		m.Type = msgPrivate
 	}
 	return next.sendWith(m, c.Conn.(passable))

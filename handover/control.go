@@ -31,64 +31,39 @@ type successor struct {
 }
 
 // openControl creates the handover socket, replacing any other. The caller holds the file's lock.
-// If there are two paths, one socket is enough.
 func (p *process) openControl() error {
-	created, err := unixsocket.ListenEach(p.sockets, listenPrivate)
-	if len(created) == 0 {
-		return err
-	}
+	s, err := listenPrivate(p.socket)
 	if err != nil {
-		p.Logger.Warn("handover: cannot create one of the two handover sockets, so only a process that finds the other can take over", "socket", created[0].Path, "error", err)
+		return fmt.Errorf("create %s: %w", p.socket, err)
 	}
-	for _, s := range p.control {
-		s.Close()
+	if p.control != nil {
+		p.control.Close()
 	}
-	p.control = created
-	for _, s := range created {
-		p.peers.Go(func() { p.acceptControl(s) })
-	}
+	p.control = s
+	p.peers.Go(func() { p.acceptControl(s) })
 	return nil
 }
 
+// dir returns the directory of the handover socket, which also holds the extracts.
+func (p *process) dir() string { return filepath.Dir(p.socket) }
+
 // acceptControl answers the connections to s until it is closed.
-func (p *process) acceptControl(s unixsocket.Socket) {
+func (p *process) acceptControl(s *unixsocket.Socket) {
 	for {
 		c, err := s.AcceptUnix()
 		if err == nil {
-			p.peers.Go(func() { p.serveControl(c, filepath.Dir(s.Path)) })
+			p.peers.Go(func() { p.serveControl(c) })
 		} else if errors.Is(err, net.ErrClosed) || pace.Rest(p.retired, acceptRetry) != nil {
 			return
 		}
 	}
 }
 
-// dialControl connects to the process that serves the file. It returns nil if there is none. If
-// there are two paths, a failure at one of them is only logged, once.
-func (p *process) dialControl() (*peer, error) {
-	var errs []error
-	var found *peer
-	for _, socket := range p.sockets {
-		var err error
-		if found, err = dial(socket, p.Timeout); found != nil {
-			break
-		} else if err != nil {
-			errs = append(errs, err)
-		}
-	}
-	if len(errs) == len(p.sockets) {
-		return nil, errors.Join(errs...)
-	}
-	if len(errs) > 0 && !p.dialFailed.Swap(true) {
-		p.Logger.Warn("handover: cannot connect to one of the two handover sockets", "error", errs[0])
-	}
-	return found, nil
-}
-
 // closeControl closes the handover socket and disconnects all new processes that have not yet asked
 // for the database file. If remove is set, it also removes the socket's file. Only the process that
 // holds the lock on the database file may do that.
 func (p *process) closeControl(remove bool) {
-	for _, s := range p.control {
+	if s := p.control; s != nil {
 		if remove {
 			_ = s.Remove() // The next process replaces it otherwise.
 		}
@@ -116,10 +91,9 @@ func (p *process) awaitSuccessor(ctx context.Context) (successor, error) {
 	}
 }
 
-// serveControl serves one connection to the handover socket in dir.
-func (p *process) serveControl(c *net.UnixConn, dir string) {
+// serveControl serves one connection to the handover socket.
+func (p *process) serveControl(c *net.UnixConn) {
 	from, err := newPeer(c, p.Timeout)
-	from.dir = dir
 	var first message
 	if err == nil {
 		stop := context.AfterFunc(p.ended, from.close)
@@ -128,8 +102,6 @@ func (p *process) serveControl(c *net.UnixConn, dir string) {
 	}
 	switch {
 	case err != nil:
-	case first.Version != protocolVersion:
-		err = fmt.Errorf("the running process uses version %d of the handover protocol and the new one uses version %d: stop the running process first", protocolVersion, first.Version)
 	case first.Type == msgForward:
 		err = p.acceptForwarded(from, first)
 	case first.Type == msgHello && first.Timeout > 0:
@@ -164,7 +136,7 @@ func (p *process) answerCandidate(c *peer) (err error) {
 		if err != nil {
 			stopBeating()
 			if dir != "" {
-				p.peers.Go(func() { p.removeExtract(c.dir, dir) })
+				p.peers.Go(func() { p.removeExtract(dir) })
 			}
 		}
 	}()
@@ -186,12 +158,13 @@ func (p *process) answerCandidate(c *peer) (err error) {
 		case !ok || m.Type == msgError:
 			return c.failure(m)
 		case m.Type == msgExtract:
+			if err := checkProtocol(m, "new"); err != nil {
+				return err
+			}
 			dir = m.Dir
 			if err := p.extract(c, dir, m.Protection); err != nil {
 				return err
 			}
-		case m.Type == msgTake && m.Socket && reachable != nil && !*reachable: // An older release asks anyway.
-			return fmt.Errorf("%w: stop the old process first", errOtherNetwork)
 		case m.Type == msgTake:
 			select {
 			case p.successors <- successor{c, m.Socket, m.NewRules, stopBeating}:

@@ -34,9 +34,11 @@ type release struct {
 	Held    bool          // the timeouts of a child process do not run until server.startClock
 	Keys    string        // a key file
 	Backup  backup.Options
+	Admin   bool
 
-	Recorded bool // of the kind "game"
-	Ends     bool // lastMove finishes a game, and the server has endingRoutes
+	Recorded   bool // of the kind "game"
+	Reversible bool // the migration to Major 2 has a Down
+	Ends       bool // lastMove finishes a game, and the server has endingRoutes
 
 	configure func(*handover.Options)
 	kind      func(*savepoint.Kind[game])
@@ -75,6 +77,8 @@ type lobby struct {
 	Visits int
 }
 
+var lobbyKind = keep.Kind[lobby]{Name: "lobby"}
+
 type stores struct {
 	db      *savepoint.DB
 	games   *savepoint.Store[game]
@@ -86,7 +90,7 @@ type stores struct {
 func (r release) options(o handover.Options, out io.Writer, resume io.Reader) handover.Options {
 	o.Path, o.Timeout = r.Path, cmp.Or(r.Timeout, waitLimit)
 	o.Logger = slog.New(&stepLogger{out: out, pauseAt: r.PauseAt, resume: resume})
-	o.DB = &savepoint.Options{Backup: r.Backup, Logger: slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	o.DB = &savepoint.Options{Backup: r.Backup, Admin: r.Admin, Logger: slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn}))}
 	if r.Addr != "" {
 		o.Listen, o.Addr = nil, r.Addr
 	}
@@ -115,6 +119,13 @@ func (r release) register(db *savepoint.DB) (s stores, err error) {
 	case r.Fault == errorInRegister && !rehearsal:
 		return s, errors.New(string(r.Fault))
 	}
+	if s.games, err = savepoint.Register(db, r.gameKind()); err == nil {
+		s.lobbies, err = keep.Register(db, lobbyKind)
+	}
+	return s, err
+}
+
+func (r release) gameKind() savepoint.Kind[game] {
 	k := savepoint.Kind[game]{Name: "game", Version: savepoint.V(cmp.Or(r.Major, 1), 0, 0), Events: savepoint.Events[game]{"move": move{}}}
 	k.Recorded = r.Recorded
 	if r.Ends {
@@ -122,6 +133,9 @@ func (r release) register(db *savepoint.DB) (s stores, err error) {
 	}
 	if r.Major == 2 {
 		k.Migrations = []savepoint.Migration{{From: savepoint.V(1, 0, 0), To: k.Version, Up: func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }}}
+		if r.Reversible {
+			k.Migrations[0].Down = k.Migrations[0].Up
+		}
 	}
 	if r.Fault == stricterValidate {
 		k.Validate = func(g *game) error {
@@ -134,10 +148,7 @@ func (r release) register(db *savepoint.DB) (s stores, err error) {
 	if r.kind != nil {
 		r.kind(&k)
 	}
-	if s.games, err = savepoint.Register(db, k); err == nil {
-		s.lobbies, err = keep.Register(db, keep.Kind[lobby]{Name: "lobby"})
-	}
-	return s, err
+	return k
 }
 
 type closingHandler struct {

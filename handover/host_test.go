@@ -24,6 +24,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/handover"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
@@ -32,7 +34,8 @@ const (
 	// waitLimit limits every wait that should not time out.
 	waitLimit = 2 * time.Minute
 
-	// releaseVariable holds a release as JSON, and turns the test binary into that server.
+	// releaseVariable holds a release as JSON, and turns the test binary into that server, or with
+	// arguments into its command.
 	releaseVariable = "SAVEPOINT_HANDOVER_RELEASE"
 
 	listened = "called Listen"
@@ -46,6 +49,9 @@ func TestMain(m *testing.M) {
 	var r release
 	if err := json.Unmarshal([]byte(text), &r); err != nil {
 		log.Fatal(err)
+	}
+	if len(os.Args) > 1 {
+		cli.Main(cli.Kind(r.gameKind()), cli.KeepKind(lobbyKind))
 	}
 	if r.Held {
 		started, stop := signal.NotifyContext(context.Background(), syscall.SIGUSR1)
@@ -269,6 +275,18 @@ func (h *host) awaitFiles(want ...string) {
 		}
 		return assert.ObjectsAreEqual(want, names)
 	})
+}
+
+// link returns a link to the host's file in a directory of its own, and creates the file if needed.
+func (h *host) link() string {
+	if _, err := os.Stat(h.path); err != nil {
+		db, err := savepoint.Open(h.path, nil)
+		require.NoError(h.t, err)
+		require.NoError(h.t, db.Close())
+	}
+	link := filepath.Join(h.t.TempDir(), "link.db")
+	require.NoError(h.t, os.Symlink(h.path, link))
+	return link
 }
 
 // extract returns the path of the file on which a new process is about to rehearse.

@@ -46,7 +46,6 @@ func (p *process) handOver(ctx context.Context, next successor) error {
 		return p.takeBack(ctx, closed, next.timeout)
 	}
 	p.step("replaced")
-	next.private = serving.Private
 	p.closeControl(false)
 	p.front.leave(ctx, &forwarder{p, next.peer, serving.Adopts}, next.peer, 3*next.timeout, p.peers.Wait)
 	<-closed

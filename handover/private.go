@@ -62,12 +62,12 @@ func (p *process) openPrivate() error {
 // inheritPrivate asks the old process for its socket at p.PrivateAddr. It returns nil if it gets
 // none, for whatever reason: the caller then reports why it cannot listen itself.
 func (p *process) inheritPrivate() net.Listener {
-	old, _ := p.dialControl()
+	old, _ := dial(p.socket, p.Timeout)
 	if old == nil {
 		return nil
 	}
 	defer old.close()
-	_ = old.send(message{Type: msgForward, Version: protocolVersion, Socket: true, Addr: p.PrivateAddr})
+	_ = old.send(message{Type: msgForward, Socket: true, Addr: p.PrivateAddr})
 	reply, _ := old.receiveFirst()
 	if reply.file == nil {
 		return nil

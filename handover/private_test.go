@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -164,29 +163,4 @@ func TestPrivate_TLS(t *testing.T) {
 	require.NoError(t, err)
 	defer resp.Body.Close()
 	assert.Equal(t, "new false", resp.Header.Get("Where"))
-}
-
-// A release that knows no private port would keep such a connection open, and never answer.
-func TestPrivate_OlderSuccessor(t *testing.T) {
-	h := newHost(t)
-	t.Chdir(filepath.Dir(h.path))
-	old := h.run(withPrivate(release{Name: "old"}, "127.0.0.1:0", false))
-	idle, held := newProber(t, old.privateAddr()), newProber(t, old.privateAddr())
-	require.Equal(t, "200 old true", idle.ask().readResponse())
-	require.Equal(t, "200 old true", held.ask().readResponse())
-
-	c, err := net.Dial("unix", "games.db.handover")
-	require.NoError(t, err)
-	defer c.Close()
-	fmt.Fprintf(c, `{"type":"hello","version":1,"timeout":%d}`+"\n"+`{"type":"take"}`+"\n", waitLimit)
-	for lines := bufio.NewScanner(c); lines.Scan(); {
-		assert.NotContains(t, lines.Text(), `"fd"`)
-		if strings.Contains(lines.Text(), `"released"`) {
-			held.ask()
-			fmt.Fprintln(c, `{"type":"serving","adopts":true}`)
-		}
-	}
-	require.NoError(t, old.wait())
-	assert.Equal(t, "closed", held.readResponse())
-	assert.Equal(t, "closed", idle.readResponse())
 }

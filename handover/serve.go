@@ -128,16 +128,15 @@ type process struct {
 	Options
 	register func(*savepoint.DB) (startFunc, error)
 	started  time.Time
-	sockets  []string // absolute paths of the handover socket: two if Path is a symbolic link
+	socket   string // the absolute path of the handover socket
 
 	front   *front
-	term    *term               // nil while the file is not open
-	control []unixsocket.Socket // those of sockets that this process has created
-	peers   sync.WaitGroup      // goroutines that talk to other processes
+	term    *term              // nil while the file is not open
+	control *unixsocket.Socket // nil until this process has created the handover socket
+	peers   sync.WaitGroup     // goroutines that talk to other processes
 
-	noControl  error                        // why the handover socket could not be created, or nil
-	dialFailed atomic.Bool                  // dialControl has logged a failure
-	watched    atomic.Pointer[savepoint.DB] // the database of the latest term, for the watchdog
+	noControl error                        // why the handover socket could not be created, or nil
+	watched   atomic.Pointer[savepoint.DB] // the database of the latest term, for the watchdog
 
 	offers     chan offer      // run sends on it while no handover is in progress
 	successors chan successor  // run receives from it while no handover is in progress
@@ -152,7 +151,7 @@ func serve(ctx context.Context, o Options, register func(*savepoint.DB) (startFu
 	}
 	o.logBackup()
 	p := &process{
-		Options: o, register: register, started: time.Now(), sockets: beside.Locate(atomicfile.Abs(o.Path)).Paths(".handover"),
+		Options: o, register: register, started: time.Now(), socket: beside.Locate(atomicfile.Abs(o.Path)).Real + ".handover",
 		offers: make(chan offer), successors: make(chan successor),
 	}
 	if p.front, err = newFront(o.Server(), o.Logger); err != nil {

@@ -159,7 +159,7 @@ func TestServe_UnixListener(t *testing.T) {
 	h.finish(h.deploy(old, r))
 }
 
-// A process without a handover socket is an older release, or any process on Windows.
+// A process without a handover socket is one that does not use this package, or any on Windows.
 func TestServe_WaitsForTheLock(t *testing.T) {
 	h := newHost(t)
 	db, err := savepoint.Open(h.path, nil)
@@ -218,12 +218,12 @@ func TestServe_BadMessages(t *testing.T) {
 	t.Chdir(filepath.Dir(h.path))
 	old := h.run(release{Name: "old"})
 	h.move(old)
-	const hello = `{"type":"hello","version":1,"timeout":60000000000,"later":true}` + "\n"
+	const hello = `{"type":"hello","protocol":2,"timeout":60000000000,"later":true}` + "\n"
 	for sent, want := range map[string]string{
 		"hello":                        "invalid handover message",
-		`{"type":"hello","version":2}`: "stop the running process first",
-		`{"type":"take","version":1}`:  "unexpected first message",
-		hello + `{"type":"later"}` + "\n" + `{"type":"extract","dir":"../x"}`: "is not a directory next to the database",
+		`{"type":"take","protocol":2}`: "unexpected first message",
+		hello + `{"type":"later"}` + "\n" + `{"type":"extract","protocol":2,"protection":{},"dir":"../x"}`: "is not a directory next to the database",
+		hello + `{"type":"extract","protocol":2,"dir":"x"}`:                                                "invalid handover message",
 	} {
 		c, err := net.Dial("unix", "games.db.handover")
 		require.NoError(t, err)

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"net"
 	"os"
+
+	"github.com/liap-tui/savepoint/internal/sys/unixsocket"
 )
 
 // These systems have no handover socket, so a new process waits for the file's lock.
 
-func listenPrivate(string) (*net.UnixListener, error) { return nil, errNoSockets }
+func listenPrivate(string) (*unixsocket.Socket, error) { return nil, errNoSockets }
 
 func dialPrivate(string) (*net.UnixConn, error) { return nil, nil }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/sys/unixsocket"
 )
 
-func listenPrivate(path string) (*net.UnixListener, error) { return unixsocket.Listen(path) }
+func listenPrivate(path string) (*unixsocket.Socket, error) { return unixsocket.Listen(path) }
 
 // dialPrivate connects to the socket at path if it belongs to this user. It returns nil and no
 // error if no process is listening.

@@ -33,7 +33,7 @@ func TestServe_Limits(t *testing.T) {
 		held = append(held, conn)
 	}
 	waiting := held[maxConnections]
-	require.NoError(t, gob.NewEncoder(waiting).Encode(request{Protocol: protocol, Call: "limits"}))
+	require.NoError(t, gob.NewEncoder(waiting).Encode(request{Version: protocol, Call: "limits"}))
 	require.NoError(t, waiting.SetReadDeadline(time.Now().Add(20*time.Millisecond)))
 	_, err := waiting.Read(make([]byte, 1))
 	require.ErrorIs(t, err, os.ErrDeadlineExceeded, "the connection is neither served nor closed")
@@ -99,14 +99,14 @@ func respond(conn net.Conn, frames ...frame) {
 	}
 }
 
-// TestClient_Refused checks that a client repeats a request that a busy server of an earlier release
-// has refused, but not forever, and never once the response has begun.
+// TestClient_Refused checks that a client repeats a request whose connection the server has
+// closed unread, but not forever, and never once the response has begun.
 func TestClient_Refused(t *testing.T) {
 	var calls atomic.Int32
 	c := fakeServer(t, func(conn net.Conn) {
 		switch calls.Add(1) {
 		case 4:
-			respond(conn, frame{Last: true, Value: Status{Process: 7}})
+			respond(conn, frame{Last: true, Version: protocol, Value: Status{Process: 7}})
 		case 5:
 			respond(conn, frame{})
 		}
@@ -133,7 +133,7 @@ func TestClient_Pending(t *testing.T) {
 		calls.Add(1)
 		arrived <- true
 		<-answer
-		respond(conn, frame{Last: true})
+		respond(conn, frame{Last: true, Version: protocol})
 	})
 	var all sync.WaitGroup
 	for range maxPending {

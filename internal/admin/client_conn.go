@@ -41,7 +41,7 @@ func (c *Client) acquire(ctx context.Context) (r *clientConn, err error) {
 func (c *Client) connect(ctx context.Context) (*clientConn, error) {
 	dialing, cancel := context.WithTimeout(ctx, admintime.Dial)
 	defer cancel()
-	conn, err := unixsocket.DialAny(dialing, c.socket, c.others...)
+	conn, err := unixsocket.Dial(dialing, c.socket)
 	if err != nil {
 		return nil, errors.Join(context.Cause(ctx), fmt.Errorf("%w: %w", engine.ErrUnavailable, err))
 	}
@@ -51,8 +51,7 @@ func (c *Client) connect(ctx context.Context) (*clientConn, error) {
 	return r, nil
 }
 
-// release ends a call's use of r. A connection is reusable if the entire response has been read,
-// and the server has kept it open.
+// release ends a call's use of r. A connection is reusable if the entire response has been read.
 func (c *Client) release(r *clientConn, reusable bool) {
 	if open := r.detach(); open && reusable {
 		c.idle.put(r)

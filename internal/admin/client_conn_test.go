@@ -1,8 +1,6 @@
 package admin
 
 import (
-	"encoding/gob"
-	"io"
 	"net"
 	"path/filepath"
 	"strings"
@@ -59,25 +57,4 @@ func TestServe_Idle(t *testing.T) {
 		require.NoError(t, err)
 		defer c.Close()
 	}
-}
-
-// TestKeepOpen_EarlierReleases checks that a connection stays open only if both sides agree.
-func TestKeepOpen_EarlierReleases(t *testing.T) {
-	c := fakeServer(t, func(conn net.Conn) { respond(conn, frame{Last: true}) })
-	_, err := c.Status(t.Context())
-	require.NoError(t, err)
-	assert.Empty(t, c.idle.conns)
-
-	path := filepath.Join(t.TempDir(), "games.db")
-	s, _ := serve(t, path)
-	defer func() { require.NoError(t, s.Close()) }()
-	conn, err := net.Dial("unix", SocketOf(path))
-	require.NoError(t, err)
-	defer conn.Close()
-	require.NoError(t, gob.NewEncoder(conn).Encode(request{Protocol: protocol, Call: "limits"}))
-	var f frame
-	dec := gob.NewDecoder(conn)
-	require.NoError(t, dec.Decode(&f))
-	require.False(t, f.KeptOpen)
-	assert.ErrorIs(t, dec.Decode(&f), io.EOF)
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // A client proves that it may write the database file by opening the file for writing, and passing
-// the descriptor along with its request. Servers of earlier releases discard the descriptor.
+// the descriptor along with its request.
 
 const canProve = true
 

@@ -115,11 +115,10 @@ func repairMachine(ctx context.Context, db *core.DB, k *core.Kind, q *repair.Req
 		r, err = erasure.Redact(ctx, db, k, q.ID, redactionOf(q))
 	case repair.PreviewRedact:
 		r, err = erasure.PreviewRedaction(ctx, db, k, q.ID, redactionOf(q))
-		r.Previewed = true
 	case repair.Purge:
 		err = erasure.Purge(ctx, db, k, q.ID, q.Game)
 	default:
-		err = fmt.Errorf("%w: the server does not know the repair %.60q: upgrade it, or stop it first",
+		err = fmt.Errorf("%w: the server does not know the repair %.60q: use the command from its release, or stop it first",
 			savepoint.ErrUnsupported, q.Op)
 	}
 	return r, err

@@ -10,8 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// endpointsNote completes backupURLNote and keyStoreURLNote. It is a note of its own because
-// earlier releases compare those two with a URL that has no parameters.
+// endpointsNote completes backupURLNote and keyStoreURLNote. Those store only a location.
 var endpointsNote = notes.Declare[endpoints](notes.Spec{Name: record.NoteEndpoints, What: "the endpoints of the backup and the key store", IfCorrupt: notes.Fail})
 
 type endpoints struct{ Backup, KeyStore address }

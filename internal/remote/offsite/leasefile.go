@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/liap-tui/savepoint/internal/remote/ownership"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
@@ -19,17 +18,16 @@ import (
 // database may start while the object store is down, and after a crash it need not wait for the
 // lease to expire. Nothing else depends on the lease file, so it is safe to remove.
 //
-// If the file's path is a symbolic link, there are two copies: one next to the target, for
-// processes with another link, and one next to the link, for earlier releases.
+// If the file's path is a symbolic link, the lease file is next to its target.
 type leaseFile struct {
 	ID        string          `json:"id"`
 	Location  string          `json:"location"`
 	Endpoint  *string         `json:"endpoint"` // nil if an earlier release wrote the lease file
 	Database  string          `json:"database"`
 	Directory ownership.Place `json:"directory"`
-	// Unused means that the latest server ran without the backup. Earlier releases ignore it.
+	// Unused means that the latest server ran without the backup.
 	Unused bool `json:"unused,omitzero"`
-	// Link is the file's other path, if that has a copy too: the link, or its target.
+	// Link is a link to the file, next to which an earlier release has put a copy; see revoked.
 	Link string `json:"link,omitzero"`
 }
 
@@ -44,9 +42,9 @@ func (s *Site) loadLeaseFile(database string) string {
 	if was.ID == "" {
 		return ""
 	}
-	// Without an endpoint, the lease file would stay valid for all of them.
-	outdated := was.Endpoint == nil || was.Unused
-	if outdated || !was.isComplete(s.path) {
+	// Without an endpoint, the lease file would stay valid for all of them. With a link, it would
+	// depend on the copy there.
+	if was.Endpoint == nil || was.Unused || was.Link != "" {
 		s.writeLeaseFile(was.ID, database)
 	}
 	return was.ID
@@ -68,55 +66,39 @@ func (s *Site) isAt(was leaseFile) bool {
 	return was.Endpoint == nil || *was.Endpoint == s.address().Endpoint
 }
 
-// localLeaseFile returns the lease file of the database file at path. Of two copies, the later one
-// counts, because an earlier release updates only one.
-func localLeaseFile(path string) (latest leaseFile) {
-	var written time.Time
-	for _, path := range beside.Locate(path).Paths("") {
-		info, err := os.Stat(path + leaseFileSuffix)
-		was := leaseFileAt(path)
-		valid := err == nil && was.ID != "" && !was.revoked()
-		if valid && !info.ModTime().Before(written) {
-			latest = was
-			written = info.ModTime()
-		}
+// localLeaseFile returns the lease file of the database file at path, if it has a valid one.
+//
+// A lease file that an earlier release has left only next to a link does not count. That is safe,
+// because a lease file only ever spares a server the wait for the lease.
+func localLeaseFile(path string) leaseFile {
+	was, _ := readLeaseFile(path) // Without a lease file, a start only requires the backup to be reachable.
+	if was.revoked() {
+		return leaseFile{}
 	}
-	return latest
+	return was
 }
 
-// revoked reports whether the other copy has been removed while its path remains. A process that
-// loses the lease does not know of other links, and an earlier release does not know of the target.
+// revoked reports whether the copy next to a link has been removed while the link remains. Some
+// earlier releases removed only that copy when they lost the lease.
 func (f leaseFile) revoked() bool {
 	return f.Link != "" && ownership.Taken(f.Link) && !ownership.Taken(f.Link+leaseFileSuffix)
 }
 
-// isComplete reports whether f is stored next to each path of the file at path.
-func (f leaseFile) isComplete(path string) bool {
-	file := beside.Locate(path)
-	if !file.IsLink() {
-		return true
-	}
-	real := leaseFileAt(file.Real)
-	return real.ID == f.ID && real.Link == file.Link() && leaseFileAt(file.Given).ID == f.ID
-}
+// leaseFileOf returns the path of the lease file of the database file at path.
+func leaseFileOf(path string) string { return beside.Locate(path).Real + leaseFileSuffix }
 
-// leaseFileAt returns the lease file next to path, if it was written in that directory.
-func leaseFileAt(path string) leaseFile {
-	was, _ := readLeaseFileAt(path) // Without a lease file, a start only requires the backup to be reachable.
-	return was
-}
-
-// readLeaseFileAt is like leaseFileAt, but returns an error if the file may exist and cannot be
-// read.
-func readLeaseFileAt(path string) (was leaseFile, err error) {
-	b, err := os.ReadFile(path + leaseFileSuffix)
+// readLeaseFile returns the lease file of the database file at path, if it was written in its
+// directory. It returns an error if the lease file may exist and cannot be read.
+func readLeaseFile(path string) (was leaseFile, err error) {
+	name := leaseFileOf(path)
+	b, err := os.ReadFile(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return leaseFile{}, nil
 	}
 	if err != nil || json.Unmarshal(b, &was) != nil {
 		return leaseFile{}, err
 	}
-	then, now := was.Directory, ownership.PlaceOf(filepath.Dir(path))
+	then, now := was.Directory, ownership.PlaceOf(filepath.Dir(name))
 	sameHostAndPath := then.Host == now.Host && then.Path == now.Path
 	sameDirectory := then.Number == now.Number && then.Born == now.Born && now.Born != 0
 	if sameHostAndPath || sameDirectory {
@@ -143,26 +125,12 @@ func markUnused(path string) error {
 	return was.write(path)
 }
 
-// write stores f next to each path of the file at path.
+// write stores f as the lease file of the database file at path.
 func (f leaseFile) write(path string) error {
-	file := beside.Locate(path)
-	if !file.IsLink() {
-		return f.writeAt(path, "")
-	}
-	if err := f.writeAt(file.Given, file.Real); err != nil {
-		return errors.Join(err, f.writeAt(file.Real, ""))
-	}
-	if err := f.writeAt(file.Real, file.Link()); err != nil {
-		return errors.Join(err, f.writeAt(file.Given, ""))
-	}
-	return nil
-}
-
-// writeAt stores f next to path. other is the path that has the other copy, or "".
-func (f leaseFile) writeAt(path, other string) error {
-	f.Directory = ownership.PlaceOf(filepath.Dir(path))
-	f.Link = other
-	return atomicfile.Write(path+leaseFileSuffix, func(w io.Writer) error { return json.NewEncoder(w).Encode(f) })
+	name := leaseFileOf(path)
+	f.Directory = ownership.PlaceOf(filepath.Dir(name))
+	f.Link = ""
+	return atomicfile.Write(name, func(w io.Writer) error { return json.NewEncoder(w).Encode(f) })
 }
 
 // KeepLeaseFile returns a function that restores the current lease file of the file at path. A
@@ -189,14 +157,10 @@ func (s *Site) writeLeaseFile(id, database string) {
 // the lease of another one. A lease file that cannot be read may be for this location, so it is
 // removed too.
 func (s *Site) removeLeaseFile() {
-	var err error
-	for _, path := range beside.Locate(s.path).Paths("") {
-		was, unread := readLeaseFileAt(path)
-		if unread != nil || s.isAt(was) {
-			err = errors.Join(err, atomicfile.Remove(path+leaseFileSuffix))
-		}
+	if was, unread := readLeaseFile(s.path); unread == nil && !s.isAt(was) {
+		return
 	}
-	if err != nil {
+	if err := atomicfile.Remove(leaseFileOf(s.path)); err != nil {
 		s.log.Warn("another server has taken over the backup's lease, but the .lease file next to this database cannot be removed: remove it, or this server could start again with outdated data while the backup is unreachable", "error", err)
 	}
 }

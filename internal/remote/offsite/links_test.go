@@ -3,6 +3,7 @@
 package offsite_test
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/remote/ownership"
 )
 
 // release makes the server use a new link to file, in a directory of its own.
@@ -31,12 +33,71 @@ func TestLeaseFile_BehindALink(t *testing.T) {
 
 		a.link.fail(down)
 		a.release(file).start().crash()
-		assert.FileExists(t, a.path+".lease", "where earlier releases look")
+		assert.FileExists(t, file+".lease")
+		assert.NoFileExists(t, a.path+".lease")
+	})
+}
 
-		// An earlier release that loses the lease removes only this copy.
+// copyLeaseFile puts a copy of the lease file of file next to link, as earlier releases did. Each
+// copy names the other's path.
+func copyLeaseFile(t *testing.T, file, link string) {
+	text, err := os.ReadFile(file + ".lease")
+	require.NoError(t, err)
+	var fields map[string]json.RawMessage
+	require.NoError(t, json.Unmarshal(text, &fields))
+	for path, other := range map[string]string{file: link, link: file} {
+		fields["link"], err = json.Marshal(other)
+		require.NoError(t, err)
+		fields["directory"], err = json.Marshal(ownership.PlaceOf(filepath.Dir(path)))
+		require.NoError(t, err)
+		text, err = json.Marshal(fields)
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(path+".lease", text, 0o600))
+	}
+}
+
+func TestLeaseFile_StoredCopyNextToTheLink(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a := s.server().start().play("g", 1)
+		a.stop()
+		file := a.path
+		copyLeaseFile(t, file, a.release(file).path)
+		a.link.fail(down)
+		a.start().crash()
+		require.NoError(t, os.Remove(a.path+".lease"))
+		a.link.fail(down)
+		a.start().crash() // The previous start has made the copy unnecessary.
+
+		// A release that knows only this copy has lost the lease.
+		copyLeaseFile(t, file, a.path)
 		require.NoError(t, os.Remove(a.path+".lease"))
 		a.link.fail(down)
 		assert.ErrorIs(t, a.open(), savepoint.ErrUnavailable)
+	})
+}
+
+// A lease file that is only next to the link neither lets a second server in, nor keeps its own
+// server out.
+func TestLeaseFile_OnlyNextToTheLink(t *testing.T) {
+	inStudio(t, func(t *testing.T, s *studio) {
+		a := s.server().start().play("g", 1)
+		a.crash()
+		file := a.path
+		moveToLink := func() {
+			copyLeaseFile(t, file, a.release(file).path)
+			require.NoError(t, os.Remove(file+".lease"))
+		}
+		moveToLink()
+		a.link.fail(down)
+		assert.ErrorIs(t, a.open(), savepoint.ErrUnavailable)
+		a.link.fail(nil)
+		a.start().play("g", 1).stop()
+
+		moveToLink()
+		b := s.server().start()
+		defer b.stop()
+		assert.ErrorIs(t, a.open(), savepoint.ErrLocked)
+		assert.Equal(t, "held", b.lease())
 	})
 }
 
@@ -49,12 +110,11 @@ func TestLeaseFile_BehindAnEarlierLink(t *testing.T) {
 		previous := a.release(file).path
 		a.start().stop()
 		a.release(file).start().stop()
-		current := a.path
 
 		b := s.server().start().play("g", 1)
 		defer b.stop()
 		require.Error(t, a.open())
-		require.NoFileExists(t, current+".lease")
+		require.NoFileExists(t, file+".lease")
 
 		a.path = previous
 		a.link.fail(down)

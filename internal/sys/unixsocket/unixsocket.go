@@ -18,9 +18,15 @@ import (
 // maxAddress is the longest socket address that all systems accept.
 const maxAddress = 103
 
+// A Socket is a listener with its path, which is absolute because the working directory may change.
+type Socket struct {
+	*net.UnixListener
+	Path string
+}
+
 // Listen atomically replaces the socket at path, if any, with one that only this user can connect
 // to. Closing the listener does not remove the socket's file.
-func Listen(path string) (l *net.UnixListener, err error) {
+func Listen(path string) (*Socket, error) {
 	if info, err := os.Lstat(path); err == nil && info.Mode().Type() != fs.ModeSocket {
 		return nil, fmt.Errorf("%s exists and is not a socket: move or remove it", path)
 	}
@@ -32,6 +38,7 @@ func Listen(path string) (l *net.UnixListener, err error) {
 	}
 	defer private.Remove()
 	created := filepath.Join(private.Path, "s")
+	var l *net.UnixListener
 	err = withAddress(created, func(address string) (err error) {
 		l, err = net.ListenUnix("unix", &net.UnixAddr{Name: address, Net: "unix"})
 		return err
@@ -46,46 +53,15 @@ func Listen(path string) (l *net.UnixListener, err error) {
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
-	return l, nil
-}
-
-// A Socket is a listener with its path, which is absolute because the working directory may change.
-type Socket struct {
-	*net.UnixListener
-	Path string
-}
-
-// ListenEach calls listen for each path. It returns the sockets that were created, even if there is
-// an error for others.
-func ListenEach(paths []string, listen func(string) (*net.UnixListener, error)) (sockets []Socket, err error) {
-	for _, path := range paths {
-		if l, failed := listen(path); failed != nil {
-			err = errors.Join(err, fmt.Errorf("create %s: %w", path, failed))
-		} else {
-			sockets = append(sockets, Socket{l, atomicfile.Abs(path)})
-		}
-	}
-	return sockets, err
+	return &Socket{l, atomicfile.Abs(path)}, nil
 }
 
 // Remove removes the socket's file, if it still exists.
-func (s Socket) Remove() error {
+func (s *Socket) Remove() error {
 	if err := os.Remove(s.Path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
-}
-
-// DialAny connects to the first of the sockets that accepts a connection.
-func DialAny(ctx context.Context, first string, others ...string) (_ *net.UnixConn, err error) {
-	for _, path := range append([]string{first}, others...) {
-		c, failed := Dial(ctx, path)
-		if failed == nil {
-			return c, nil
-		}
-		err = errors.Join(err, failed)
-	}
-	return nil, err
 }
 
 // Dial connects to the socket at path.
