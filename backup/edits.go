@@ -64,7 +64,7 @@ func (t *tails) after(change uint64) continuous.Tail {
 
 // trackTails makes c.tails remember every switch between records and edits from now on, instead of
 // only the last one. It must be called before the first full copy.
-func (c *Continuous) trackTails() {
+func (c *service) trackTails() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.tails.enabled = true
@@ -72,7 +72,7 @@ func (c *Continuous) trackTails() {
 
 // describeEnd sets h.Tail, which says whether a full copy ends with a record or an edit. If the
 // copy ends with the latest change, it also sets h.LSN.
-func (c *Continuous) describeEnd(h *continuous.CopyHeader) {
+func (c *service) describeEnd(h *continuous.CopyHeader) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h.Tail = c.tails.after(h.Change)

@@ -78,7 +78,9 @@ func TestDir_Faults(t *testing.T) {
 	assert.Error(t, Dir(filepath.Join(path, "none", "backup")).Put(t.Context(), "a", nil), "the directory above has to exist")
 }
 
-func copierTo(t Target) *copier { return newCopier(New("x.db", Options{Target: t}, nil), nil, "", 0) }
+func copierTo(t Target) *copier {
+	return newCopier(newService("x.db", Options{Target: t}, nil), nil, "", 0)
+}
 
 // storeFile stores the chunks of a file as a full copy does, but with the smallest chunk size.
 func storeFile(t *testing.T, c *copier, file []byte) (s *spool, stored int64, err error) {

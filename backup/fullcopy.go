@@ -22,7 +22,7 @@ import (
 
 // copier makes full copies.
 type copier struct {
-	backup     *Continuous
+	backup     *service
 	client     *continuous.Client
 	source     engine.File
 	tempParent string // the directory for temporary files
@@ -38,7 +38,7 @@ type copier struct {
 	intact map[string]bool // the chunks that were found intact (true) or corrupt (false) since the latest copy
 }
 
-func newCopier(c *Continuous, source engine.File, tempParent string, rate int64) *copier {
+func newCopier(c *service, source engine.File, tempParent string, rate int64) *copier {
 	copies := &copier{
 		backup:     c,
 		client:     c.client.OnFailure(c.copyFailed),
@@ -53,7 +53,7 @@ func newCopier(c *Continuous, source engine.File, tempParent string, rate int64)
 }
 
 // copyFailed records why a full copy cannot be stored right now.
-func (c *Continuous) copyFailed(err error) {
+func (c *service) copyFailed(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.stall.copyFailed(&c.stats)

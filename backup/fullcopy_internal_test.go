@@ -32,7 +32,7 @@ func TestFullCopy_Requests(t *testing.T) {
 	for change, left := range map[uint64]int{5: 0, 6: 1} {
 		dir := t.TempDir()
 		require.NoError(t, os.Mkdir(filepath.Join(dir, "backup"), 0o700))
-		c := New(filepath.Join(dir, "game.db"), Options{Target: Dir(filepath.Join(dir, "backup"))}, nil)
+		c := newService(filepath.Join(dir, "game.db"), Options{Target: Dir(filepath.Join(dir, "backup"))}, nil)
 		c.writer.g = continuous.Generation{Name: "000001-0000000000000001", Number: 1, Opening: 1}
 		c.needCopy(change)
 		require.NoError(t, newCopier(c, copiesUpTo(5), dir, 0).make(t.Context()))

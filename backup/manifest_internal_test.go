@@ -21,7 +21,7 @@ const manifestsIn = "/copies/"
 
 // copierUpTo returns a copier whose full copies have one chunk, and end at the given change.
 func copierUpTo(t *testing.T, to Target, change uint64) *copier {
-	b := New("game.db", Options{Target: to}, nil)
+	b := newService("game.db", Options{Target: to}, nil)
 	b.writer.g = continuous.Generation{Name: continuous.GenerationName(1, 1), Number: 1, Opening: 1}
 	return newCopier(b, copiesUpTo(change), t.TempDir(), 0)
 }

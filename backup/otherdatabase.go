@@ -8,7 +8,7 @@ import (
 
 // rejectOther records that the target belongs to another database, and returns an error that
 // matches ErrOther. The usual cause is a server that has lost its disk and started with a new file.
-func (c *Continuous) rejectOther() error {
+func (c *service) rejectOther() error {
 	restore := "restore the file with backup.Restore and the same Target"
 	if d, ok := c.opt.Target.(dir); ok {
 		restore = fmt.Sprintf("run `savepoint restore %s -from %s`", shellWord(c.path), shellWord(string(d)))

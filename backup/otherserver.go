@@ -27,7 +27,7 @@ const (
 // watchOthers keeps Stats.OtherServer up to date until ctx is done, unless a lease is used. It also
 // starts a self-check when the lease or the writer object has disappeared, which suggests that
 // someone has emptied the target.
-func (c *Continuous) watchOthers(ctx context.Context) {
+func (c *service) watchOthers(ctx context.Context) {
 	select {
 	case <-c.started:
 	case <-ctx.Done():
@@ -65,7 +65,7 @@ func (c *Continuous) watchOthers(ctx context.Context) {
 }
 
 // watchLease starts a self-check whenever the lease has disappeared, until ctx is done.
-func (c *Continuous) watchLease(ctx context.Context) {
+func (c *service) watchLease(ctx context.Context) {
 	leased, ok := c.opt.Target.(interface{ Emptied() <-chan struct{} })
 	if !ok {
 		return
@@ -82,7 +82,7 @@ func (c *Continuous) watchLease(ctx context.Context) {
 
 // A watcher looks for other servers that write to the same target.
 type watcher struct {
-	backup *Continuous
+	backup *service
 	client *continuous.Client
 	signed bool // it has stored its name since it last read another
 	quiet  int  // looks since it last read another name

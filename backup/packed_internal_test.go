@@ -50,7 +50,7 @@ func TestPacked(t *testing.T) {
 // memory and of the compressor's.
 func TestReuse(t *testing.T) {
 	for _, codec := range []byte{continuous.CodecDeflate, continuous.CodecSnappy} {
-		c := New("x.db", Options{}, nil)
+		c := newService("x.db", Options{}, nil)
 		p := packedOf(1)
 		require.NoError(t, p.encodeWith(codec))
 		want := slices.Clone(p.object)

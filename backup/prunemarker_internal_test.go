@@ -72,7 +72,7 @@ func TestPrune_ConcurrentCopy(t *testing.T) {
 					assert.Equal(t, c.limit < c.delay, err != nil, "%v", err)
 				}()
 				synctest.Wait()
-				b := New(filepath.Join(dir, "game.db"), Options{Target: target}, nil)
+				b := newService(filepath.Join(dir, "game.db"), Options{Target: target}, nil)
 				began := time.Now()
 				b.writer.g = continuous.Generation{Name: continuous.GenerationName(1, 1), Number: 1, Opening: 1}
 				copies := newCopier(b, copiesUpTo(5), dir, 0)

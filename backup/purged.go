@@ -14,7 +14,7 @@ import (
 
 // watchEdits starts recording which changes are edits. It returns the number of the last change
 // before the recording began.
-func (c *Continuous) watchEdits() uint64 {
+func (c *service) watchEdits() uint64 {
 	c.trackTails()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -23,7 +23,7 @@ func (c *Continuous) watchEdits() uint64 {
 
 // forgetEdits discards the information about edits before the given change. It keeps only the tail
 // at that change, that is, whether an edit had followed the latest record.
-func (c *Continuous) forgetEdits(change uint64) {
+func (c *service) forgetEdits(change uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t := &c.tails
@@ -33,7 +33,7 @@ func (c *Continuous) forgetEdits(change uint64) {
 }
 
 // mayHaveEdit reports whether one of the changes from first to last may be an edit.
-func (c *Continuous) mayHaveEdit(first, last uint64) bool {
+func (c *service) mayHaveEdit(first, last uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if first <= last && c.tails.after(first) == continuous.TailEdit {

@@ -54,7 +54,7 @@ func (o *Options) longLog(size int64) int64 {
 }
 
 // runCopies makes full copies when they are due, until ctx is done.
-func (c *Continuous) runCopies(ctx context.Context, copies *copier) {
+func (c *service) runCopies(ctx context.Context, copies *copier) {
 	select {
 	case <-c.started:
 	case <-ctx.Done():
@@ -114,7 +114,7 @@ func (c *Continuous) runCopies(ctx context.Context, copies *copier) {
 
 // untilCheck returns the time until the backup's next self-check. Checks happen at intervals of
 // Options.Every, counted from the latest full copy, so that a restart does not shift them.
-func (c *Continuous) untilCheck() time.Duration {
+func (c *service) untilCheck() time.Duration {
 	age := c.copyAge()
 	if age < 0 {
 		return 0
@@ -127,7 +127,7 @@ func (c *Continuous) untilCheck() time.Duration {
 }
 
 // copyAge returns the age of the latest full copy. It is negative if the clock was set back.
-func (c *Continuous) copyAge() time.Duration { return time.Since(c.Stats().Copy) }
+func (c *service) copyAge() time.Duration { return time.Since(c.Stats().Copy) }
 
 // copyDue reports whether a backup that is intact needs a full copy. ways are the routes to the
 // latest change.

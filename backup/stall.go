@@ -6,7 +6,7 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-// A stall measures for how long the backup has made no progress. Continuous.mu guards it.
+// A stall measures for how long the backup has made no progress. service.mu guards it.
 type stall struct {
 	log, copy    failingSince
 	failedBefore int64     // ContinuousStats.FailedCopies when the errors of copies began
@@ -55,7 +55,7 @@ func (s *stall) copyFailed(stats *report.ContinuousStats) {
 }
 
 // segmentStored records the progress of the log, which may still be far behind.
-func (c *Continuous) segmentStored() {
+func (c *service) segmentStored() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.stall.segment = time.Now()
@@ -63,7 +63,7 @@ func (c *Continuous) segmentStored() {
 
 // chunkStored records the progress of a full copy, which can take hours and outlast an error. Once
 // entire attempts keep failing, the chunks that one of them stores count only until its next error.
-func (c *Continuous) chunkStored() {
+func (c *service) chunkStored() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.stall.chunk = time.Now()

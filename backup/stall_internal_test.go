@@ -13,7 +13,7 @@ import (
 // resumes with the next error.
 func TestStall_ChunksAreProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := New("games.db", Options{Target: Dir(t.TempDir())}, nil)
+		c := newService("games.db", Options{Target: Dir(t.TempDir())}, nil)
 		for failed, want := range []time.Duration{0, 0, 0, time.Minute, 2 * time.Minute} {
 			c.stats.FailedCopies = int64(failed)
 			c.copyFailed(errors.New("connection refused"))

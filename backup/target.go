@@ -22,7 +22,7 @@ import (
 //   - fs.ErrInvalid: the bucket, region, endpoint or another setting is wrong, or the certificate
 //     is not trusted.
 //   - errors.ErrUnsupported: a feature is missing, such as conditional writes.
-//   - engine.ErrLost: another server has taken over the backup. A [Continuous] then stops.
+//   - engine.ErrLost: another server has taken over the backup. The backup then stops.
 //
 // # Optional methods
 //

@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/test/fakestore"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
@@ -112,8 +113,7 @@ func TestContinuous_Restore_NotOpened(t *testing.T) {
 		g.play(t, 3)
 		want := g.contents(t)
 		require.NoError(t, g.db.Close())
-		_, err := backup.New(path, o, nil).Restore(t.Context(), restored, time.Time{})
-		require.NoError(t, err)
+		require.NoError(t, continuous.NewService(path, o, nil).Restore(t.Context(), restored, time.Time{}, nil))
 		assert.Equal(t, want, contents(t, restored))
 	})
 }

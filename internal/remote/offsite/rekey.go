@@ -9,8 +9,6 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
-	"github.com/liap-tui/savepoint/internal/bridge/unexported"
-	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -85,8 +83,7 @@ func (b *Backup) ReleaseKeys(ctx context.Context, s notes.Store, file boltbridge
 	if err != nil || len(retired) == 0 {
 		return nil, err
 	}
-	requestCopy := unexported.Get[continuous.RequestCopy](b.continuous)
-	stored := requestCopy()
+	stored := b.continuous.RequestCopy()
 	ended := make(chan struct{})
 	started := b.env.Tasks.Go("release replaced encryption keys", func(ctx context.Context) {
 		defer close(ended)

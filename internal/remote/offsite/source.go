@@ -124,8 +124,7 @@ func (s *Source) restore(ctx context.Context, at time.Time) (err error) {
 		return err
 	}
 	s.made = time.Now()
-	_, err = s.backup.continuous.Restore(ctx, filepath.Join(s.dir.Path, "backup.db"), at, s.backup.env.Encryption)
-	return err
+	return s.backup.continuous.Restore(ctx, filepath.Join(s.dir.Path, "backup.db"), at, s.backup.env.Encryption)
 }
 
 // load reads a machine from the restored file.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/bridge/unexported"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/run/budget"
@@ -26,14 +25,9 @@ const (
 	perChange   = 32               // bytes of overhead per change
 )
 
-// Continuous keeps a continuous backup of an open database. [savepoint.Open] creates and runs one
-// if Options.Backup names a location, so most applications do not use this type.
-//
-// If you open the file with package engine/bolt instead, create a Continuous with [New] and pass it
-// as the engine's Subscriber option. Then call Run in a goroutine, and call Close at the end.
-//
-// [savepoint.Open]: https://pkg.go.dev/github.com/liap-tui/savepoint#Open
-type Continuous struct {
+// A service keeps a continuous backup of an open database. Package offsite creates and runs one if
+// savepoint.Options.Backup names a location.
+type service struct {
 	path   string
 	opt    Options
 	log    *slog.Logger
@@ -58,7 +52,7 @@ type Continuous struct {
 	stats      report.ContinuousStats
 
 	stop     func()          // stops Run; guarded by mu
-	requests []chan struct{} // see requestCopy; guarded by mu
+	requests []chan struct{} // see RequestCopy; guarded by mu
 
 	copies   *copier       // set by Run
 	copyNow  chan struct{} // signaled when a full copy is due
@@ -66,21 +60,20 @@ type Continuous struct {
 	writer   logWriter
 	flush    chan struct{} // signaled when the writer should not wait for the end of its interval
 	started  chan struct{} // closed once the generation exists in the target
-
-	requestSlot
 }
 
-// requestSlot gives package offsite access to requestCopy.
-type requestSlot = unexported.Slot[continuous.RequestCopy]
+func init() {
+	continuous.NewService = func(path string, options any, log *slog.Logger) continuous.Service {
+		return newService(path, options.(Options), log)
+	}
+}
 
-// New returns a Continuous for the database file at path. The caller must then open the file with
-// package engine/bolt, and pass the Continuous as the Subscriber option so that it receives every
-// change.
-func New(path string, o Options, log *slog.Logger) *Continuous {
+// newService implements [continuous.NewService].
+func newService(path string, o Options, log *slog.Logger) *service {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	c := &Continuous{path: path, opt: o.WithDefaults(path), log: log, copyNow: make(chan struct{}, 1), started: make(chan struct{})}
+	c := &service{path: path, opt: o.WithDefaults(path), log: log, copyNow: make(chan struct{}, 1), started: make(chan struct{})}
 	c.client = continuous.NewClient(c.opt.Target).OnFailure(c.noteFailure)
 	c.shares = o.Memory == 0
 	c.flush = make(chan struct{}, 1)
@@ -89,13 +82,12 @@ func New(path string, o Options, log *slog.Logger) *Continuous {
 	c.checkNow = make(chan struct{}, 1)
 	c.writer.backup = c
 	c.writer.joins = newJoiner(&c.writer)
-	unexported.Set[continuous.RequestCopy](&c.requestSlot, c.requestCopy)
 	return c
 }
 
 // Opened implements [engine.Subscriber]. The engine calls it once, before any write, to identify
 // the database whose changes will be backed up.
-func (c *Continuous) Opened(o engine.Origin) {
+func (c *service) Opened(o engine.Origin) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.origin = o
@@ -104,7 +96,7 @@ func (c *Continuous) Opened(o engine.Origin) {
 
 // opened reports whether the engine has called Opened, and will therefore deliver its changes. It
 // has not if the file could only be opened read-only.
-func (c *Continuous) opened() bool {
+func (c *service) opened() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.origin.Opening != 0
@@ -112,8 +104,8 @@ func (c *Continuous) opened() bool {
 
 // Restore restores the database that c backs up to a new file at path. It restores the state at the
 // given time, or the latest state if the time is zero. Changes that have not reached the target yet
-// are not included. If the database is encrypted, pass the value of savepoint.Options.Encryption as
-// the last argument. The errors are the same as for the function [Restore].
+// are not included. keys is the value of savepoint.Options.Encryption. The errors are the same as
+// for the function [Restore].
 //
 // If the backup contains several timelines (see [History]), Restore selects the timeline of the
 // open database, even if nothing has been backed up since the database was opened. Restore learns
@@ -122,16 +114,17 @@ func (c *Continuous) opened() bool {
 // [*HistoriesError].
 //
 // Restore may be called from any goroutine, even while Run is running.
-func (c *Continuous) Restore(ctx context.Context, path string, at time.Time, keys ...encryption.Keys) (Restored, error) {
+func (c *service) Restore(ctx context.Context, path string, at time.Time, keys encryption.Keys) error {
 	r := restorer{client: continuous.NewClient(c.opt.Target), when: Moment{Time: at}}
 	c.mu.Lock()
 	r.origin = c.origin
 	c.mu.Unlock()
-	return r.restore(ctx, path, keys)
+	_, err := r.restore(ctx, path, []encryption.Keys{keys})
+	return err
 }
 
 // Committed implements [engine.Subscriber]. It queues the change for upload, and never blocks.
-func (c *Continuous) Committed(change engine.Change) {
+func (c *service) Committed(change engine.Change) {
 	size := int64(len(change.Bytes)) + perChange
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -172,7 +165,7 @@ func (c *Continuous) Committed(change engine.Change) {
 
 // capacity returns how many bytes of changes may wait. Below the usual Options.Memory, one large
 // change does not count: it would leave a gap however fast the target is. The caller holds mu.
-func (c *Continuous) capacity(memory int64) int64 {
+func (c *service) capacity(memory int64) int64 {
 	if memory >= defaultMemory {
 		return memory
 	}
@@ -189,7 +182,7 @@ func signal(c chan struct{}) {
 
 // segmentFor returns the queued segment to which change should be added. It starts a new segment if
 // the last one is full, or if change does not follow it directly. The caller holds mu.
-func (c *Continuous) segmentFor(change *engine.Change) *packed {
+func (c *service) segmentFor(change *engine.Change) *packed {
 	if n := len(c.queue); n > 0 {
 		p := c.queue[n-1]
 		follows := p.header.Last+1 == change.Number
@@ -207,14 +200,15 @@ func (c *Continuous) segmentFor(change *engine.Change) *packed {
 }
 
 // needCopy requests a full copy that includes the given change. The caller holds mu.
-func (c *Continuous) needCopy(change uint64) {
+func (c *service) needCopy(change uint64) {
 	c.gapUpTo = change
 	signal(c.copyNow)
 }
 
-// requestCopy implements [continuous.RequestCopy]. Unlike needCopy, it does not mark the backup as
-// incomplete, because the log has no gap.
-func (c *Continuous) requestCopy() <-chan struct{} {
+// RequestCopy asks for a full copy that begins after the call. The result is closed when that copy
+// has been stored. Unlike needCopy, it does not mark the backup as incomplete, because the log has no
+// gap.
+func (c *service) RequestCopy() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	stored := make(chan struct{})
@@ -226,7 +220,7 @@ func (c *Continuous) requestCopy() <-chan struct{} {
 // beginRound is called when the log writer starts a round of uploads. It returns the number of the
 // latest change. The writer will store all changes up to that one, so beginRound also clears any
 // pending request for a flush.
-func (c *Continuous) beginRound() (last uint64) {
+func (c *service) beginRound() (last uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	select {
@@ -238,7 +232,7 @@ func (c *Continuous) beginRound() (last uint64) {
 
 // take removes the oldest segment from the queue. It returns nil if there is none that begins at or
 // before the change last.
-func (c *Continuous) take(last uint64) (p *packed) {
+func (c *service) take(last uint64) (p *packed) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.queue) > 0 && c.queue[0].header.First <= last {
@@ -254,7 +248,7 @@ func (c *Continuous) take(last uint64) (p *packed) {
 const keepSpare = time.Minute
 
 // reuse keeps the memory of a stored segment for the next ones, to reduce garbage collection.
-func (c *Continuous) reuse(p *packed) {
+func (c *service) reuse(p *packed) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(p.body) >= cap(p.body)/4 {
@@ -268,7 +262,7 @@ func (c *Continuous) reuse(p *packed) {
 }
 
 // noteStored records that size bytes of changes have reached the target.
-func (c *Continuous) noteStored(size int64) {
+func (c *service) noteStored(size int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.stats.Error = ""
@@ -284,7 +278,7 @@ func (c *Continuous) noteStored(size int64) {
 // noteFailure records why changes cannot be stored now. If another server has taken over the
 // backup, noteFailure stops Run. It logs no warning in that case, because the code that manages
 // this server's lease reports the takeover.
-func (c *Continuous) noteFailure(err error) {
+func (c *service) noteFailure(err error) {
 	c.mu.Lock()
 	first := c.stats.Error == ""
 	stop := c.stop
@@ -299,7 +293,7 @@ func (c *Continuous) noteFailure(err error) {
 }
 
 // awaitLog flushes the changes up to the given one, and waits until they are stored.
-func (c *Continuous) awaitLog(ctx context.Context, change uint64) error {
+func (c *service) awaitLog(ctx context.Context, change uint64) error {
 	for {
 		c.mu.Lock()
 		queued := len(c.queue) > 0 && c.queue[0].header.First <= change
@@ -318,7 +312,7 @@ func (c *Continuous) awaitLog(ctx context.Context, change uint64) error {
 }
 
 // Stats returns the backup's statistics.
-func (c *Continuous) Stats() report.ContinuousStats {
+func (c *service) Stats() report.ContinuousStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.stats
@@ -346,7 +340,7 @@ func (c *Continuous) Stats() report.ContinuousStats {
 // While a full copy is in progress, the chunks that still have to be uploaded are kept in a
 // temporary file next to the database. The parameter rate limits the speed of a full copy, in bytes
 // per second; 0 means no limit.
-func (c *Continuous) Run(ctx context.Context, store engine.File, rate int64) {
+func (c *service) Run(ctx context.Context, store engine.File, rate int64) {
 	tempParent := filepath.Dir(c.path)
 	atomicfile.RemoveTemp(tempParent)
 	removeOldCopies(c.path)
@@ -369,7 +363,7 @@ func (c *Continuous) Run(ctx context.Context, store engine.File, rate int64) {
 }
 
 // endClaim leaves the backup's share of the memory to the other databases of the process.
-func (c *Continuous) endClaim() {
+func (c *service) endClaim() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.claim.Hold(0)
@@ -384,7 +378,7 @@ const maxCopyAtClose = 512 << 20
 // restored otherwise, for example because the backup has no full copy yet, unless the file is
 // larger than 512 MiB. Call Close after Run has returned and the database has stopped accepting
 // writes, but before the engine is closed. Any error matches [ErrBehind].
-func (c *Continuous) Close(ctx context.Context) error {
+func (c *service) Close(ctx context.Context) error {
 	if !c.opened() {
 		return nil
 	}
@@ -411,7 +405,7 @@ func (c *Continuous) Close(ctx context.Context) error {
 
 // makeLastCopy stores the full copy that Close needs, at full speed. It fails if Run was never
 // called, or if the file is larger than maxCopyAtClose.
-func (c *Continuous) makeLastCopy(ctx context.Context) error {
+func (c *service) makeLastCopy(ctx context.Context) error {
 	if c.copies == nil {
 		return errors.New("the backup needs a full copy, but Close cannot make one because Run was not called")
 	}

@@ -15,7 +15,7 @@ import (
 func TestContinuous_SharesTheMemoryLimit(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(64 << 20))
 	gapsAfter := func(mebibytes uint64) int64 {
-		c := New("games.db", Options{Target: &fakestore.Memory{}}, nil)
+		c := newService("games.db", Options{Target: &fakestore.Memory{}}, nil)
 		c.claim = budget.Backup.Claim()
 		t.Cleanup(c.endClaim)
 		for n := range 4 * mebibytes {
