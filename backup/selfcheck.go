@@ -162,9 +162,6 @@ func (c *copier) checkCopy(ctx context.Context, way *route, there map[string]boo
 		if err != nil {
 			return err
 		}
-		if h.Object != continuous.CopyObject { // Format 1 does not record edits.
-			h.Edited = h.Time
-		}
 		b.name = way.g.Object(way.copy.Name())
 		b.header = h
 		b.chunks = chunks

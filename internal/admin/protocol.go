@@ -10,7 +10,8 @@ import (
 // a later one, because only the later release knows whether the two can work together.
 //
 //	1  savepoint 012782b3. Its messages state no number.
-//	2  Requests and final frames state the number. The calls "migrate checked" and "look up" are gone.
+//	2  Requests and final frames state the number. The call "notes" is new, and "migrate checked"
+//	   and "look up" are gone.
 const (
 	protocol       = 2
 	oldestProtocol = 1

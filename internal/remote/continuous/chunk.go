@@ -41,8 +41,8 @@ func IsChunkName(name string) bool {
 }
 
 // PackedID returns the ID of a chunk that may be stored compressed, given the hash of its content.
-// Format 1 uses that hash itself as the ID. The IDs differ so that an older release, which cannot
-// decompress, neither reuses nor overwrites a compressed chunk.
+// Format 1 uses that hash itself as the ID. The IDs differ because a manifest of that format
+// needs its chunks uncompressed.
 func PackedID(hash [sha256.Size]byte) [sha256.Size]byte { return sha256.Sum256(hash[:]) }
 
 // PackChunk returns a chunk compressed with a codec, or unchanged if it does not shrink.

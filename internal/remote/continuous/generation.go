@@ -257,6 +257,9 @@ func (g *Generation) ReadCopy(ctx context.Context, c *Client, f *FullCopy) (h Co
 		if h.Change != f.Change || h.Pos != f.Pos || !h.Time.Equal(f.Time) {
 			return fmt.Errorf("%w: the manifest does not match its name: its content describes a different full copy, which ends with change %d", engine.ErrCorrupt, h.Change)
 		}
+		if h.Object != CopyObject { // Format 1 does not record edits, so any may precede the copy.
+			h.Edited = h.Time
+		}
 		chunks, err = h.parseHashes(b)
 		return err
 	})
