@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
+	"github.com/liap-tui/savepoint/internal/run/progress"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 )
 
@@ -107,7 +108,7 @@ func runCheck(ctx context.Context, c *call, d *database) (engine.CheckReport, er
 		read.Total.Store(size.FileBytes - size.FileFree)
 	}
 	defer read.Show(c.stderr)()
-	return checker.Check(engine.WithRead(ctx, func(n int64) { read.Done.Add(n) }))
+	return checker.Check(progress.WithRead(ctx, func(n int64) { read.Done.Add(n) }))
 }
 
 // checkCopy examines a file that was rejected as a database. It may be a valid copy that was made

@@ -10,7 +10,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/encryption"
-	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/progress"
 )
 
 func keysRotateCommand() *command {
@@ -60,7 +60,7 @@ free space still contains plaintext.`,
 				var read term.Progress
 				read.Total.Store(2 * used(db)) // the file is read again at the end, to find which keys are in use
 				stop := read.Show(c.stderr)
-				use, err := db.Rekey(engine.WithRead(ctx, func(n int64) { read.Done.Add(n) }))
+				use, err := db.Rekey(progress.WithRead(ctx, func(n int64) { read.Done.Add(n) }))
 				stop()
 				if err != nil {
 					return err

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/storage/xaes"
 )
 
 func TestFile(t *testing.T) {
@@ -31,7 +32,7 @@ func TestFile(t *testing.T) {
 	assert.Equal(t, uint32(2), current.ID())
 	one, err := keys.Key(1)
 	require.NoError(t, err)
-	assert.NotEqual(t, current.Check(), one.Check())
+	assert.NotEqual(t, xaes.Of(current).Check(), xaes.Of(one).Check())
 	_, err = keys.Key(3)
 	require.ErrorIs(t, err, encryption.ErrKey)
 
@@ -43,7 +44,7 @@ func TestFile(t *testing.T) {
 		write(text, 0o600)
 		again, err := keys.Current()
 		require.NoError(t, err)
-		assert.Equal(t, one.Check(), again.Check())
+		assert.Equal(t, xaes.Of(one).Check(), xaes.Of(again).Check())
 	}
 
 	for name, text := range map[string]string{

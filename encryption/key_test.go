@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/storage/xaes"
 )
 
 // TestKey_Cipher compares with the test vectors of the specification.
@@ -23,8 +24,8 @@ func TestKey_Cipher(t *testing.T) {
 	} {
 		k, err := encryption.NewKey(7, bytes.Repeat([]byte{secret}, encryption.SecretLen))
 		require.NoError(t, err)
-		aead := k.Cipher([encryption.PrefixLen]byte(nonce))
-		assert.Equal(t, want[1], hex.EncodeToString(aead.Seal(nil, nonce[encryption.PrefixLen:], []byte("XAES-256-GCM"), []byte(want[0]))))
+		aead := xaes.Of(k).Cipher([xaes.PrefixLen]byte(nonce))
+		assert.Equal(t, want[1], hex.EncodeToString(aead.Seal(nil, nonce[xaes.PrefixLen:], []byte("XAES-256-GCM"), []byte(want[0]))))
 	}
 }
 
@@ -37,8 +38,8 @@ func TestKey_New(t *testing.T) {
 	require.NoError(t, err)
 	other, err := encryption.NewKey(1, bytes.Repeat([]byte{1}, encryption.SecretLen))
 	require.NoError(t, err)
-	assert.Equal(t, one.Check(), one.Check())
-	assert.NotEqual(t, one.Check(), other.Check())
+	assert.Equal(t, xaes.Of(one).Check(), xaes.Of(one).Check())
+	assert.NotEqual(t, xaes.Of(one).Check(), xaes.Of(other).Check())
 	assert.Zero(t, encryption.Key{}.ID())
 }
 

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -9,24 +8,6 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/text/plural"
 )
-
-type onRead struct{}
-
-// WithRead returns a context that makes the methods of a [File] report their progress. They read
-// the database in chunks, and call fn after each chunk with the chunk's size in bytes. fn must not
-// call the engine.
-func WithRead(ctx context.Context, fn func(read int64)) context.Context {
-	return context.WithValue(ctx, onRead{}, fn)
-}
-
-// HaveRead reports progress: an engine calls it after reading a chunk of the database, with the
-// chunk's size in bytes. HaveRead passes that size to the function that [WithRead] attached to ctx,
-// if any. The engine must not hold its locks during the call.
-func HaveRead(ctx context.Context, read int64) {
-	if fn, ok := ctx.Value(onRead{}).(func(int64)); ok {
-		fn(read)
-	}
-}
 
 // A CheckReport describes the findings of a Check.
 type CheckReport struct {

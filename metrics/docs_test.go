@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/liap-tui/savepoint/metrics"
+	"github.com/liap-tui/savepoint/internal/metricset"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -19,10 +19,10 @@ func TestDocs_Metrics(t *testing.T) {
 	page, err := os.ReadFile("../docs/MONITORING.md")
 	require.NoError(t, err)
 	var want []string
-	for _, m := range metrics.Of(&report.Stats{}) {
+	for _, m := range metricset.Of(&report.Stats{}) {
 		want = append(want, strings.TrimSuffix(m.Name+"{"+m.Label+"}", "{}"))
-		assert.Equal(t, m.Type == metrics.Counter, strings.HasSuffix(m.Name, "_total"), m.Name)
-		assert.Equal(t, m.Type == metrics.Histogram, strings.HasSuffix(m.Name, "_duration_seconds"), m.Name)
+		assert.Equal(t, m.Type == metricset.Counter, strings.HasSuffix(m.Name, "_total"), m.Name)
+		assert.Equal(t, m.Type == metricset.Histogram, strings.HasSuffix(m.Name, "_duration_seconds"), m.Name)
 	}
 	assert.Equal(t, want, regexp.MustCompile(`savepoint_[\w{}]+`).FindAllString(string(page), -1))
 }
@@ -60,9 +60,9 @@ var metricName = regexp.MustCompile(`savepoint_\w+`)
 func checkNames(t *testing.T, text string) bool {
 	t.Helper()
 	series := map[string]bool{}
-	for _, m := range metrics.Of(&report.Stats{}) {
+	for _, m := range metricset.Of(&report.Stats{}) {
 		series[m.Name] = true
-		if m.Type == metrics.Histogram {
+		if m.Type == metricset.Histogram {
 			series[m.Name+"_bucket"], series[m.Name+"_sum"], series[m.Name+"_count"] = true, true, true
 		}
 	}

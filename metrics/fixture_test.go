@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/liap-tui/savepoint/metrics"
+	"github.com/liap-tui/savepoint/internal/metricset"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -36,7 +36,7 @@ func latencyOf(all ...time.Duration) report.Latency {
 	l := report.Latency{Count: int64(len(all))}
 	for _, took := range all {
 		l.Sum += took
-		for i, bound := range metrics.Bounds() {
+		for i, bound := range metricset.Bounds() {
 			if took <= bound {
 				l.Within[i]++
 			}

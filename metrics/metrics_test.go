@@ -10,15 +10,15 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/liap-tui/savepoint/metrics"
+	"github.com/liap-tui/savepoint/internal/metricset"
 	"github.com/liap-tui/savepoint/report"
 )
 
 // metricOf returns one metric.
-func metricOf(t *testing.T, s *report.Stats, name string) metrics.Metric {
+func metricOf(t *testing.T, s *report.Stats, name string) metricset.Metric {
 	t.Helper()
-	all := metrics.Of(s)
-	i := slices.IndexFunc(all, func(m metrics.Metric) bool { return m.Name == name })
+	all := metricset.Of(s)
+	i := slices.IndexFunc(all, func(m metricset.Metric) bool { return m.Name == name })
 	require.GreaterOrEqual(t, i, 0, name)
 	return all[i]
 }
@@ -59,7 +59,7 @@ func TestOf_Stopped(t *testing.T) {
 
 func TestOf_ContinuousBackup(t *testing.T) {
 	s := &report.Stats{Continuous: report.ContinuousStats{Incomplete: true, OtherServer: true, Lease: "uncertain"}}
-	for name, want := range map[string][]metrics.Sample{
+	for name, want := range map[string][]metricset.Sample{
 		"incomplete": {{Value: 1}},
 		"conflict":   {{Label: "database"}, {Label: "server", Value: 1}},
 		"lease":      {{Label: "held"}, {Label: "uncertain", Value: 1}, {Label: "lost"}},

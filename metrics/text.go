@@ -3,33 +3,34 @@ package metrics
 import (
 	"bufio"
 	"io"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/liap-tui/savepoint/internal/metricset"
 )
 
 // ContentType is the media type of the output of [WritePrometheus].
 const ContentType = "text/plain; version=0.0.4; charset=utf-8"
 
 // WritePrometheus writes the metrics of the databases in the Prometheus text format. Each sample
-// has a "database" label; see [LabelsOf]. It returns the first error from w.
+// has a "database" label with
+// the path, and a suffix such as #2 if several databases have the same one. It returns the first error from w.
 func WritePrometheus(w io.Writer, databases ...Source) error {
 	b := bufio.NewWriter(w)
-	all := make([][]Metric, len(databases))
+	all := make([][]metricset.Metric, len(databases))
 	var asked sync.WaitGroup
 	for i, db := range databases {
 		asked.Go(func() { // concurrently, because an unreachable database server delays the call
 			s := db.Stats()
-			all[i] = Of(&s)
+			all[i] = metricset.Of(&s)
 		})
 	}
 	asked.Wait()
 	if len(all) == 0 {
 		return nil
 	}
-	labels := LabelsOf(databases)
+	labels := metricset.LabelsOf(databases)
 	for i, m := range all[0] {
 		t := text{Writer: b, name: m.Name}
 		t.line("# HELP ", m.Name, " ", m.Help)
@@ -60,12 +61,12 @@ func (t *text) line(parts ...string) {
 	_ = t.WriteByte('\n')
 }
 
-func (t *text) sample(s *Sample) {
+func (t *text) sample(s *metricset.Sample) {
 	if s.Duration == nil {
 		t.line(t.name, "{", t.labels, "} ", number(s.Value))
 		return
 	}
-	for i, bound := range Bounds() {
+	for i, bound := range metricset.Bounds() {
 		t.line(t.name, "_bucket{", t.labels, `,le="`, number(bound.Seconds()), `"} `, strconv.FormatInt(s.Duration.Within[i], 10))
 	}
 	t.line(t.name, "_bucket{", t.labels, `,le="+Inf"} `, strconv.FormatInt(s.Duration.Count, 10))
@@ -76,5 +77,3 @@ func (t *text) sample(s *Sample) {
 func number(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
 
 var escape = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`).Replace
-
-func inOrder[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/liap-tui/savepoint/internal/metricset"
 	"github.com/liap-tui/savepoint/metrics"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -20,8 +21,8 @@ func TestWritePrometheus_Valid(t *testing.T) {
 	require.NoError(t, metrics.WritePrometheus(&text, a, b))
 	families, err := parse(text.String())
 	require.NoError(t, err)
-	require.Len(t, families, len(metrics.Of(&a.stats)))
-	for i, m := range metrics.Of(&a.stats) {
+	require.Len(t, families, len(metricset.Of(&a.stats)))
+	for i, m := range metricset.Of(&a.stats) {
 		f := families[i]
 		assert.Equal(t, []string{m.Name, m.Help, string(m.Type)}, []string{f.name, f.help, f.kind})
 		databases := map[string]int{}
@@ -30,7 +31,7 @@ func TestWritePrometheus_Valid(t *testing.T) {
 		}
 		assert.Equal(t, databases[a.path], databases[b.path], m.Name)
 		assert.Len(t, databases, 2, m.Name)
-		if m.Type != metrics.Histogram {
+		if m.Type != metricset.Histogram {
 			require.Len(t, f.samples, 2*len(m.Samples))
 			for j, s := range m.Samples {
 				assert.InDelta(t, s.Value, f.samples[j].value, 0, m.Name)
@@ -77,7 +78,7 @@ func TestWritePrometheus_Error(t *testing.T) {
 func TestOf_LabelsAreValidAndDistinct(t *testing.T) {
 	stats := report.Stats{Feeds: map[string]report.FeedStats{"z\xe4hler": {Behind: 1}, "z\xf6hler": {Behind: 2}, "z\uFFFDhler": {Behind: 3}}}
 	behind := map[string]float64{}
-	for _, m := range metrics.Of(&stats) {
+	for _, m := range metricset.Of(&stats) {
 		for _, s := range m.Samples {
 			if m.Name == "savepoint_feed_behind_records" {
 				behind[s.Label] = s.Value
@@ -85,5 +86,5 @@ func TestOf_LabelsAreValidAndDistinct(t *testing.T) {
 		}
 	}
 	assert.Equal(t, map[string]float64{"z\uFFFDhler": 3, "z\uFFFDhler#2": 1, "z\uFFFDhler#3": 2}, behind)
-	assert.Equal(t, []string{"a", "a#3", "a#2"}, metrics.LabelsOf([]still{{path: "a"}, {path: "a"}, {path: "a#2"}}))
+	assert.Equal(t, []string{"a", "a#3", "a#2"}, metricset.LabelsOf([]still{{path: "a"}, {path: "a"}, {path: "a#2"}}))
 }

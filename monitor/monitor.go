@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"sync"
 
+	"github.com/liap-tui/savepoint/internal/metricset"
 	"github.com/liap-tui/savepoint/metrics"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -42,7 +43,7 @@ func probe(databases []Database, fails func(int, *report.Health) bool) http.Hand
 			asked.Go(func() { found[i] = db.Health() }) // an unreachable database server delays the call
 		}
 		asked.Wait()
-		for i, name := range metrics.LabelsOf(databases) {
+		for i, name := range metricset.LabelsOf(databases) {
 			h := found[i]
 			if fails(i, &h) {
 				status = http.StatusServiceUnavailable

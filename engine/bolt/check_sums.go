@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/run/progress"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
@@ -82,7 +83,7 @@ func (cc *contentChecks) bucket(ctx context.Context, e *Engine, i int, r *engine
 				return err
 			})
 		})
-		engine.HaveRead(ctx, c.bytes-before)
+		progress.HaveRead(ctx, c.bytes-before)
 	}
 	if err != nil {
 		_ = withoutWrites(e, func() error { cc.current = nil; return nil })

@@ -7,6 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/internal/storage/format"
+	"github.com/liap-tui/savepoint/internal/storage/xaes"
 )
 
 // keyCheck identifies an encryption key that values in the file may be encrypted with. The file's
@@ -82,7 +83,7 @@ func (c *config) checkKeys(keys []keyCheck) error {
 		if err != nil {
 			return fmt.Errorf("the file needs key %d: %w: nothing was changed", k.id, err)
 		}
-		if key.Check() != k.sum {
+		if xaes.Of(key).Check() != k.sum {
 			return fmt.Errorf("%w %d is not the one that the file was encrypted with: nothing was changed", encryption.ErrKey, k.id)
 		}
 	}
@@ -112,7 +113,7 @@ func (f *fileIdentity) addCurrentKey(keys *format.Keyring) (added bool, err erro
 
 // addKey adds a key to the file's list. added is false if it was already listed.
 func (f *fileIdentity) addKey(key encryption.Key) (added bool, err error) {
-	check := keyCheck{key.ID(), key.Check()}
+	check := keyCheck{key.ID(), xaes.Of(key).Check()}
 	at := slices.IndexFunc(f.keys, func(k keyCheck) bool { return k.id == check.id })
 	switch {
 	case at >= 0 && f.keys[at] != check:

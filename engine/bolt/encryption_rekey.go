@@ -10,6 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/progress"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -274,7 +275,7 @@ func eachValue(ctx context.Context, e *Engine, bucket []byte, see func(k, v []by
 			more = false
 			return nil
 		})
-		engine.HaveRead(ctx, read)
+		progress.HaveRead(ctx, read)
 		if err == nil && then != nil {
 			err = then()
 		}

@@ -18,6 +18,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
 )
 
 // countedSample commits machines of several versions and returns the file as a crash
@@ -41,7 +42,7 @@ func countedSample(t *testing.T, o config) (path string, want map[uint64]int64) 
 	w.Schema = 2
 	require.NoError(t, commitSteps(e, stepOf(w)))
 	want = map[uint64]int64{2: 1, 3: 5}
-	got, err := engine.Versions(t.Context(), e, 5, math.MaxUint64)
+	got, err := heads.Versions(t.Context(), e, 5, math.MaxUint64)
 	require.NoError(t, err)
 	require.Equal(t, want, got)
 	path = copyFile(t, e)
@@ -58,7 +59,7 @@ func TestCounts_SurviveACrash(t *testing.T) {
 			for _, again := range []config{{readOnly: true}, o, {}, o} {
 				e, err := openWith(path, again)
 				require.NoError(t, err)
-				got, err := engine.Versions(t.Context(), e, 5, math.MaxUint64)
+				got, err := heads.Versions(t.Context(), e, 5, math.MaxUint64)
 				require.NoError(t, err)
 				require.Equal(t, want, got)
 				require.NoError(t, e.Close())
@@ -97,7 +98,7 @@ func TestCounts_CountedAgain(t *testing.T) {
 			for _, o := range []config{{readOnly: true}, {}, {}} {
 				e, err := openWith(path, o)
 				require.NoError(t, err)
-				got, err := engine.Versions(t.Context(), e, 5, math.MaxUint64)
+				got, err := heads.Versions(t.Context(), e, 5, math.MaxUint64)
 				require.NoError(t, err)
 				require.Equal(t, want, got)
 				require.NoError(t, e.Close())
@@ -121,7 +122,7 @@ func TestCounts_DamagedHead(t *testing.T) {
 			w.Kind = 5
 			w.Schema = 4
 			require.NoError(t, commitSteps(e, stepOf(w)))
-			got, err := engine.Versions(t.Context(), e, 5, math.MaxUint64)
+			got, err := heads.Versions(t.Context(), e, 5, math.MaxUint64)
 			require.NoError(t, err)
 			require.Equal(t, map[uint64]int64{2: 1, 3: 4, 4: 1}, got)
 		})

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/service/outdated"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
 )
 
 // This file recognizes the data of a newer release that shares the database in a rolling deploy.
@@ -63,7 +63,7 @@ func (db *DB) hasNewerVersion(ctx context.Context, k *Kind, id string) (bool, er
 		return newer, err
 	}
 	// A rollback leaves deleted machines as they are.
-	counts, err := engine.Versions(ctx, db.Engine, k.Number, k.PackedVersion)
+	counts, err := heads.Versions(ctx, db.Engine, k.Number, k.PackedVersion)
 	inUse := slices.ContainsFunc(SortedVersions(counts), func(v uint64) bool { return v > k.PackedVersion })
 	if inUse || err != nil {
 		return inUse, err

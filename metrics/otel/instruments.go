@@ -7,6 +7,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/liap-tui/savepoint/internal/metricset"
 	"github.com/liap-tui/savepoint/metrics"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -21,8 +22,8 @@ func Register(provider metric.MeterProvider, databases ...metrics.Source) (metri
 	meter := provider.Meter(scope)
 	instruments := map[string]metric.Float64Observable{}
 	var all []metric.Observable
-	for _, m := range metrics.Of(&report.Stats{}) {
-		if m.Type == metrics.Histogram {
+	for _, m := range metricset.Of(&report.Stats{}) {
+		if m.Type == metricset.Histogram {
 			continue
 		}
 		instrument, err := instrumentOf(meter, &m)
@@ -32,12 +33,12 @@ func Register(provider metric.MeterProvider, databases ...metrics.Source) (metri
 		instruments[m.Name] = instrument
 		all = append(all, instrument)
 	}
-	labels := metrics.LabelsOf(databases)
+	labels := metricset.LabelsOf(databases)
 	return meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		for i, db := range databases {
 			stats := db.Stats()
-			for _, m := range metrics.Of(&stats) {
-				if m.Type == metrics.Histogram {
+			for _, m := range metricset.Of(&stats) {
+				if m.Type == metricset.Histogram {
 					continue
 				}
 				for _, s := range m.Samples {
@@ -49,9 +50,9 @@ func Register(provider metric.MeterProvider, databases ...metrics.Source) (metri
 	}, all...)
 }
 
-func instrumentOf(meter metric.Meter, m *metrics.Metric) (metric.Float64Observable, error) {
+func instrumentOf(meter metric.Meter, m *metricset.Metric) (metric.Float64Observable, error) {
 	help, unit := metric.WithDescription(m.Help), metric.WithUnit(unitOf(m.Name))
-	if m.Type == metrics.Counter {
+	if m.Type == metricset.Counter {
 		return meter.Float64ObservableCounter(m.Name, help, unit)
 	}
 	return meter.Float64ObservableGauge(m.Name, help, unit)

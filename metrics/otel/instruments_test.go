@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
+	"github.com/liap-tui/savepoint/internal/metricset"
 	"github.com/liap-tui/savepoint/metrics"
 	savepointotel "github.com/liap-tui/savepoint/metrics/otel"
 )
@@ -46,21 +47,21 @@ func TestRegister_AllMetrics(t *testing.T) {
 	require.NoError(t, err)
 
 	got := collect(t, reader)
-	want := metrics.Of(&a.stats)
+	want := metricset.Of(&a.stats)
 	require.Len(t, got, len(want))
 	for _, m := range want {
 		g := got[m.Name]
 		assert.Equal(t, m.Help, g.Description, m.Name)
 		switch data := g.Data.(type) {
 		case metricdata.Sum[float64]:
-			assert.Equal(t, metrics.Counter, m.Type, m.Name)
+			assert.Equal(t, metricset.Counter, m.Type, m.Name)
 			assert.True(t, data.IsMonotonic, m.Name)
 			assert.Len(t, data.DataPoints, 2*len(m.Samples), m.Name)
 		case metricdata.Gauge[float64]:
-			assert.Equal(t, metrics.Gauge, m.Type, m.Name)
+			assert.Equal(t, metricset.Gauge, m.Type, m.Name)
 			assert.Len(t, data.DataPoints, 2*len(m.Samples), m.Name)
 		case metricdata.Histogram[float64]:
-			assert.Equal(t, metrics.Histogram, m.Type, m.Name)
+			assert.Equal(t, metricset.Histogram, m.Type, m.Name)
 			assert.Equal(t, "s", g.Unit, m.Name)
 			assert.Len(t, data.DataPoints, 2*len(m.Samples), m.Name)
 		default:
@@ -109,7 +110,7 @@ func samplesOf(f *dto.MetricFamily) []string {
 	for _, m := range f.GetMetric() {
 		if h := m.GetHistogram(); h != nil {
 			h.CreatedTimestamp = nil
-			h.Bucket = h.Bucket[:len(metrics.Bounds())]
+			h.Bucket = h.Bucket[:len(metricset.Bounds())]
 		}
 		if c := m.GetCounter(); c != nil {
 			c.CreatedTimestamp = nil

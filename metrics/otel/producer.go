@@ -9,6 +9,7 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
+	"github.com/liap-tui/savepoint/internal/metricset"
 	"github.com/liap-tui/savepoint/metrics"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -24,7 +25,7 @@ import (
 // OpenTelemetry SDK have no effect on them.
 func NewProducer(databases ...metrics.Source) sdk.Producer {
 	p := &producer{}
-	for i, label := range metrics.LabelsOf(databases) {
+	for i, label := range metricset.LabelsOf(databases) {
 		p.sources = append(p.sources, &source{db: databases[i], label: label})
 	}
 	return p
@@ -62,8 +63,8 @@ func (p *producer) Produce(context.Context) ([]metricdata.ScopeMetrics, error) {
 	for _, source := range p.sources {
 		stats, start := source.collect()
 		now := time.Now()
-		for _, m := range metrics.Of(&stats) {
-			if m.Type != metrics.Histogram {
+		for _, m := range metricset.Of(&stats) {
+			if m.Type != metricset.Histogram {
 				continue
 			}
 			for _, s := range m.Samples {
@@ -76,7 +77,7 @@ func (p *producer) Produce(context.Context) ([]metricdata.ScopeMetrics, error) {
 		}
 	}
 	out := metricdata.ScopeMetrics{Scope: instrumentation.Scope{Name: scope}}
-	for _, m := range metrics.Of(&report.Stats{}) {
+	for _, m := range metricset.Of(&report.Stats{}) {
 		if len(points[m.Name]) > 0 {
 			data := metricdata.Histogram[float64]{DataPoints: points[m.Name], Temporality: metricdata.CumulativeTemporality}
 			out.Metrics = append(out.Metrics, metricdata.Metrics{Name: m.Name, Description: m.Help, Unit: unitOf(m.Name), Data: data})
@@ -90,7 +91,7 @@ func (p *producer) Produce(context.Context) ([]metricdata.ScopeMetrics, error) {
 func pointOf(l *report.Latency) metricdata.HistogramDataPoint[float64] {
 	p := metricdata.HistogramDataPoint[float64]{Count: uint64(l.Count), Sum: l.Sum.Seconds()}
 	below := int64(0)
-	for i, bound := range metrics.Bounds() {
+	for i, bound := range metricset.Bounds() {
 		p.Bounds = append(p.Bounds, bound.Seconds())
 		p.BucketCounts = append(p.BucketCounts, uint64(l.Within[i]-below))
 		below = l.Within[i]

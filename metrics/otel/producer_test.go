@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"github.com/liap-tui/savepoint/metrics"
+	"github.com/liap-tui/savepoint/internal/metricset"
 	savepointotel "github.com/liap-tui/savepoint/metrics/otel"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -35,7 +35,7 @@ func TestProducer_Buckets(t *testing.T) {
 	assert.WithinRange(t, p.StartTime.Add(time.Hour), p.Time.Add(-time.Minute), p.Time)
 	assert.EqualValues(t, 4, p.Count)
 	assert.InDelta(t, 12, p.Sum, 1e-9)
-	assert.Len(t, p.Bounds, len(metrics.Bounds()))
+	assert.Len(t, p.Bounds, len(metricset.Bounds()))
 	assert.Equal(t, append([]uint64{2, 1}, append(make([]uint64, 14), 1)...), p.BucketCounts)
 	longest, defined := p.Max.Value()
 	assert.True(t, defined)

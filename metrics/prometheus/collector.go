@@ -9,6 +9,7 @@ package prometheus
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/liap-tui/savepoint/internal/metricset"
 	"github.com/liap-tui/savepoint/metrics"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -27,7 +28,7 @@ var _ prometheus.Collector = (*Collector)(nil)
 // different Collectors get the same label, so those Collectors need separate registries.
 func NewCollector(databases ...metrics.Source) *Collector {
 	c := &Collector{}
-	for i, name := range metrics.LabelsOf(databases) {
+	for i, name := range metricset.LabelsOf(databases) {
 		c.databases = append(c.databases, newDatabase(databases[i], name))
 	}
 	return c
@@ -50,7 +51,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// database is a database with the descriptions of its metrics, in the order of metrics.Of.
+// database is a database with the descriptions of its metrics, in the order of metricset.Of.
 type database struct {
 	metrics.Source
 	descs []*prometheus.Desc
@@ -59,7 +60,7 @@ type database struct {
 func newDatabase(source metrics.Source, name string) database {
 	db := database{Source: source}
 	label := prometheus.Labels{"database": name}
-	for _, m := range metrics.Of(&report.Stats{}) {
+	for _, m := range metricset.Of(&report.Stats{}) {
 		var labels []string
 		if m.Label != "" {
 			labels = []string{m.Label}
@@ -71,16 +72,16 @@ func newDatabase(source metrics.Source, name string) database {
 
 func (db *database) collect(out chan<- prometheus.Metric) {
 	stats := db.Stats()
-	for i, m := range metrics.Of(&stats) {
+	for i, m := range metricset.Of(&stats) {
 		for _, s := range m.Samples {
 			var labels []string
 			if m.Label != "" {
 				labels = []string{s.Label}
 			}
 			switch m.Type {
-			case metrics.Histogram:
+			case metricset.Histogram:
 				out <- histogram(db.descs[i], s.Duration, labels)
-			case metrics.Counter:
+			case metricset.Counter:
 				out <- prometheus.MustNewConstMetric(db.descs[i], prometheus.CounterValue, s.Value, labels...)
 			default:
 				out <- prometheus.MustNewConstMetric(db.descs[i], prometheus.GaugeValue, s.Value, labels...)
@@ -91,7 +92,7 @@ func (db *database) collect(out chan<- prometheus.Metric) {
 
 func histogram(desc *prometheus.Desc, l *report.Latency, labels []string) prometheus.Metric {
 	buckets := map[float64]uint64{}
-	for i, bound := range metrics.Bounds() {
+	for i, bound := range metricset.Bounds() {
 		buckets[bound.Seconds()] = uint64(l.Within[i])
 	}
 	return prometheus.MustNewConstHistogram(desc, uint64(l.Count), l.Sum.Seconds(), buckets, labels...)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/metricset"
 	"github.com/liap-tui/savepoint/metrics"
 	savepointprometheus "github.com/liap-tui/savepoint/metrics/prometheus"
 )
@@ -57,7 +58,7 @@ func TestCollector_SameAsWritePrometheus(t *testing.T) {
 	var text bytes.Buffer
 	require.NoError(t, metrics.WritePrometheus(&text, a, b))
 	want := parse(t, text.Bytes())
-	require.Len(t, want, len(metrics.Of(&a.stats)))
+	require.Len(t, want, len(metricset.Of(&a.stats)))
 	for name, samples := range parse(t, gathered(t, savepointprometheus.NewCollector(a, b))) {
 		assert.ElementsMatch(t, want[name], samples, name)
 		delete(want, name)
@@ -93,7 +94,7 @@ func TestBounds(t *testing.T) {
 		defer db.Close()
 		s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}})
 		require.NoError(t, err)
-		for _, bound := range metrics.Bounds() {
+		for _, bound := range metricset.Bounds() {
 			for _, takes := range []time.Duration{bound * 7 / 8, bound + 1} {
 				_, err := s.Update(t.Context(), "t-1", func(m *savepoint.Machine[tally]) error {
 					time.Sleep(takes)
@@ -103,7 +104,7 @@ func TestBounds(t *testing.T) {
 			}
 		}
 		within := db.Stats().Operations["update"].Within
-		for i, bound := range metrics.Bounds() {
+		for i, bound := range metricset.Bounds() {
 			assert.EqualValues(t, 2*i+1, within[i], "up to %v", bound)
 		}
 	})

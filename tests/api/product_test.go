@@ -18,7 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/inspect"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/metrics"
+	"github.com/liap-tui/savepoint/internal/metricset"
 	"github.com/liap-tui/savepoint/monitor"
 	"github.com/liap-tui/savepoint/report"
 )
@@ -138,7 +138,7 @@ func usage(t *testing.T, name, help string) (lines []string) {
 func metricNames(t *testing.T) (lines []string) {
 	db := memory(t)
 	s := db.Stats()
-	for _, m := range metrics.Of(&s) {
+	for _, m := range metricset.Of(&s) {
 		lines = append(lines, strings.TrimSpace(fmt.Sprintf("metric: %s %s %s", m.Name, m.Type, m.Label)))
 		for _, sample := range m.Samples {
 			if m.Label != "" {

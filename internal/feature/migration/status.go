@@ -3,9 +3,9 @@ package migration
 import (
 	"context"
 
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
 )
 
 // Status implements Store.MigrationStatus of the root package. It counts the machines of k by
@@ -15,7 +15,7 @@ func Status(ctx context.Context, db *core.DB, k *core.Kind) (savepoint.Migration
 	if db.Closed.Load() {
 		return st, savepoint.ErrClosed
 	}
-	counts, err := engine.Versions(ctx, db.Engine, k.Number, k.PackedVersion)
+	counts, err := heads.Versions(ctx, db.Engine, k.Number, k.PackedVersion)
 	if err != nil {
 		return st, savepoint.Outwardf("count the machines of kind %s by version: %w", k.Name, err)
 	}

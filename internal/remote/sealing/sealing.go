@@ -16,6 +16,7 @@ import (
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/internal/storage/xaes"
 )
 
 // Keys encrypts and decrypts values that are stored outside the file. A sealed (encrypted) value
@@ -40,7 +41,7 @@ const (
 	typeSegment  = 'a'
 )
 
-const headLen = 1 + 4 + encryption.NonceLen
+const headLen = 1 + 4 + xaes.NonceLen
 
 // New returns the Keys for source, or nil if source is nil.
 func New(source encryption.Keys) (*Keys, error) {
@@ -83,7 +84,7 @@ func (k *Keys) seal(valueType byte, machine string, b []byte) []byte {
 	binary.BigEndian.PutUint32(out[1:], key.ID())
 	nonce := out[5:headLen]
 	rand.Read(nonce)
-	return key.Cipher([encryption.PrefixLen]byte(nonce)).Seal(out, nonce[encryption.PrefixLen:], b, additionalData(valueType, machine))
+	return xaes.Of(key).Cipher([xaes.PrefixLen]byte(nonce)).Seal(out, nonce[xaes.PrefixLen:], b, additionalData(valueType, machine))
 }
 
 func (k *Keys) open(valueType byte, machine string, b []byte) ([]byte, error) {
@@ -102,7 +103,7 @@ func (k *Keys) open(valueType byte, machine string, b []byte) ([]byte, error) {
 		return nil, err
 	}
 	nonce := b[5:headLen]
-	text, err := key.Cipher([encryption.PrefixLen]byte(nonce)).Open(nil, nonce[encryption.PrefixLen:], b[headLen:], additionalData(valueType, machine))
+	text, err := xaes.Of(key).Cipher([xaes.PrefixLen]byte(nonce)).Open(nil, nonce[xaes.PrefixLen:], b[headLen:], additionalData(valueType, machine))
 	if err != nil {
 		return nil, fmt.Errorf("%v cannot decrypt the value: the value was modified, or encrypted with a different secret", key)
 	}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/storage/xaes"
 )
 
 // An encrypted payload starts with the data that its cipher is derived from, big-endian:
@@ -143,7 +144,7 @@ const OpenHeadLen = 28
 // nil *Sealer encrypts nothing. A Sealer is not safe for concurrent use.
 type Sealer struct {
 	id    uint32
-	nonce [encryption.NonceLen]byte
+	nonce [xaes.NonceLen]byte
 	aead  cipher.AEAD
 	bound []byte // scratch
 	buf   []byte // scratch
@@ -157,14 +158,14 @@ func (k *Keyring) Sealer() *Sealer {
 	key := *k.current.Load()
 	from := k.sealing.Load()
 	if from == nil || from.id != key.ID() || from.sealers.Add(1) > sealersOfCipher {
-		var prefix [encryption.PrefixLen]byte
+		var prefix [xaes.PrefixLen]byte
 		rand.Read(prefix[:])
 		from = k.derive(key, prefix)
 		k.sealing.Store(from)
 	}
 	s := &Sealer{id: key.ID(), aead: from.aead}
 	copy(s.nonce[:], from.prefix[:])
-	rand.Read(s.nonce[encryption.PrefixLen:])
+	rand.Read(s.nonce[xaes.PrefixLen:])
 	return s
 }
 
@@ -199,8 +200,8 @@ func (s *Sealer) seal(dst []byte, h *Header, fill func(dst []byte) []byte, bound
 	at := len(b)
 	b = slices.Grow(fill(b), tagLen)
 	s.bound = appendBound(s.bound[:0], h, bound)
-	b = s.aead.Seal(b[:at], s.nonce[encryption.PrefixLen:], b[at:], s.bound)
-	for i := len(s.nonce) - 1; i >= encryption.PrefixLen; i-- {
+	b = s.aead.Seal(b[:at], s.nonce[xaes.PrefixLen:], b[at:], s.bound)
+	for i := len(s.nonce) - 1; i >= xaes.PrefixLen; i-- {
 		s.nonce[i]++
 		if s.nonce[i] != 0 {
 			break
@@ -211,14 +212,14 @@ func (s *Sealer) seal(dst []byte, h *Header, fill func(dst []byte) []byte, bound
 
 const (
 	keyIDLen      = 4
-	sealedHeadLen = keyIDLen + encryption.NonceLen
+	sealedHeadLen = keyIDLen + xaes.NonceLen
 	tagLen        = 16
 )
 
 // derivedCipher is the cipher derived from a key for one nonce prefix. Many transactions share it.
 type derivedCipher struct {
 	id     uint32
-	prefix [encryption.PrefixLen]byte
+	prefix [xaes.PrefixLen]byte
 	aead   cipher.AEAD
 
 	sealers atomic.Int64 // number of sealers created with this cipher
@@ -241,7 +242,7 @@ func ask(fn func() (encryption.Key, error)) (key encryption.Key, err error) {
 // cipher returns the cipher that decrypts a payload. head is the start of the encrypted payload,
 // which holds the key ID and the nonce prefix.
 func (k *Keyring) cipher(head []byte) (cipher.AEAD, error) {
-	id, prefix := binary.BigEndian.Uint32(head), [encryption.PrefixLen]byte(head[keyIDLen:])
+	id, prefix := binary.BigEndian.Uint32(head), [xaes.PrefixLen]byte(head[keyIDLen:])
 	if k != nil {
 		if d := k.derived[prefix[0]%64].Load(); d != nil && d.id == id && d.prefix == prefix {
 			return d.aead, nil
@@ -254,8 +255,8 @@ func (k *Keyring) cipher(head []byte) (cipher.AEAD, error) {
 	return k.derive(key, prefix).aead, nil
 }
 
-func (k *Keyring) derive(key encryption.Key, prefix [encryption.PrefixLen]byte) *derivedCipher {
-	d := &derivedCipher{id: key.ID(), prefix: prefix, aead: key.Cipher(prefix)}
+func (k *Keyring) derive(key encryption.Key, prefix [xaes.PrefixLen]byte) *derivedCipher {
+	d := &derivedCipher{id: key.ID(), prefix: prefix, aead: xaes.Of(key).Cipher(prefix)}
 	k.derived[prefix[0]%64].Store(d)
 	return d
 }
@@ -272,7 +273,7 @@ func (k *Keyring) open(h *Header, sealed []byte, bound ...[]byte) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	nonce, text := sealed[keyIDLen+encryption.PrefixLen:sealedHeadLen], sealed[sealedHeadLen:]
+	nonce, text := sealed[keyIDLen+xaes.PrefixLen:sealedHeadLen], sealed[sealedHeadLen:]
 	payload, err := aead.Open(text[:0], nonce, text, appendBound(make([]byte, 0, 128), h, bound))
 	if err != nil {
 		return nil, errTag

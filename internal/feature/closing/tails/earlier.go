@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/service/maintain"
 	"github.com/liap-tui/savepoint/internal/storage/heads"
@@ -75,7 +74,7 @@ func (k *Keeper) survey(ctx context.Context, rest restFunc) error {
 	if k.is(&k.surveyed) {
 		return nil
 	}
-	versions, err := engine.Versions(ctx, env.Catalog.Engine, env.Kind.Number, 0)
+	versions, err := heads.Versions(ctx, env.Catalog.Engine, env.Kind.Number, 0)
 	if err != nil || !slices.ContainsFunc(slices.Collect(maps.Keys(versions)), env.Machines.OtherRules) {
 		return err
 	}

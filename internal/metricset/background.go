@@ -1,4 +1,4 @@
-package metrics
+package metricset
 
 import "github.com/liap-tui/savepoint/report"
 
