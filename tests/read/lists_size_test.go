@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -32,7 +33,7 @@ func eachSize(t *testing.T, name string, test func(t *testing.T, large int64)) {
 	}
 }
 
-// manyBouts is enough machines for several pages of a survey.
+// manyBouts is enough machines for several pages of heads.
 const manyBouts = 700
 
 // A migration reopens only the machine that sorts last.
@@ -56,33 +57,28 @@ func TestSize_AMigrationReopensTheLastMachine(t *testing.T) {
 			b.Stage = "open"
 		}
 	}, nil)
-	readOnly := savepoint.Options{ReadOnly: true}
 	want := []string{"abandoned", last}
 
 	eachSize(t, "lobby", func(t *testing.T, large int64) {
 		b := aged(t, large)
-		for _, o := range []savepoint.Options{readOnly, noPasses, noPasses} {
+		for _, o := range []savepoint.Options{{ReadOnly: true}, noPasses, noPasses} {
 			s := b.startAs(t, large, o, next)
-			assert.Equal(t, want, lobbyOf(t, s))
+			assert.Equal(t, want[:1], lobbyOf(t, s))
+			assert.Equal(t, !o.ReadOnly, asksForMigrate(s.DB()))
 			require.NoError(t, s.DB().Close())
 		}
-		assert.Equal(t, large == largeBouts, b.heads.Load() == 0, "a large kind is surveyed only once")
-	})
-	eachSize(t, "timers", func(t *testing.T, large int64) {
-		s := aged(t, large).startAs(t, large, noPasses, next)
+		s := b.startAs(t, large, noPasses, next)
+		requireMigrates(t, s, manyBouts+1)
+		assert.Equal(t, want, lobbyOf(t, s))
 		dbtest.RunTimersFor(t, s, 2*time.Hour)
 		assert.Equal(t, want, listBouts(t, s, savepoint.ListOptions{Phase: "late"}))
 	})
 	eachSize(t, "rehearsal", func(t *testing.T, large int64) {
-		broken := next
-		broken.Timer = func(s *savepoint.State[bout]) (time.Time, savepoint.Event[bout]) {
-			if s.ID == last {
-				panic("no deadline")
-			}
-			return next.Timer(s)
-		}
-		s := aged(t, large).startAs(t, large, readOnly, broken)
-		dbtest.AssertError(t, s.DB().Rehearse(t.Context()), savepoint.ErrProgram, last)
+		var log strings.Builder
+		s := aged(t, large).startAs(t, large, savepoint.Options{ReadOnly: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}, next)
+		require.NoError(t, s.DB().Rehearse(t.Context()))
+		require.NoError(t, s.DB().Close())
+		assert.Regexp(t, last+".*call Migrate once this release runs", log.String())
 	})
 }
 
@@ -112,8 +108,11 @@ func TestSize_ActiveReturnsAReopenedGame(t *testing.T) {
 			}
 			return r, nil
 		}}}
+		rooms = open()
+		assert.True(t, asksForMigrate(rooms.Machines().DB()))
+		requireMigrates(t, rooms.Machines(), manyBouts)
 		var active []room
-		for st, err := range open().Active(t.Context()) {
+		for st, err := range rooms.Active(t.Context()) {
 			require.NoError(t, err)
 			active = append(active, *st.Value)
 		}
@@ -148,7 +147,7 @@ func TestSize_UnreadableHeadsInALobby(t *testing.T) {
 		"finished": {boutKind(), []string{done}, nil},
 		"in play":  {boutKind(), []string{"open-1"}, []string{"open-1"}},
 		"both":     {boutKind(), []string{done, "open-1"}, []string{done, "open-1"}},
-		"migrated": {boutKind2(func(*bout) {}, nil), []string{done}, []string{done}},
+		"migrated": {boutKind2(func(*bout) {}, nil), []string{done}, nil},
 	} {
 		eachSize(t, name, func(t *testing.T, large int64) {
 			b := newBoutStore()

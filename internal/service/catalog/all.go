@@ -19,8 +19,8 @@ var followedSlack = threshold.New("catalog.followedSlack", 4096, 0)
 // allMachines is the scope that contains every machine that exists.
 type allMachines struct{}
 
-func (allMachines) skips(*heads.Stored) bool                 { return false }
-func (allMachines) admit(m *heads.Stored, _ headValues) bool { return !m.Missing() }
+func (allMachines) skips(*heads.Stored) bool   { return false }
+func (allMachines) admit(m *heads.Stored) bool { return !m.Missing() }
 
 // allOwner owns the index of all machines of a kind, which is built when a List first needs it.
 type allOwner struct {

@@ -47,8 +47,8 @@ type scope interface {
 	// skips reports whether a scan ignores a machine.
 	skips(m *heads.Stored) bool
 	// admit is called, with index.mu held, for each head that the index accepts as the latest one.
-	// It reports whether the machine belongs in the index. v is zero if m.Err is set.
-	admit(m *heads.Stored, v headValues) bool
+	// It reports whether the machine belongs in the index.
+	admit(m *heads.Stored) bool
 }
 
 // newIndex returns an empty index. It receives commits as soon as the caller has stored it in k.
@@ -150,7 +150,7 @@ func (ix *index) apply(m *heads.Stored) {
 		v = ix.kind.valuesOf(m.ID, &m.Head)
 	}
 	switch {
-	case !ix.scope.admit(m, v):
+	case !ix.scope.admit(m):
 		ix.search.Remove(m.ID)
 	case m.Err != nil:
 		ix.search.Doubt(m.ID)
@@ -161,6 +161,7 @@ func (ix *index) apply(m *heads.Stored) {
 		ix.search.Doubt(m.ID)
 	default:
 		h := heads.Head{ID: m.ID, Phase: v.phase, AnyPhase: v.noPhase, Deleted: m.Head.Deleted, Updated: m.Head.Active()}
+		h.Finished = ix.kind.Final[m.Head.Phase]
 		if ix.kind.Labels {
 			h.Labels, h.Unasked = v.labels, v.noLabel
 		}

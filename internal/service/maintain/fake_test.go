@@ -211,12 +211,12 @@ func (f *fake) Verify(_ context.Context, id string, after uint64, _ func() error
 	return false, f.visit(id)
 }
 
-func (f *fake) Release() Release                                     { return Release{Version: 1} }
-func (f *fake) Recorded() bool                                       { return f.recorded }
-func (f *fake) Rebuild(_ context.Context, ids []string) (int, error) { return 0, f.visit(ids...) }
-func (f *fake) CheckHead(_ context.Context, id string)               { _ = f.visit(id) }
-func (f *fake) Correct(_ context.Context, id string) error           { return f.visit(id) }
-func (f *fake) RolledBack(h *heads.Stored) bool                      { return h.Head.Phase == newer }
+func (f *fake) Release() Release                                       { return Release{Version: 1} }
+func (f *fake) Recorded() bool                                         { return f.recorded }
+func (f *fake) Rebuild(_ context.Context, ids []string) (int, error)   { return 0, f.visit(ids...) }
+func (f *fake) CheckHead(_ context.Context, id string) (string, error) { return "", f.visit(id) }
+func (f *fake) Correct(_ context.Context, id string) error             { return f.visit(id) }
+func (f *fake) RolledBack(h *heads.Stored) bool                        { return h.Head.Phase == newer }
 
 // MayBeStale keeps the sample of stale heads out of the tests that use only the usual phases.
 func (f *fake) MayBeStale(h *heads.Stored) bool { return strings.HasPrefix(h.Head.Phase, "stale") }

@@ -2,7 +2,7 @@
 // player does.
 //
 // Every job is a [Pass] with a visitor: the verification, the check after a crash, the correction
-// of phases after a rollback, the sample of stale heads, and package retainer. The package chooses
+// of phases after a rollback, the check for stale heads, and package retainer. The package chooses
 // the machines and sets the pace. It never sees a state; for that it calls [Machines].
 //
 // # The verification
@@ -22,6 +22,13 @@
 //
 // For each machine, the verification covers only as much history as the latest 16 MiB of snapshots
 // span.
+//
+// # The check for stale heads
+//
+// Five seconds after Register, this check compares a sample of heads with their states. It then
+// does the same for all finished machines whose heads lists trust although an older version wrote
+// them, with a quarter of one processor. If there are 1,000 or more, it does that once per version,
+// and continues after a restart. It does not run on a read-only file.
 //
 // # The check after a crash
 //
@@ -82,8 +89,10 @@ type Machines interface {
 	// MayBeStale reports whether the kind's functions might now return another phase or other
 	// labels than a head contains.
 	MayBeStale(h *heads.Stored) bool
-	// CheckHead compares a machine's head with its state, and tells the catalog the result.
-	CheckHead(ctx context.Context, id string)
+	// CheckHead compares a machine's head with its state, and tells the catalog the result. It
+	// returns a description of the difference, or "" if there is none or the machine cannot be
+	// rebuilt. An error means that the pass cannot continue.
+	CheckHead(ctx context.Context, id string) (problem string, err error)
 
 	// RolledBack reports whether a newer version may have stored the phase in a head.
 	RolledBack(h *heads.Stored) bool
@@ -140,8 +149,8 @@ func (k *Kind) Start() {
 		tasks.Start(task.Task{Name: "verify", Stage: task.BeforeWrites, After: firstPass, Every: passEvery, Run: k.of.verify,
 			Failure: "background verification did not finish: some machines were not replayed and compared with their stored states; the check will be retried"})
 	}
-	if env.Verify && k.headsMayBeStale() {
-		tasks.Start(task.Task{Name: "sample the heads of " + k.Name, After: sampleAfter, Run: k.sampleStale})
+	if !k.IsNew && !env.Catalog.ReadOnly {
+		tasks.Start(task.Task{Name: "check the heads of " + k.Name, Stage: task.BeforeWrites, After: checkAfter, Run: k.checkHeads})
 	}
 	if env.CheckCrash && (env.Crashed || !k.IsNew) {
 		tasks.Start(task.Task{Name: "rebuild the machines of " + k.Name, Run: k.checkAfterCrash,
@@ -149,7 +158,8 @@ func (k *Kind) Start() {
 	}
 }
 
-// headsMayBeStale reports whether an earlier release may have stored phases or labels.
+// headsMayBeStale reports whether another process, which may have had other functions for them,
+// can have stored phases or labels.
 func (k *Kind) headsMayBeStale() bool { return !k.IsNew && (k.Phases || k.Labels) }
 
 // recent returns the position after which records count as written shortly before the start.

@@ -2,33 +2,67 @@ package maintain
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/run/task"
+	"github.com/liap-tui/savepoint/internal/service/catalog"
 	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/notes"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 const (
-	sampleAfter    = 5 * time.Second // delay from Start to sampleStale
-	sampleHeads    = 4096            // heads from which the sample is chosen
+	checkAfter     = 5 * time.Second // delay from Start to checkHeads
+	recheckAfter   = time.Minute     // delay between two checks of the same stale head
+	saveCheckEvery = time.Second
+
+	sampleHeads    = 4096 // heads from which the sample is chosen
 	samplePerPhase = 8
 	sampleSize     = 64
 )
 
-// sampleStale checks a few machines in each stored phase, so that stale heads are noticed soon even
-// if no machine is loaded. The verification checks the rest later, and reports a failing database.
-func (k *Kind) sampleStale(ctx context.Context) error {
-	p := k.pass(nil, func(ctx context.Context, ids []string) error {
-		for _, id := range ids {
-			began := time.Now()
-			k.machines.CheckHead(ctx, id)
-			if err := k.of.env.Catalog.Tasks.Rest(ctx, task.Brisk, began); err != nil {
+// checkHeads looks for stale heads, so that they are noticed even if their machines are not loaded.
+// It begins with a sample, which soon reveals a change that affects many machines, and then covers
+// the finished machines of older versions. It leaves the rest to the verification.
+func (k *Kind) checkHeads(ctx context.Context) error {
+	if k.of.env.Verify && k.headsMayBeStale() {
+		_ = k.checkSample(ctx) // The verification reports a failing database.
+	}
+	return k.checkFinished(ctx)
+}
+
+// headCheck returns a Pass that compares heads with their states. For a stale head it calls stale,
+// which returns whether to check the same machine again.
+func (k *Kind) headCheck(rest restRule, stale func(id, problem string) (again bool, err error)) *Pass {
+	y := k.of.env.Catalog.NewYielder()
+	return k.pass(rest, func(ctx context.Context, ids []string) error {
+		for len(ids) > 0 {
+			y.Yield()
+			began, again := time.Now(), false
+			problem, err := k.machines.CheckHead(ctx, ids[0])
+			if err == nil {
+				err = rest(ctx, began)
+			}
+			if err == nil && problem != "" {
+				again, err = stale(ids[0], problem)
+			}
+			if err != nil {
 				return err
+			}
+			if !again {
+				ids = ids[1:]
 			}
 		}
 		return nil
 	})
+}
+
+// checkSample checks a few machines in each stored phase.
+func (k *Kind) checkSample(ctx context.Context) error {
+	p := k.headCheck(k.of.within(task.Brisk), func(_, _ string) (bool, error) { return false, nil })
 	chosen, perPhase := 0, map[string]int{}
 	p.Page, p.Select = sampleHeads, func(h *heads.Stored) bool {
 		if chosen == sampleSize || h.Err != nil || perPhase[h.Head.Phase] == samplePerPhase || !k.machines.MayBeStale(h) {
@@ -38,6 +72,112 @@ func (k *Kind) sampleStale(ctx context.Context) error {
 		perPhase[h.Head.Phase]++
 		return true
 	}
-	_ = p.Sweep(ctx, "", func(string) error { return engine.Stop })
+	return p.Sweep(ctx, "", func(string) error { return engine.Stop })
+}
+
+// finishedCheck is the note that records how far checkFinished has got in a large kind.
+type finishedCheck struct {
+	Version  uint64
+	Final    []string // sorted
+	Machines int64    // how many there were to check; more means that an older version has run since
+	After    bookmark // no head up to this machine is stale
+	Done     bool
+
+	// OnlyReopened means that the kind lacked FinalAsStored, so that a machine has passed if it is
+	// still finished, whatever its phase and labels are.
+	OnlyReopened bool `msgpack:",omitempty"`
+}
+
+// A bookmark identifies a machine without its ID, so that a purge need not edit the note.
+type bookmark struct {
+	Number  uint64
+	Created int64
+}
+
+var finishedNote = notes.Declare[finishedCheck](notes.Spec{Name: record.NoteFinished, What: "the progress of the check of finished machines", IfCorrupt: notes.Ignore})
+
+// checkFinished checks the heads for which PresumesFinished is true. It never moves past a stale
+// head. So one is reported for as long as any exists, also after a restart, and a release that
+// relabels every machine does not fill the memory with reports.
+func (k *Kind) checkFinished(ctx context.Context) error {
+	db, note := k.of.env.Catalog, finishedNote.Of(k.Stored)
+	presumed, err := k.CountPresumed(ctx)
+	if err != nil || presumed == 0 {
+		return err
+	}
+	c, err := note.Read(ctx, db.Notes)
+	if c.Version != k.Version || !slices.Equal(c.Final, k.FinalPhases()) || c.Machines < presumed || c.OnlyReopened == k.FinalAsStored {
+		c = finishedCheck{Version: k.Version, Final: k.FinalPhases(), Machines: presumed, OnlyReopened: !k.FinalAsStored}
+	}
+	if err != nil || c.Done {
+		return err
+	}
+	from, err := k.findBookmark(ctx, c.After)
+	if err != nil {
+		return err
+	}
+
+	saved := time.Now()
+	save := func() {
+		if presumed >= db.LargeKind() && db.Writable() == nil {
+			_ = note.Write(ctx, db.Notes, c) // Without it, the next process repeats some work.
+		}
+		saved = time.Now()
+	}
+	p := k.headCheck(k.of.within(task.Steady), func(_, _ string) (bool, error) { return true, pace.Rest(ctx, recheckAfter) })
+	p.Select = func(h *heads.Stored) bool {
+		if h.Err == nil {
+			c.After = bookmarkOf(h) // It is saved only after its page has passed.
+		}
+		return k.presumed(h)
+	}
+	if err := p.Sweep(ctx, from, func(string) error {
+		if time.Since(saved) >= saveCheckEvery {
+			save()
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	c.Done = true
+	save()
 	return nil
+}
+
+func (k *Kind) presumed(h *heads.Stored) bool { return h.Err == nil && k.PresumesFinished(&h.Head) }
+
+func bookmarkOf(h *heads.Stored) bookmark { return bookmark{h.Raw.Number, h.Head.Created} }
+
+// findBookmark returns the ID of the machine that b identifies, or "" if there is none.
+func (k *Kind) findBookmark(ctx context.Context, b bookmark) (id string, err error) {
+	if b == (bookmark{}) {
+		return "", nil
+	}
+	p := k.pass(k.of.within(task.Steady), func(_ context.Context, ids []string) error {
+		id = ids[0]
+		return engine.Stop
+	})
+	p.Select = func(h *heads.Stored) bool { return h.Err == nil && bookmarkOf(h) == b }
+	err = p.Sweep(ctx, "", nil)
+	return id, err
+}
+
+// FirstStaleFinished checks the finished machines of a registered kind without pauses, up to the
+// first stale head. It returns that machine and a description, or empty strings if there is none.
+func (m *Maintainer) FirstStaleFinished(ctx context.Context, kind *catalog.Kind) (id, problem string, err error) {
+	if presumed, err := kind.CountPresumed(ctx); err != nil || presumed == 0 {
+		return "", "", err
+	}
+	for _, k := range m.all() {
+		if k.Kind != kind {
+			continue
+		}
+		p := k.headCheck(noRest, func(staleID, why string) (bool, error) {
+			id, problem = staleID, why
+			return false, engine.Stop
+		})
+		p.Select = k.presumed
+		err = p.Sweep(ctx, "", nil)
+	}
+	return id, problem, err
 }

@@ -180,13 +180,13 @@ func TestVerify_TakesTheIdleShare(t *testing.T) {
 	})
 }
 
-func TestSampleStale_ChecksAFewMachinesInEachPhase(t *testing.T) {
+func TestCheckHeads_SamplesAFewMachinesInEachPhase(t *testing.T) {
 	withFake(t, config{}, func(t *testing.T, f *fake) {
 		all := f.finished(slice)
 		f.write("stale-common", all[1:slice-1]...)
 		f.write("stale-rare", all[slice-1])
 		f.restart(verifying)
-		assert.Equal(t, slices.Concat(all[1:1+samplePerPhase], all[slice-1:]), f.after(sampleAfter))
+		assert.Equal(t, slices.Concat(all[1:1+samplePerPhase], all[slice-1:]), f.after(checkAfter))
 	})
 }
 

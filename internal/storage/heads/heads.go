@@ -19,6 +19,7 @@ type Head struct {
 	Labels   []string
 	Unasked  bool // the labels are not known
 	AnyPhase bool // the phase is not known, so the machine matches every phase until SetPhase
+	Finished bool // with AnyPhase: until then, it does not match the phase of a Query with InPlay
 }
 
 // Index holds the heads of one kind's machines, ordered by ID. It is only a hint: a [Query] may
@@ -113,7 +114,7 @@ func (x *Index) Asked(id string, labels []string) {
 func (x *Index) SetPhase(id, phase string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if p, i, found := x.all.find(id); found && x.all.pieces[p].stamps[i].phase == anyPhase {
+	if p, i, found := x.all.find(id); found && x.all.pieces[p].stamps[i].phaseUnknown() {
 		piece := &x.all.pieces[p]
 		x.putAs(id, stamp{piece.stamps[i].time, phaseOf(phase)}, piece.sets[i])
 	}
@@ -180,6 +181,7 @@ type Query struct {
 	Prefix       string // prefix of the IDs
 	Label, Phase string // empty matches any
 	Deleted      bool   // include deleted machines
+	InPlay       bool   // see Head.Finished
 	Since, Until int64  // Since <= Updated <= Until
 }
 
@@ -201,8 +203,8 @@ func (x *Index) Find(q *Query, from string, after bool, n int) []string {
 		return x.search(func() *list { return x.labels[q.Label] }, &f, begin, n), unasked
 	}
 	more := x.search(func() *list { return &x.unsure }, &everything, begin, n)
-	if q.Phase != "" && x.anyPhases.Load() {
-		ids, unasked := matching(anyPhase)
+	for _, phase := range x.unknownPhases(q) {
+		ids, unasked := matching(phase)
 		more = slices.Concat(more, ids, unasked)
 	}
 	ids, unasked := matching(phaseOf(q.Phase))
@@ -243,6 +245,9 @@ func (x *Index) stampOf(h *Head) stamp {
 	s := stamp{x.timeOf(h.Updated), phaseOf(h.Phase)}
 	if h.AnyPhase {
 		s.phase = anyPhase
+		if h.Finished {
+			s.phase = anyFinished
+		}
 		x.anyPhases.Store(true)
 	}
 	if h.Deleted {
@@ -259,16 +264,31 @@ func (x *Index) timeOf(micros int64) uint32 {
 
 const unit = 16
 
-// anyPhase is the value of stamp.phase for a machine whose phase is not known. phaseOf never
-// returns it.
-const anyPhase = 2
+// The values of stamp.phase for a machine whose phase is not known. phaseOf never returns them.
+const (
+	anyPhase    = 2
+	anyFinished = 4 // with Head.Finished
+)
+
+func (s stamp) phaseUnknown() bool { return s.phase == anyPhase || s.phase == anyFinished }
+
+// unknownPhases returns the values of stamp.phase that match q in addition to the hash of q.Phase.
+func (x *Index) unknownPhases(q *Query) []uint32 {
+	switch {
+	case q.Phase == "" || !x.anyPhases.Load():
+		return nil
+	case q.InPlay:
+		return []uint32{anyPhase}
+	}
+	return []uint32{anyPhase, anyFinished}
+}
 
 func phaseOf(phase string) uint32 {
 	h := uint32(2166136261) // FNV-1a
 	for i := range len(phase) {
 		h = (h ^ uint32(phase[i])) * 16777619
 	}
-	return max((h^h>>16)&^1, anyPhase+2)
+	return max((h^h>>16)&^1, anyFinished+2)
 }
 
 // filter is a Query in a form that can be compared with stamps.

@@ -13,10 +13,7 @@ import (
 func (x *Index) Newest(q *Query, n int) (ids []string, floor int64) {
 	// As in Find, the machines about which less is known are read first.
 	ids = x.search(func() *list { return &x.unsure }, &everything, place{q.Prefix, false, q.Prefix}, math.MaxInt)
-	phases := []uint32{phaseOf(q.Phase)}
-	if q.Phase != "" && x.anyPhases.Load() {
-		phases = []uint32{anyPhase, phases[0]}
-	}
+	phases := append(x.unknownPhases(q), phaseOf(q.Phase))
 	top := latest{want: n, kept: n, prefix: q.Prefix}
 	for _, phase := range phases {
 		f := x.filter(q, phase)

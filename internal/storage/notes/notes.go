@@ -34,6 +34,10 @@ type Spec struct {
 	Encoding  Encoding
 	IfCorrupt Policy
 	Effect    string // for Warn and Discard: what follows from the loss, and what to do
+
+	// Removed lists the fields that a stored Msgpack note may have although its type lacks them.
+	// Reading skips them. Any other unknown field makes the note corrupt.
+	Removed []string
 }
 
 // An Encoding converts a note's value to bytes. An empty slice is stored by removing the note,
@@ -194,7 +198,8 @@ func (n Note[T]) decode(stored []byte, value *T) (err error) {
 	case Raw:
 		*any(value).(*[]byte) = slices.Clone(stored)
 	default:
-		err = codec.Unmarshal(stored, value)
+		d := codec.Decoder{Drop: func(field string) bool { return slices.Contains(n.spec.Removed, field) }}
+		err = d.Unmarshal(stored, value)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: cannot decode %s: %w", engine.ErrCorrupt, n.spec.What, err)

@@ -1,9 +1,11 @@
 package record
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestHeadToken(t *testing.T) {
@@ -36,4 +38,19 @@ func TestHeadToken_Rewrites(t *testing.T) {
 	token.Set(token.InPlace(a), a)
 	token.Set(token.After(b), b)
 	assert.EqualValues(t, 1, token.Rewrites(), "later writes preserve the count")
+}
+
+// Field 11 caches what another version has computed for the machine. A write must not copy it.
+func TestHead_DropsField11(t *testing.T) {
+	want := Head{Version: 1, Phase: "done"}
+	plain := want.Append(nil, "key")
+	body, err := unseal(plain, "key")
+	require.NoError(t, err)
+	fixed := slices.Clone(body[:len(body)-1]) // without the number of fields
+	stored := seal(beginFields(fixed).add(11, appendString([]byte{2}, "over")).b, 0, "key")
+
+	var got Head
+	require.NoError(t, got.Parse(stored, "key"))
+	assert.Equal(t, want, got)
+	assert.Equal(t, plain, got.Append(nil, "key"))
 }

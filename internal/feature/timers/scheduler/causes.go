@@ -9,10 +9,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// A causeNote adds to a serverNote, which cannot get new fields. It refers to that note by times,
-// so it stays true if an earlier release updates only the serverNote. If it cannot be read or
-// written, the inspector shows the outages without their causes, and Uptime.Credit returns 0 until
-// this process calls Downtime.
+// A causeNote adds to a serverNote. It refers to that note by times, so it stays true if only the
+// serverNote is updated. If it cannot be read or written, the inspector shows the outages without
+// their causes, and Uptime.Credit returns 0 until this process calls Downtime.
 type causeNote struct {
 	Causes  map[int64]Cause // by Outage.From
 	Running int64           // equals serverNote.Up until the server shuts down

@@ -89,7 +89,7 @@ func (u *Uptime) Credit(from, to int64) int64 {
 func (u *Uptime) now() int64 { return record.Micros(u.env.Now()) }
 
 // serverNote is what a server stores when its timers start, when it is no longer blocked, and when
-// it closes the database. It cannot get new stored fields, because earlier releases reject them.
+// it closes the database.
 type serverNote struct {
 	Outages Outages
 	Up      int64  // the last time at which the server is known to have run, in Unix microseconds
