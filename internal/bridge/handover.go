@@ -42,7 +42,7 @@ func SetupOf(path string, o *savepoint.Options) (*protection.Setup, error) {
 // WarmUp is called on an extract after its rehearsal, and returns the argument for
 // succession.WithWarmStart. passed reports whether the rehearsal found no problem.
 func (b DB) WarmUp(ctx context.Context, passed bool) any {
-	return assembly.WarmUp(ctx, b.core, nil, passed)
+	return assembly.WarmUp(ctx, b.core, passed)
 }
 
 // Rehearse is like DB.Rehearse, and also fills in report.

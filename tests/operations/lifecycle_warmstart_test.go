@@ -3,9 +3,7 @@
 package operations_test
 
 import (
-	"bytes"
 	"context"
-	"log/slog"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -40,8 +38,7 @@ type warmHandover struct {
 	check    func(lobbies) // runs in the new process
 }
 
-// run reports whether the new process used a prepared index.
-func (h warmHandover) run(t *testing.T, ctx context.Context) (inherited bool) {
+func (h warmHandover) run(t *testing.T, ctx context.Context) {
 	k := lobby.Kind(h.strategy)
 	k.Events["seated"] = seated{}
 	register := func(db *savepoint.DB) lobbies { return dbtest.Succeeds[lobbies](t)(savepoint.Register(db, k)) }
@@ -65,15 +62,12 @@ func (h warmHandover) run(t *testing.T, ctx context.Context) (inherited bool) {
 		dbtest.WithKind(t, path, o, k, h.between)
 	}
 
-	var log bytes.Buffer
-	o.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	db, err := savepoint.OpenContext(warm, path, &o)
 	require.NoError(t, err)
 	defer db.Close()
 	seatings.Store(0)
 	h.check(register(db))
 	require.NoError(t, db.Close())
-	return bytes.Contains(log.Bytes(), []byte("prepared before the handover"))
 }
 
 // warmUp does what a new process does while old is serving. It returns the context for its Open.
@@ -134,8 +128,8 @@ func TestWarmStart_SeesEveryChange(t *testing.T) {
 				}
 				assert.Equal(t, []string{"a", "b", "c"}, gamesOf(t, s, "cat"))
 			}
-			assert.True(t, warmHandover{strategy: strategy, playing: change, check: check}.run(t, ctx))
-			assert.False(t, warmHandover{strategy: strategy, between: change, check: check}.run(t, ctx))
+			warmHandover{strategy: strategy, playing: change, check: check}.run(t, ctx)
+			warmHandover{strategy: strategy, between: change, check: check}.run(t, ctx)
 		})
 	}
 }
@@ -143,12 +137,11 @@ func TestWarmStart_SeesEveryChange(t *testing.T) {
 func TestWarmStart_OneMoveByAThirdProcess(t *testing.T) {
 	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
 		var labeled []string
-		inherited := warmHandover{
+		warmHandover{
 			strategy: savepoint.Hybrid,
 			between:  func(s lobbies) { dbtest.AppendAll(t, s, "b", seated{"bob"}) },
 			check:    func(s lobbies) { labeled = gamesOf(t, s, "bob") },
 		}.run(t, ctx)
-		assert.False(t, inherited)
 		assert.Equal(t, []string{"b"}, labeled)
 	})
 }

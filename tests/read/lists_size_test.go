@@ -223,3 +223,30 @@ func TestSize_AHeadInALobbyBecomesUnreadable(t *testing.T) {
 		assert.Equal(t, []string{"open-1"}, reported)
 	})
 }
+
+// The first list of a process, as after a handover, builds an index from the stored heads.
+func TestSize_MovesDoNotWaitForTheFirstList(t *testing.T) {
+	for _, o := range []savepoint.ListOptions{{Label: "ann"}, {Phase: "open", Label: "ann"}} {
+		eachSize(t, "phase="+o.Phase, func(t *testing.T, large int64) {
+			b := newBoutStore()
+			b.runUnaware(t, boutKind(), func(s *savepoint.Store[bout]) { playBouts(t, s, "over") })
+			e, options := faulty.WrapMemory(b.Share()), noPasses
+			options.Engine = e
+			s := openBouts(t, "", large, options, boutKind())
+			resume := make(chan struct{})
+			e.Inject(faulty.Fault{Scan: func(c faulty.Scan) error {
+				<-resume
+				return c.Run()
+			}})
+			listed := make(chan []string, 1)
+			go func() { listed <- listBouts(t, s, o) }()
+			synctest.Wait()
+
+			dbtest.AppendAll(t, s, "open-1", boutMoved{})
+			dbtest.AppendAll(t, s, "new", boutBegun{Player: "ann"})
+			assert.Empty(t, listed, "the list is still waiting")
+			close(resume)
+			assert.Equal(t, []string{"abandoned", "new", "open-1"}, <-listed)
+		})
+	}
+}

@@ -23,13 +23,6 @@ type File interface {
 	Stopped() error
 	// KeepSpace makes Close leave the journal and the file at their current sizes.
 	KeepSpace()
-	// HeadsSum returns a checksum of the heads in the buckets, which omits the journal. After Close,
-	// it returns the checksum that the file was closed with, if the heads had been compared with it.
-	// The result is "" if it is unknown.
-	HeadsSum() string
-	// TrustHeads lets reads and writes proceed while the heads are compared with their checksum. Call
-	// it only if the previous process has just closed the file with the same HeadsSum.
-	TrustHeads()
 	// RunningCheckpoint returns a function that waits for the checkpoint in progress, or nil if
 	// there is none.
 	RunningCheckpoint() (await func())

@@ -27,7 +27,6 @@ type allOwner struct {
 	reading callback.Lock         // held while the index is replaced, or heads are read into it
 	current atomic.Pointer[index] // nil if there is none
 	needed  atomic.Bool           // the index is kept even if the kind has a playSet
-	listed  atomic.Bool           // a List of this process has asked for the index
 	started atomic.Uint64         // number of calls of applyChanges
 
 	// Guarded by reading.
@@ -65,7 +64,6 @@ func (a *allOwner) release() {
 // other processes write and the engine cannot report their changes. The caller must then scan the
 // heads. After an error, the next call continues where this one stopped.
 func (a *allOwner) get(ctx context.Context, k *Kind) (*index, error) {
-	a.listed.Store(true)
 	if k.catalog.OthersWrite {
 		return a.getTracked(ctx, k)
 	}

@@ -32,7 +32,7 @@ func (c *Catalog) Committed(steps []engine.Step, results []engine.Result, err er
 // followWrite applies a write that has been stored, or that may have been if doubt is not nil.
 func (c *Catalog) followWrite(w *engine.Write, doubt error) {
 	stored, id, _ := record.SplitMachineKey(w.Machine)
-	k := c.writtenTo(stored)
+	k := c.find(stored)
 	if k == nil {
 		return
 	}

@@ -39,7 +39,6 @@ type index struct {
 	mu        sync.Mutex
 	committed map[string]bool // IDs committed to since the current reading began; nil if none runs
 	missing   []string        // IDs that a List has found in the index but not in the database
-	outboxes  []*outbox       // receive the commits too; see Catalog.Send
 }
 
 // A scope selects the machines of an index.
@@ -63,9 +62,6 @@ func (ix *index) commit(m *heads.Stored) (added bool) {
 	defer ix.mu.Unlock()
 	if ix.committed != nil {
 		ix.committed[strings.Clone(m.ID)] = true
-	}
-	for _, o := range ix.outboxes {
-		o.add(m)
 	}
 	before := ix.search.Len()
 	ix.apply(m)
