@@ -14,8 +14,8 @@ import (
 const ContentType = "text/plain; version=0.0.4; charset=utf-8"
 
 // WritePrometheus writes the metrics of the databases in the Prometheus text format. Each sample
-// has a "database" label with
-// the path, and a suffix such as #2 if several databases have the same one. It returns the first error from w.
+// has a "database" label with the path, and a suffix such as #2 if several databases have the same
+// one. It returns the first error from w.
 func WritePrometheus(w io.Writer, databases ...Source) error {
 	b := bufio.NewWriter(w)
 	all := make([][]metricset.Metric, len(databases))
