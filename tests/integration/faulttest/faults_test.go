@@ -150,10 +150,8 @@ func (r *run) setUp(start func(*run) store) {
 		}
 	})
 	r.store = start(r)
-	self, err := os.Executable()
-	require.NoError(r, err)
 	for len(r.servers) < 3 {
-		r.addServer(self)
+		r.addServer()
 	}
 }
 

@@ -5,7 +5,6 @@ package faulttest
 import (
 	"fmt"
 	"hash/crc32"
-	"reflect"
 	"slices"
 	"strconv"
 	"time"
@@ -78,15 +77,6 @@ var gameKind = savepoint.Kind[game]{
 		next := s.Value.Timers[0]
 		return next.Due, moved{Name: next.Move + timerSuffix}
 	},
-}
-
-// withRecorded sets Kind.Recorded by name, because this package is also built against releases
-// that lack it.
-func withRecorded[S any](k savepoint.Kind[S], on bool) savepoint.Kind[S] {
-	if on {
-		reflect.ValueOf(&k).Elem().FieldByName("Recorded").SetBool(true)
-	}
-	return k
 }
 
 // totals is the result of an exactly-once projection of all games. It is also its own event.

@@ -61,11 +61,11 @@ func (r *run) spawn(name string, cmd *exec.Cmd) (crash func()) {
 
 // A server is the test's handle on a game server, across its restarts.
 type server struct {
-	name, program, url string
-	listener           *os.File
-	network            *network
-	process            *os.Process
-	kill               func()
+	name, url string
+	listener  *os.File
+	network   *network
+	process   *os.Process
+	kill      func()
 
 	// These fields are guarded by run.mu.
 	open    bool
@@ -73,7 +73,7 @@ type server struct {
 	pending int // unanswered calls
 }
 
-func (r *run) addServer(program string) {
+func (r *run) addServer() {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(r, err)
 	defer l.Close()
@@ -81,7 +81,7 @@ func (r *run) addServer(program string) {
 	require.NoError(r, err)
 	r.Cleanup(func() { file.Close() })
 	s := &server{
-		name: fmt.Sprint("server-", len(r.servers)), program: program, url: "http://" + l.Addr().String(),
+		name: fmt.Sprint("server-", len(r.servers)), url: "http://" + l.Addr().String(),
 		listener: file, network: newNetwork(r.T, r.store.sockets),
 	}
 	r.servers = append(r.servers, s)
@@ -94,7 +94,9 @@ func (r *run) start(s *server) {
 	notices, stdout, err := os.Pipe()
 	require.NoError(r, err)
 	defer stdout.Close()
-	cmd := exec.Command(s.program)
+	self, err := os.Executable()
+	require.NoError(r, err)
+	cmd := exec.Command(self)
 	cmd.Env = append(os.Environ(), serverVariable+"="+string(text))
 	cmd.Stdout, cmd.ExtraFiles = stdout, []*os.File{s.listener}
 	crash := r.spawn(s.name, cmd)

@@ -65,11 +65,13 @@ func (s *shard) open(ctx context.Context, c config, readOnly bool) (err error) {
 	if s.db, err = savepoint.Open("games", &savepoint.Options{Engine: e, Shared: c.Shared || readOnly, ReadOnly: readOnly}); err != nil {
 		return errors.Join(err, e.Close())
 	}
-	if s.games, err = savepoint.Register(s.db, withRecorded(gameKind, c.Recorded)); err != nil {
+	games, totals := gameKind, totalsKind
+	games.Recorded, totals.Recorded = c.Recorded, c.Recorded
+	if s.games, err = savepoint.Register(s.db, games); err != nil {
 		return err
 	}
 	s.views = view.New(s.games, func(g *game, _ string) game { return *g })
-	s.totals, err = savepoint.Register(s.db, withRecorded(totalsKind, c.Recorded))
+	s.totals, err = savepoint.Register(s.db, totals)
 	return err
 }
 
@@ -269,12 +271,9 @@ func (s *shard) do(ctx context.Context, q request) (answer, error) {
 
 const tickDelay = 100 * time.Millisecond
 
-// tickOptions holds Within(tickDelay), unless the release lacks that option.
-var tickOptions []savepoint.WriteOption
-
 // tick is like Append, but lets the write wait in memory, where a fault may find it.
 func (s *shard) tick(ctx context.Context, id string, move savepoint.Event[game], opts ...savepoint.WriteOption) (savepoint.Head, error) {
-	ack := s.games.Go(ctx, id, move, slices.Concat(opts, tickOptions)...)
+	ack := s.games.Go(ctx, id, move, append(slices.Clip(opts), savepoint.Within(tickDelay))...)
 	select {
 	case <-ack.Done():
 	case <-time.After(2 * tickDelay): // Only Wait is bounded by the engine's timeout.
