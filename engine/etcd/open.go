@@ -14,7 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/etcd/internal/login"
-	"github.com/liap-tui/savepoint/engine/etcd/internal/witness"
+	"github.com/liap-tui/savepoint/internal/storage/witness"
 )
 
 // owned is an engine that owns its shard.
@@ -173,14 +173,10 @@ func (s *shardEngine) openToRead() error {
 
 // take makes one attempt to open the shard for writing. The shard must have no owner. In one
 // transaction, take creates the shard if necessary, starts a new era and, unless Options.Shared is
-// set, makes this engine the owner. With Options.Shared, it does nothing beside an earlier release.
-// done is false if another process changed the shard first.
+// set, makes this engine the owner. done is false if another process changed the shard first.
 func (s *shardEngine) take(ctx context.Context) (done bool, err error) {
 	created := s.known.raw == ""
 	s.report = engine.OpenReport{Created: created, Clean: created || s.known.state.clean || s.lease == nil}
-	if s.lease == nil && s.known.state.hasEarlierRelease() {
-		return true, nil
-	}
 	eras, err := s.eras(ctx)
 	if err != nil {
 		return false, err

@@ -9,7 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/etcd/internal/witness"
+	"github.com/liap-tui/savepoint/internal/storage/witness"
 )
 
 // transact commits t. It returns false if another engine has written since t was built. The cache

@@ -14,10 +14,11 @@ import (
 // number, and an append by the position of its event. An append therefore updates no indexed column
 // of the table machines, and PostgreSQL can update the row within its page.
 //
-// Any other write sets machines.changed to the number of its transaction, state.writes. Earlier
-// releases of this package do not set that column. To detect their writes, each transaction of the
-// current release also increments state.tracked. If the difference between state.writes and
-// state.tracked has grown, an earlier release has written, and the changes are unknown.
+// Any other write sets machines.changed to the number of its transaction, state.writes. A shard may
+// get that column while it is in use (see upgrade.go), and a writer does not set it until it has
+// noticed that. To detect such writes, each transaction of a writer that sets the column also
+// increments state.tracked. If the difference between state.writes and state.tracked has grown, a
+// write was not tracked, and the changes are unknown.
 
 // leavesEvent reports whether c is certain to leave a new row in the table events. Changes can then
 // find the machine through that row, so machines.changed need not be updated.

@@ -106,7 +106,7 @@ func TestChanges_AppendsStayInPage(t *testing.T) {
 
 func TestChanges_Unknown(t *testing.T) {
 	for name, sql := range map[string]string{
-		"a write by an earlier release": "UPDATE @.state SET writes = writes + 1",
+		"an untracked write":            "UPDATE @.state SET writes = writes + 1",
 		"lost writes":                   "UPDATE @.state SET writes = writes - 1, tracked = tracked - 1",
 		"a new owner":                   "INSERT INTO @.eras (id, after, place) VALUES (1, 0, '')",
 		"a restored dump":               "ALTER TABLE @.state RENAME TO old; CREATE TABLE @.state AS TABLE @.old",

@@ -2,7 +2,6 @@ package postgres_test
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -25,9 +24,7 @@ func TestReleases_Shards(t *testing.T) {
 		Name: "postgres",
 		Open: func(t *testing.T) engine.Engine {
 			e := open(t, postgres.Options{Shard: "compat"})
-			if os.Getenv(shardtest.Variable) == "" { // Otherwise this file is compiled with an earlier release.
-				awaitUpgrade(t, "compat")
-			}
+			awaitUpgrade(t, "compat")
 			return e
 		},
 		Dump: func(t *testing.T) []byte {
@@ -55,7 +52,7 @@ func awaitRow(t *testing.T, sql string, args ...any) {
 	}, time.Minute, 5*time.Millisecond, sql)
 }
 
-// awaitUpgrade waits until a shard has all additions, and checks that earlier releases can open it.
+// awaitUpgrade waits until a shard has all additions, and checks that it has kept its format.
 func awaitUpgrade(t *testing.T, shard string) {
 	t.Helper()
 	awaitRow(t, `SELECT count(*) = 2 FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid JOIN pg_namespace n ON n.oid = c.relnamespace

@@ -93,7 +93,7 @@ func (e *Engine) Heads(ctx context.Context, machines []string, fn func(machine s
 //
 //   - a new owner has opened the shard;
 //   - the PostgreSQL server has restarted;
-//   - an older release of this package, which does not track changes, has written to the shard.
+//   - a process has written before it noticed that the shard was upgraded; see changes.go.
 func (e *Engine) Changes(ctx context.Context, prefix, since string) (engine.Changes, error) {
 	return e.changes(ctx, prefix, since)
 }

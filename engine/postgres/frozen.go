@@ -9,9 +9,9 @@ import (
 
 // A process that freezes in a transaction keeps its locks, and its kernel keeps the connection
 // alive. If it froze between two requests, PostgreSQL ends the session after idleLimit. That
-// timeout does not cover a request or a response that is partly transferred, and earlier releases
-// turn it off. So a writer that waits for a lock also ends the frozen sessions in its way. Their
-// processes see a lost connection when they resume, and repeat the transaction.
+// timeout does not cover a request or a response that is partly transferred. So a writer that waits
+// for a lock also ends the frozen sessions in its way. Their processes see a lost connection when
+// they resume, and repeat the transaction.
 const (
 	idleLimit    = "5s"
 	blockedAfter = 500 * time.Millisecond // a transaction that takes this long may be blocked

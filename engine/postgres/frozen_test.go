@@ -9,7 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/engine/postgres"
 )
 
-// A writer freezes while it holds the shard's lock. Like an earlier release, it has no timeout.
+// A writer freezes while it holds the shard's lock. No timeout of the server ends its session.
 func TestFrozen(t *testing.T) {
 	ctx, shard := t.Context(), newShard()
 	e := open(t, postgres.Options{Shard: shard, Shared: true}).(*postgres.Shared)

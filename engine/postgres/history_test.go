@@ -97,20 +97,6 @@ func TestHistory_Failover(t *testing.T) {
 	}
 }
 
-// TestHistory_UnannouncedEra begins an era as an earlier release does, and assigns a position in it.
-func TestHistory_UnannouncedEra(t *testing.T) {
-	ctx, shard := t.Context(), newShard()
-	e := open(t, postgres.Options{Shard: shard, Shared: true})
-	defer e.Close()
-	_, err := administrator(t).Exec(ctx, fmt.Sprintf(`INSERT INTO %[1]q.eras (id, after, place) SELECT 7, 0, place FROM %[1]q.eras;
-		UPDATE %[1]q.state SET pos = 1`, shard))
-	require.NoError(t, err)
-	require.NoError(t, e.SetNote(ctx, "n", []byte("x")))
-	h, err := e.History(ctx)
-	require.NoError(t, err)
-	require.Equal(t, h, e.(engine.Server).Witnessed())
-}
-
 func TestHistory_OwnerRestarts(t *testing.T) {
 	shard := newShard()
 	var follower *savepoint.DB

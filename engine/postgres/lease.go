@@ -257,12 +257,12 @@ func (s *sighting) gone(h holding) bool {
 	return h.owner == nil || still > h.lease || (h.left < 0 && still > h.lease/3)
 }
 
-// alone reports whether no process with Options.Shared, of any release, is using a shard that has
-// no owner. Such a process has a recent heartbeat, and a session unless the server has restarted or
-// recovered since. If an owner was the last to open the shard (lease > 0), only heartbeats after
-// its Close count, because earlier ones may come from former owners.
+// alone reports whether no process with Options.Shared is using a shard that has no owner. Such a
+// process has a recent heartbeat, and a session unless the server has restarted or recovered since.
+// If an owner was the last to open the shard (lease > 0), only heartbeats after its Close count,
+// because earlier ones may come from former owners.
 func (w *writer) alone(ctx context.Context) (alone bool, err error) {
-	recovered, err := w.shard.recovered(ctx, w.conn, true)
+	recovered, err := w.shard.recovered(ctx, w.conn)
 	if err != nil {
 		return false, err
 	}
@@ -273,9 +273,9 @@ func (w *writer) alone(ctx context.Context) (alone bool, err error) {
 	return alone, err
 }
 
-// reclaim is for a writer with Options.Shared that finds the shard owned: by an earlier release, or
-// by a process that opened it while this one was disconnected. It removes the owner if that is
-// dead, and reports whether the write is worth retrying. The caller has locked the connection.
+// reclaim is for a writer with Options.Shared that finds the shard owned by a process that opened
+// it while this one was disconnected. It removes the owner if that is dead, and reports whether the
+// write is worth retrying. The caller has locked the connection.
 func (w *writer) reclaim(ctx context.Context) (retry bool) {
 	h, err := w.shard.holding(ctx, w.conn)
 	if err != nil {

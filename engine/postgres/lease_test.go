@@ -156,7 +156,7 @@ func TestLease_ForgottenShared(t *testing.T) {
 	require.ErrorIs(t, err, engine.ErrLocked)
 	require.ErrorContains(t, err, "Options.Shared")
 
-	// An earlier release takes the shard regardless, and later dies.
+	// A process takes the shard, as if both were disconnected, and later dies.
 	execute(t, shard, "UPDATE @.state SET owner = gen_random_uuid(), lease = 3600000000, until = now() + interval '1 hour'")
 	_, err = both[0].Append(ctx, "m", added{"x"})
 	require.ErrorIs(t, err, engine.ErrLocked)

@@ -115,7 +115,8 @@ func TestRecovery_NoNeedlessEra(t *testing.T) {
 	}
 }
 
-func TestHistory_EraNodeOfEarlierReleases(t *testing.T) {
+// The key is stored, and all servers of a shard must compute the same one.
+func TestHistory_EraNode(t *testing.T) {
 	for _, id := range []int64{0, 7, math.MinInt64, math.MaxInt64} {
 		var want [16]byte
 		sql := fmt.Sprintf("SELECT overlay(md5('%d'::bigint::text) placing '8' from 13)::uuid", id)

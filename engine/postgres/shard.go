@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/liap-tui/savepoint/engine/postgres/internal/witness"
+	"github.com/liap-tui/savepoint/internal/storage/witness"
 )
 
 // A shard is a schema of a database, with the settings for connecting to it.

@@ -13,8 +13,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/postgres/internal/witness"
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/storage/witness"
 )
 
 // A writer runs all transactions that change the shard, one at a time, on a dedicated connection.
@@ -74,7 +74,8 @@ const (
 func newWriter(s *shard, o *Options) *writer {
 	w := &writer{shard: s, timeout: o.Timeout, frozenAfter: frozenAfter, txTimeout: txTimeout, durable: !o.AcceptLoss && !o.ReadOnly, closing: make(chan struct{}), redial: make(chan struct{}, 1), lock: make(semaphore, 1)}
 	_, _ = rand.Read(w.node[:])
-	// A random UUID of version 8. Releases that do not follow new eras use version 4.
+	// A random UUID of version 8. The previous release begins no era after a restart while the
+	// table nodes lists another version.
 	w.node[6], w.node[8] = w.node[6]&0x0f|0x80, w.node[8]&0x3f|0x80
 	if !o.Shared {
 		w.owner = w.node

@@ -44,8 +44,6 @@ func TestOvertakenResponse(t *testing.T) {
 	w.Wrote(before, 5)
 	require.NoError(t, w.Err())
 	require.Equal(t, latest, w.Seen())
-	w.Wrote(before, 6) // An earlier release has begun the era without telling the writer.
-	require.NoError(t, w.Err())
 }
 
 func TestMakeRoom(t *testing.T) {

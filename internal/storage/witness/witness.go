@@ -3,9 +3,6 @@
 //
 // Positions alone cannot show that, because the database assigns them again. The engine must begin
 // a new era (see engine.Era) before it does so.
-//
-// The modules for PostgreSQL and etcd have identical copies of this file, because they are upgraded
-// separately: in a shared package, every name would be permanent.
 package witness
 
 import (
@@ -110,22 +107,8 @@ func (w *Witness) Advance(before Point, era, pos uint64) bool {
 }
 
 // Wrote records that the engine has committed a write, after which pos was the last position. It
-// assumes that no era has begun that the engine has not seen. Extend corrects that if necessary.
+// assumes that no era has begun that the engine has not seen.
 func (w *Witness) Wrote(before Point, pos uint64) { w.Advance(before, before.Era, pos) }
-
-// Extend records the timeline of a database that cannot have assigned any position twice since the
-// last Check. It returns false if h does not fit even so; the caller must then pass h to Check.
-func (w *Witness) Extend(before Point, h engine.History) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.rewritten(before) || h.Last < before.Pos {
-		return false
-	}
-	if includes(h, Point{Era: end(w.seen).Era}) {
-		w.seen = engine.History{Eras: slices.Clone(h.Eras), Last: max(h.Last, w.seen.Last)}
-	}
-	return includes(w.seen, end(h)) && includes(h, Point{Era: before.Era})
-}
 
 // Check records a response that gave the database's timeline. If that contradicts what has been
 // seen, Check stops w and returns ErrDiverged. If it comes from a replica and merely ends too
