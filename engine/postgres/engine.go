@@ -10,15 +10,14 @@ import (
 )
 
 var (
-	_ engine.Engine        = (*Engine)(nil)
-	_ engine.ChangeTracker = (*Engine)(nil)
-	_ engine.Listener      = (*Shared)(nil)
+	_ engine.Engine        = (*shardEngine)(nil)
+	_ engine.ChangeTracker = (*shardEngine)(nil)
+	_ engine.Listener      = (*shared)(nil)
 	_ engine.Owner         = (*Owned)(nil)
 )
 
-// Engine implements the methods common to [Shared] and [Owned]. Open returns a *Shared or an
-// *Owned.
-type Engine struct {
+// shardEngine implements the methods common to shared and Owned.
+type shardEngine struct {
 	*reader
 	writer *writer // nil if the engine is read-only
 	news   *notifier
@@ -31,15 +30,15 @@ type Engine struct {
 	close      sync.Once
 }
 
-// Shared is an engine for a shard that several processes write to, or a read-only engine.
-// [Shared.Listen] reports the writes of other processes.
-type Shared struct{ *Engine }
+// shared is an engine for a shard that several processes write to, or a read-only engine. Its
+// method Listen reports the writes of other processes.
+type shared struct{ *shardEngine }
 
 // Owned is an engine for a shard that this process owns.
-type Owned struct{ *Engine }
+type Owned struct{ *shardEngine }
 
 // writable returns nil if the engine can write, and otherwise the reason why it cannot.
-func (e *Engine) writable(ctx context.Context) error {
+func (e *shardEngine) writable(ctx context.Context) error {
 	switch {
 	case e.isClosed():
 		return engine.ErrClosed
@@ -51,7 +50,7 @@ func (e *Engine) writable(ctx context.Context) error {
 
 // Commit implements [engine.Engine]. It stores the steps in order, and writes the result of
 // steps[i] to out[i]. A step can be rejected without affecting the others.
-func (e *Engine) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+func (e *shardEngine) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
 	if err := e.writable(ctx); err != nil {
 		return nothingStored(err)
 	}
@@ -67,20 +66,20 @@ func (e *Engine) Commit(ctx context.Context, steps []engine.Step, out []engine.R
 
 // Load implements [engine.Engine]. It returns the head of one machine, and calls fn for the
 // snapshots and events that want selects.
-func (e *Engine) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
+func (e *shardEngine) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	return e.load(ctx, machine, want, fn)
 }
 
 // Scan implements [engine.Engine]. It calls fn with the head of each machine whose key starts with
 // prefix and is greater than the argument after. It visits at most limit machines; 0 means no
 // limit.
-func (e *Engine) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
+func (e *shardEngine) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
 	return e.scan(ctx, prefix, after, limit, fn)
 }
 
 // Heads implements [engine.Engine]. It calls fn with the head of each of the given machines
 // that exists.
-func (e *Engine) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
+func (e *shardEngine) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
 	return e.heads(ctx, machines, fn)
 }
 
@@ -94,27 +93,29 @@ func (e *Engine) Heads(ctx context.Context, machines []string, fn func(machine s
 //   - a new owner has opened the shard;
 //   - the PostgreSQL server has restarted;
 //   - a process has written before it noticed that the shard was upgraded; see changes.go.
-func (e *Engine) Changes(ctx context.Context, prefix, since string) (engine.Changes, error) {
+func (e *shardEngine) Changes(ctx context.Context, prefix, since string) (engine.Changes, error) {
 	return e.changes(ctx, prefix, since)
 }
 
 // Note implements [engine.Engine]. It returns the small value stored under name, or nil if there is
 // none.
-func (e *Engine) Note(ctx context.Context, name string) ([]byte, error) { return e.note(ctx, name) }
+func (e *shardEngine) Note(ctx context.Context, name string) ([]byte, error) {
+	return e.note(ctx, name)
+}
 
 // SetNote implements [engine.Engine]. It stores a small value under name. A nil value removes it.
-func (e *Engine) SetNote(ctx context.Context, name string, value []byte) error {
+func (e *shardEngine) SetNote(ctx context.Context, name string, value []byte) error {
 	_, err := e.setNote(ctx, name, value, false, nil)
 	return err
 }
 
 // SwapNote implements [engine.Engine]. It is a compare-and-swap: it stores value under name only if
 // the current value equals the argument old, and reports whether it did so.
-func (e *Engine) SwapNote(ctx context.Context, name string, old, value []byte) (bool, error) {
+func (e *shardEngine) SwapNote(ctx context.Context, name string, old, value []byte) (bool, error) {
 	return e.setNote(ctx, name, value, true, old)
 }
 
-func (e *Engine) setNote(ctx context.Context, name string, value []byte, swap bool, old []byte) (bool, error) {
+func (e *shardEngine) setNote(ctx context.Context, name string, value []byte, swap bool, old []byte) (bool, error) {
 	err := e.writable(ctx)
 	if err != nil {
 		return false, err
@@ -128,44 +129,44 @@ func (e *Engine) setNote(ctx context.Context, name string, value []byte, swap bo
 
 // Counts implements [engine.Engine]. It returns the number of machines by kind, schema version and
 // phase.
-func (e *Engine) Counts(ctx context.Context) ([]engine.Count, error) { return e.counts(ctx) }
+func (e *shardEngine) Counts(ctx context.Context) ([]engine.Count, error) { return e.counts(ctx) }
 
 // Limits implements [engine.Engine]. It returns the engine's capabilities and limits, which never
 // change.
-func (e *Engine) Limits() engine.Limits { return e.limits }
+func (e *shardEngine) Limits() engine.Limits { return e.limits }
 
 // Size implements [engine.Engine]. It reports the number of machines and the size of the shard's
 // tables and indexes, but not the server's free space.
-func (e *Engine) Size(ctx context.Context) (engine.Size, error) { return e.size(ctx) }
+func (e *shardEngine) Size(ctx context.Context) (engine.Size, error) { return e.size(ctx) }
 
 // Feed implements [engine.Engine]. It calls fn for the records of all machines, in position order,
 // starting at the first position greater than the argument after. It stops after limit records; 0
 // means no limit. It returns the position from which a later call can continue.
-func (e *Engine) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
+func (e *shardEngine) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
 	return e.feed(ctx, after, limit, fn)
 }
 
 // History implements [engine.Engine]. It returns the ranges of positions that this shard has
 // assigned, each with a random ID. A feed reader uses them to check that a position that it saved
 // earlier came from this shard, and not from a copy that has diverged.
-func (e *Engine) History(ctx context.Context) (engine.History, error) { return e.timeline(ctx) }
+func (e *shardEngine) History(ctx context.Context) (engine.History, error) { return e.timeline(ctx) }
 
 // Query implements [engine.Engine]. The PostgreSQL server filters the events.
-func (e *Engine) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
+func (e *shardEngine) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
 	return e.query(ctx, q, fn)
 }
 
 // Buckets implements [engine.Engine], reporting each table as a bucket. It reads every row, which
 // is slow in a large shard.
-func (e *Engine) Buckets(ctx context.Context) (engine.Usage, error) { return e.buckets(ctx) }
+func (e *shardEngine) Buckets(ctx context.Context) (engine.Usage, error) { return e.buckets(ctx) }
 
 // Notes implements [engine.Engine]. It returns the sorted names of all values stored with
 // SetNote.
-func (e *Engine) Notes(ctx context.Context) ([]string, error) { return e.noteNames(ctx) }
+func (e *shardEngine) Notes(ctx context.Context) ([]string, error) { return e.noteNames(ctx) }
 
 // Written implements [engine.Engine]. It returns the kind and schema version of the latest write
 // to a machine, or zeros if the machine does not exist.
-func (e *Engine) Written(ctx context.Context, machine string) (kind uint32, schema uint64, err error) {
+func (e *shardEngine) Written(ctx context.Context, machine string) (kind uint32, schema uint64, err error) {
 	return e.written(ctx, machine)
 }
 
@@ -173,7 +174,7 @@ func (e *Engine) Written(ctx context.Context, machine string) (kind uint32, sche
 // transfer calls Inherit when it copies that database into the shard. As a result, a feed reader
 // that saved a position in the other database can resume from that position here. Positions
 // assigned after the call are recorded as this shard's own.
-func (e *Engine) Inherit(ctx context.Context, h engine.History) error {
+func (e *shardEngine) Inherit(ctx context.Context, h engine.History) error {
 	if err := e.writable(ctx); err != nil {
 		return err
 	}
@@ -183,7 +184,7 @@ func (e *Engine) Inherit(ctx context.Context, h engine.History) error {
 // Rewind discards the [engine.History] of a shard without machines, so that positions start at 1
 // again. It fails with [engine.ErrLocked] if another process has the shard open for writing, and
 // otherwise if the shard has machines. Package transfer calls it to replace the shard's contents.
-func (e *Engine) Rewind(ctx context.Context) error {
+func (e *shardEngine) Rewind(ctx context.Context) error {
 	if err := e.writable(ctx); err != nil {
 		return err
 	}
@@ -192,14 +193,14 @@ func (e *Engine) Rewind(ctx context.Context) error {
 
 // OpenReport implements [engine.Engine]. It returns what the engine found when it opened the
 // shard.
-func (e *Engine) OpenReport() engine.OpenReport { return e.report }
+func (e *shardEngine) OpenReport() engine.OpenReport { return e.report }
 
 // closeTime is how long Close waits for reads in progress.
 const closeTime = time.Second
 
 // Close implements [engine.Engine]. It releases the shard, so that another process need not wait
 // for the lease to expire.
-func (e *Engine) Close() error {
+func (e *shardEngine) Close() error {
 	e.close.Do(func() {
 		close(e.closed)
 		defer time.AfterFunc(closeTime, e.endReads).Stop()
@@ -218,12 +219,12 @@ func (e *Engine) Close() error {
 }
 
 // Shared returns true, which makes savepoint.Open set savepoint.Options.Shared.
-func (s *Shared) Shared() bool { return true }
+func (s *shared) Shared() bool { return true }
 
 // Listen implements [engine.Listener]. It calls the function heard with the key of each machine
 // that another process writes to, until ctx is done or the engine is closed. An empty key means
 // that any machine may have changed.
-func (s *Shared) Listen(ctx context.Context, heard func(machine string)) error {
+func (s *shared) Listen(ctx context.Context, heard func(machine string)) error {
 	return s.listen(ctx, heard)
 }
 

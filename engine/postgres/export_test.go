@@ -7,6 +7,9 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
+// Shared is the type of an engine with Options.Shared or Options.ReadOnly.
+type Shared = shared
+
 // Hang blocks the engine's writes and lease renewals until resume is called, as if its process had
 // been suspended.
 func (o *Owned) Hang() (resume func()) {
@@ -18,14 +21,14 @@ func (o *Owned) Hang() (resume func()) {
 func (o *Owned) Renew(ctx context.Context) error { return o.writer.renewOnce(ctx) }
 
 // EndFrozenImmediately makes the engine end a frozen session as soon as it finds one in its way.
-func (e *Engine) EndFrozenImmediately() {
+func (e *shardEngine) EndFrozenImmediately() {
 	_ = e.writer.acquire(context.Background())
 	defer e.writer.release()
 	e.writer.frozenAfter = 0
 }
 
 // LimitAttempts sets how long one attempt to write waits for a silent server.
-func (e *Engine) LimitAttempts(limit time.Duration) {
+func (e *shardEngine) LimitAttempts(limit time.Duration) {
 	_ = e.writer.acquire(context.Background())
 	defer e.writer.release()
 	e.writer.txTimeout = limit
@@ -36,7 +39,7 @@ func EraNode(id int64) [16]byte { return eraNode(id) }
 
 // WriteOn starts a write transaction on c, as if c were the connection that the engine used ago
 // reconnections earlier.
-func (e *Engine) WriteOn(ctx context.Context, c *pgx.Conn, ago int64) error {
+func (e *shardEngine) WriteOn(ctx context.Context, c *pgx.Conn, ago int64) error {
 	w := writer{shard: e.shard, node: e.writer.node, owner: e.writer.owner, lease: e.writer.lease, epoch: e.writer.epoch - ago}
 	var b pgx.Batch
 	w.fence(&b, 0, 0, new(receipt))
@@ -44,7 +47,7 @@ func (e *Engine) WriteOn(ctx context.Context, c *pgx.Conn, ago int64) error {
 }
 
 // Setting returns the value of a setting in the writer's session.
-func (e *Engine) Setting(ctx context.Context, name string) (value string, err error) {
+func (e *shardEngine) Setting(ctx context.Context, name string) (value string, err error) {
 	if err := e.writer.acquire(ctx); err != nil {
 		return "", err
 	}
@@ -66,7 +69,7 @@ const flushStatistics = "SELECT pg_stat_force_next_flush()"
 
 // ReportReads makes the engine's idle connections report their work. Otherwise PostgreSQL counts it
 // up to ten seconds later.
-func (e *Engine) ReportReads(ctx context.Context) {
+func (e *shardEngine) ReportReads(ctx context.Context) {
 	for _, c := range e.pool.conns.AcquireAllIdle(ctx) {
 		_, _ = c.Exec(ctx, flushStatistics) // An earlier test may have ended the connection.
 		c.Release()
@@ -75,7 +78,7 @@ func (e *Engine) ReportReads(ctx context.Context) {
 
 // Statistic returns a counter of one of the shard's tables, after the engine's idle connections
 // have reported their work. what is an expression and the view that it is selected from.
-func (e *Engine) Statistic(ctx context.Context, what, table string) (n int, err error) {
+func (e *shardEngine) Statistic(ctx context.Context, what, table string) (n int, err error) {
 	e.ReportReads(ctx)
 	if err := e.writer.acquire(ctx); err != nil {
 		return 0, err

@@ -17,11 +17,12 @@ func (o *Owned) LoadMany(ctx context.Context, machines []string, snapshots bool,
 }
 
 // LoadMany implements [engine.BulkLoader]. It reads hundreds of machines with one statement.
-func (s *Shared) LoadMany(ctx context.Context, machines []string, snapshots bool, item func(engine.Item) error, end func(machine string, h engine.Head, kind uint32, schema uint64) error) error {
+func (s *shared) LoadMany(ctx context.Context, machines []string, snapshots bool, item func(engine.Item) error, end func(machine string, h engine.Head, kind uint32, schema uint64) error) error {
 	return s.loadMany(ctx, machines, snapshots, item, end)
 }
 
-// loadMany implements LoadMany. If Engine had that method, Owned and Shared would count as wrappers.
+// loadMany implements LoadMany. If shardEngine had that method, Owned and shared would count as
+// wrappers.
 func (r *reader) loadMany(ctx context.Context, machines []string, snapshots bool, item func(engine.Item) error, end func(machine string, h engine.Head, kind uint32, schema uint64) error) error {
 	for some := range slices.Chunk(machines, scanPage) {
 		keys := make(column, len(some))

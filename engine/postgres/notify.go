@@ -107,7 +107,7 @@ const (
 // listen implements the Listen method of engine.Listener. It passes on the notifications that the
 // pool's listener receives. To catch writes whose notification was missed, it also polls the
 // shard's count of writes: rarely while notifications work, and often otherwise.
-func (e *Engine) listen(ctx context.Context, heard func(machine string)) error {
+func (e *shardEngine) listen(ctx context.Context, heard func(machine string)) error {
 	if e.isClosed() {
 		return engine.ErrClosed
 	}
@@ -150,7 +150,7 @@ type watch struct {
 // look polls the shard's count of writes, and calls heard("") on the first poll and whenever the
 // count has changed. It also periodically asks the writers to send notifications. It returns the
 // time until the next poll.
-func (e *Engine) look(ctx context.Context, w *watch, heard func(machine string)) time.Duration {
+func (e *shardEngine) look(ctx context.Context, w *watch, heard func(machine string)) time.Duration {
 	if w.listening && time.Since(w.announced) > listenAgain {
 		ctx, dog := e.startWatchdog(ctx)
 		if lost, err := e.once(ctx, dog, e.announce); err == nil {
@@ -182,7 +182,7 @@ func (e *Engine) look(ctx context.Context, w *watch, heard func(machine string))
 // announce asks the shard's writers to send notifications for the duration listenedFor, by updating
 // the table state. If a writer has locked that table's row, announce waits for only a second and
 // then fails. A longer wait would block c, which other shards also need.
-func (e *Engine) announce(ctx context.Context, c *pgx.Conn) error {
+func (e *shardEngine) announce(ctx context.Context, c *pgx.Conn) error {
 	_, err := c.PgConn().Exec(ctx, e.shard.sql(fmt.Sprintf(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED, READ WRITE; SET LOCAL lock_timeout = '1s';
 		UPDATE @.state SET listened = now() + interval '%d microseconds'`, listenedFor.Microseconds()))).ReadAll()
 	return err
@@ -190,7 +190,7 @@ func (e *Engine) announce(ctx context.Context, c *pgx.Conn) error {
 
 // hear calls heard for each machine that the notification payloads list. It skips this engine's own
 // notifications.
-func (e *Engine) hear(payloads []string, heard func(machine string)) {
+func (e *shardEngine) hear(payloads []string, heard func(machine string)) {
 	own := ""
 	if e.writer != nil {
 		own = fmt.Sprintf("%x", e.writer.node)

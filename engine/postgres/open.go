@@ -18,9 +18,8 @@ import (
 // sslrootcert) and target_session_attrs. Engines with the same url share their connections for
 // reads; pool_max_conns limits the concurrent reads of each shard, and defaults to 4.
 //
-// The result is a *Shared if Options.Shared or Options.ReadOnly is set, and otherwise an *Owned. If
-// you pass it to savepoint.Open as Options.Engine, savepoint.DB.Close closes it; otherwise you must
-// close it.
+// The result is an [*Owned] unless Options.Shared or Options.ReadOnly is set. If you pass it to
+// savepoint.Open as Options.Engine, savepoint.DB.Close closes it; otherwise you must close it.
 //
 // If the url points to the connection pooler pgbouncer, the pooler must be in session mode. Open
 // checks this before it changes anything.
@@ -39,7 +38,7 @@ func Open(ctx context.Context, url string, o Options) (engine.Engine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("postgres: %w", err)
 	}
-	e := &Engine{
+	e := &shardEngine{
 		reader: &reader{shard: s, pool: joinPool(url, s), slots: make(semaphore, s.reads), timeout: o.Timeout, closed: make(chan struct{})},
 		limits: engine.Limits{AtomicAcross: true, MaxStep: o.MaxStep, MaxKey: maxKey},
 	}
@@ -49,7 +48,7 @@ func Open(ctx context.Context, url string, o Options) (engine.Engine, error) {
 		return nil, fmt.Errorf("postgres: open %w", s.explain(err))
 	}
 	if o.Shared || o.ReadOnly {
-		return &Shared{e}, nil
+		return &shared{e}, nil
 	}
 	return &Owned{e}, nil
 }
@@ -57,7 +56,7 @@ func Open(ctx context.Context, url string, o Options) (engine.Engine, error) {
 // maxKey is the maximum length of a machine's key. An index entry is limited to about 2,700 bytes.
 const maxKey = 2000
 
-func (e *Engine) open(ctx context.Context, o *Options) (err error) {
+func (e *shardEngine) open(ctx context.Context, o *Options) (err error) {
 	began := time.Now()
 	w := newWriter(e.shard, o)
 	w.pool = e.pool
@@ -102,7 +101,7 @@ func (w *writer) startPool(ctx context.Context) error {
 }
 
 // openFollower checks the shard's tables on a temporary connection.
-func (e *Engine) openFollower(ctx context.Context, w *writer) error {
+func (e *shardEngine) openFollower(ctx context.Context, w *writer) error {
 	if err := w.within(ctx, 0, e.pool.probing.acquire); err != nil {
 		return err
 	}
@@ -119,7 +118,7 @@ func (e *Engine) openFollower(ctx context.Context, w *writer) error {
 
 // openWriter waits until the shard has no live owner, and only then connects and takes it. If
 // another process is faster, it disconnects and waits again.
-func (e *Engine) openWriter(ctx context.Context, w *writer, o *Options) error {
+func (e *shardEngine) openWriter(ctx context.Context, w *writer, o *Options) error {
 	until := time.Now().Add(o.Wait)
 	try := func() error {
 		if err := w.awaitVacancy(ctx, until); err != nil {
@@ -150,7 +149,7 @@ func (e *Engine) openWriter(ctx context.Context, w *writer, o *Options) error {
 }
 
 // prepare returns a new connection, on which it has checked or created the shard's tables.
-func (e *Engine) prepare(ctx context.Context, w *writer, readOnly bool) (c *pgx.Conn, err error) {
+func (e *shardEngine) prepare(ctx context.Context, w *writer, readOnly bool) (c *pgx.Conn, err error) {
 	err = w.within(ctx, 0, func(ctx context.Context) (err error) {
 		c, err = w.dial(ctx, true)
 		return err
@@ -164,7 +163,7 @@ func (e *Engine) prepare(ctx context.Context, w *writer, readOnly bool) (c *pgx.
 			err = e.shard.findAdditions(ctx, c)
 		}
 		if err == nil && !readOnly {
-			_ = e.shard.add(ctx, c, trimmedIdentity) // The first write may need it. Engine.upgrade retries.
+			_ = e.shard.add(ctx, c, trimmedIdentity) // The first write may need it. shardEngine.upgrade retries.
 		}
 		return err
 	})
@@ -244,7 +243,7 @@ func (w *writer) beginEra(ctx context.Context) error {
 	return err
 }
 
-// inherit implements [Engine.Inherit]. It replaces all eras before the current one with the given
+// inherit implements Inherit. It replaces all eras before the current one with the given
 // eras, and makes the current era start at the shard's last position.
 func (w *writer) inherit(ctx context.Context, eras []engine.Era) error {
 	ids, after := make([]int64, len(eras)), make([]int64, len(eras))
@@ -264,7 +263,7 @@ func (w *writer) inherit(ctx context.Context, eras []engine.Era) error {
 	return err
 }
 
-// rewind implements [Engine.Rewind].
+// rewind implements Rewind.
 func (w *writer) rewind(ctx context.Context) error {
 	const inUse = "55006" // object_in_use
 	_, err := w.transact(ctx, 0, func(ctx context.Context, c *pgx.Conn) (r receipt, err error) {

@@ -26,7 +26,7 @@ func (s *shard) recovered(ctx context.Context, c *pgx.Conn) (at pgtype.Timestamp
 	err = c.QueryRow(ctx, `SELECT t IS NOT NULL AND NOT pg_is_in_recovery(),
 		(NOT pg_is_in_recovery() AND has_table_privilege(t, 'SELECT') AND has_table_privilege(t, 'INSERT')) IS TRUE
 		FROM to_regclass($1) t`, s.quoted+".savepoint_recovery").Scan(&onPrimary, &usable)
-	if err == nil && onPrimary && !usable && !s.warnedOfGrants.Swap(true) { // Engine.upgrade warns if it cannot add the table.
+	if err == nil && onPrimary && !usable && !s.warnedOfGrants.Swap(true) { // shardEngine.upgrade warns if it cannot add the table.
 		slog.Warn("postgres: this role cannot use the table savepoint_recovery, so with Shared and AcceptLoss a projection may skip records after a PostgreSQL process has crashed: grant it SELECT and INSERT on that table, and open the shard again", "shard", s.name)
 	}
 	if err == nil && usable {

@@ -154,7 +154,7 @@ var errUpgradeBusy = errors.New("another process is upgrading a shard in this da
 
 // upgrade adds the missing additions. It retries until it succeeds or ctx is canceled, unless the
 // role lacks the privilege.
-func (e *Engine) upgrade(ctx context.Context) {
+func (e *shardEngine) upgrade(ctx context.Context) {
 	warned := false
 	pauses := pace.Backoff{First: 100 * time.Millisecond, Max: time.Minute}
 	for {
@@ -180,7 +180,7 @@ func (e *Engine) upgrade(ctx context.Context) {
 
 // tryUpgrade makes one attempt to add the missing additions. Only one shard of a database is
 // upgraded at a time, which limits the connections and the load that a deploy causes.
-func (e *Engine) tryUpgrade(ctx context.Context) error {
+func (e *shardEngine) tryUpgrade(ctx context.Context) error {
 	if err := e.pool.upgrading.acquire(ctx); err != nil {
 		return err
 	}
