@@ -158,6 +158,18 @@ func TestRecovery_ClockSetBack(t *testing.T) {
 	}
 }
 
+// The row that a dead writer of an early release has left, with a UUID of version 4, does not hide
+// a recovery. New rows have version 8, without which the previous release would begin no era.
+func TestRecovery_NodeVersions(t *testing.T) {
+	o := postgres.Options{Shard: newShard(), Shared: true}
+	defer open(t, o).Close()
+	awaitRow(t, fmt.Sprintf("SELECT bool_and(substr(node::text, 15, 1) = '8') FROM %q.nodes", o.Shard))
+	execute(t, o.Shard, "INSERT INTO @.nodes (node) VALUES (gen_random_uuid()); TRUNCATE @.savepoint_recovery")
+	e := open(t, o)
+	defer e.Close()
+	require.Equal(t, 2, eras(t, e))
+}
+
 // An application may have added tables of its own to the shard's schema.
 func TestRecovery_ApplicationTable(t *testing.T) {
 	shard := releasedShard(t)
