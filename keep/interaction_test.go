@@ -24,8 +24,6 @@ import (
 	"github.com/liap-tui/savepoint/keep"
 )
 
-//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
-
 // These tests combine package keep with other features. Package swarm does so at random.
 
 // A club is the game of these tests. Both versions of its kind use the type.

@@ -38,10 +38,8 @@ func options(t *testing.T) (lines []string) {
 		require.Len(t, f, 3, "%q", line)
 		lines = append(lines, fmt.Sprintf("default: %s %s", f[0], f[1]))
 	}
-	//lint:ignore SA1019 Deprecated names are still part of the API.
 	_, err := savepoint.Preset("?")
 	for _, name := range quoted(t, err) {
-		//lint:ignore SA1019 Deprecated names are still part of the API.
 		o, err := savepoint.Preset(name)
 		require.NoError(t, err)
 		for line := range strings.Lines(o.Sources()) {

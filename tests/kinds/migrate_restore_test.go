@@ -19,8 +19,6 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
-//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
-
 // TestMigrate_RestoreAfterACrash plays with an old release that crashes or closes. The new release
 // migrates, lazily or in bulk, continues to play, optionally compacts, and rolls back without a
 // Down. The old release must then see exactly the state that it had when it ended, whatever

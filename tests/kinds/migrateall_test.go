@@ -23,8 +23,6 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
-//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
-
 // duelsV1 plays n duels in version 1. Their ids are d-0, d-1 and so on.
 func duelsV1(t *testing.T, at dbtest.Place, k savepoint.Kind[duelV1], n int) {
 	t.Helper()

@@ -16,8 +16,6 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/hoard"
 )
 
-//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
-
 var (
 	rollBack = savepoint.MigrateOptions{To: hoard.V1}
 	takeBack = savepoint.MigrateOptions{To: hoard.V1, Restore: true, TakeBack: true}

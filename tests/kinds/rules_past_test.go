@@ -370,7 +370,6 @@ func TestRules_ThePastIsCheckedAcrossOtherChanges(t *testing.T) {
 		c := openClub(t, path, savepoint.Options{}, rallyMigration(unchangedDoc))
 		_, err := c.Migrate(t.Context(), savepoint.MigrateOptions{})
 		require.NoError(t, err)
-		//lint:ignore SA1019 Only this deprecated rollback stores events in a record.
 		_, err = c.Migrate(t.Context(), savepoint.MigrateOptions{To: savepoint.V(1, 0, 0), Restore: true, TakeBack: true})
 		require.NoError(t, err)
 		rolledBack := dbtest.Load(t, c.Store, "g").Seq

@@ -229,7 +229,6 @@ func TestPreset(t *testing.T) {
 		"high_performance": {Strategy: savepoint.SnapshotOnly, Snapshot: savepoint.SnapshotPolicy{Every: 10 * time.Minute, Keep: 3}, Cache: savepoint.CacheOptions{Machines: 1000}},
 		"cost_optimized":   {Strategy: savepoint.Hybrid, Snapshot: savepoint.SnapshotPolicy{Every: 30 * time.Minute, Keep: 2}, Retention: savepoint.RetentionPolicy{ArchiveAfter: 12 * time.Hour}},
 	} {
-		//lint:ignore SA1019 Preset must keep working.
 		o, err := savepoint.Preset(name)
 		require.NoError(t, err)
 		assert.Equal(t, []any{want.Strategy, want.Snapshot, want.Retention, want.Cache}, []any{o.Strategy, o.Snapshot, o.Retention, o.Cache})
@@ -241,7 +240,6 @@ func TestPreset(t *testing.T) {
 		assert.Equal(t, 77, o.Snapshot.Keep)
 		assert.Equal(t, want.Snapshot.Every, o.Snapshot.Every)
 	}
-	//lint:ignore SA1019 Preset must keep working.
 	_, err := savepoint.Preset("fast")
 	dbtest.AssertError(t, err, nil, `"fast"`, "high_performance")
 }

@@ -138,7 +138,6 @@ func TestCompact_FullStateAsBase(t *testing.T) {
 					s.roll(1).deploy(1, verifyMajor, few).roll(1)
 					s.revertTo(savepoint.AtSeq(4))
 					want := dbtest.Load(t, s.roll(1).Store, "g").Value
-					//lint:ignore SA1019 Existing programs use it.
 					dbtest.Must(t)(s.Migrate(ctx, savepoint.MigrateOptions{To: savepoint.V(1, 0, 0), Restore: restore, TakeBack: restore}))
 					if by == "older" {
 						s.deploy(0, few)

@@ -33,7 +33,6 @@ func TestNoDigest_MoveOfOlderServerEndsRollback(t *testing.T) {
 		}
 		older := newStudio(t).deploy(0, share).join()
 		newer := newStudio(t).deploy(1, share, major).roll(2)
-		//lint:ignore SA1019 Existing programs use it.
 		_, err := newer.Migrate(ctx, savepoint.MigrateOptions{To: savepoint.V(1, 0, 0), Restore: true, TakeBack: true})
 		require.NoError(t, err)
 		newer.stop()

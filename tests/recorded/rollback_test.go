@@ -145,7 +145,6 @@ func TestRollback_OfTheSetting(t *testing.T) {
 func TestRollback_Migration(t *testing.T) {
 	for _, restore := range []bool{false, true} {
 		t.Run(fmt.Sprint("Restore: ", restore), func(t *testing.T) {
-			//lint:ignore SA1019 Existing programs use it.
 			back := savepoint.MigrateOptions{To: savepoint.V(1, 0, 0), Restore: restore, TakeBack: restore}
 			s := newStudio(t).deploy(0).join().roll(2).crash().deploy(1, verifyMajor).roll(2)
 			want := dbtest.Load(t, s.Store, "g").Value

@@ -20,8 +20,6 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
-//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
-
 // stores reports whether a record or a snapshot of a tally contains a text.
 func stores(t *testing.T, e engine.Engine, id, text string) (found bool) {
 	t.Helper()

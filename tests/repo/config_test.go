@@ -15,9 +15,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
-// TestConfig_Documented checks that each setting is documented in one place. A deprecated setting
-// is named in the comments of FromFile and FromEnv, and a preset in the comment of Preset. For each
-// other setting, docs/CONFIG.md has a row with its variable, and there are no further rows. A
+// TestConfig_Documented checks that each setting is documented in one place. docs/CONFIG.md has a
+// row for each, with its variable, and no further rows. The comment of Preset names each preset. A
 // database must open with the page's example file.
 func TestConfig_Documented(t *testing.T) {
 	inRoot(t)
@@ -44,16 +43,10 @@ func TestConfig_Documented(t *testing.T) {
 		assert.Contains(t, comments["FromEnv"], variable)
 		assert.Contains(t, fields, field)
 	}
-	_, deprecated, _ := strings.Cut(comments["FromFile"], "deprecated")
-	for _, m := range regexp.MustCompile(`(?m)^ +- "([a-z_.]+)"`).FindAllStringSubmatch(deprecated, -1) {
-		assert.Contains(t, variables, m[1])
-		delete(variables, m[1])
-	}
 	assert.Equal(t, variables, rows)
 	for key := range rows {
 		assert.NotContains(t, fmt.Sprint(trySetting(t, key)), "unknown setting")
 	}
-	//lint:ignore SA1019 Presets must stay documented.
 	_, err = savepoint.Preset("?")
 	for _, name := range choices(t, err) {
 		assert.Contains(t, comments["Preset"], "- "+name+":")

@@ -22,8 +22,6 @@ import (
 	"github.com/liap-tui/savepoint/keep"
 )
 
-//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
-
 // raisedAloud is the event raised with an added field.
 type raisedAloud struct {
 	N    int

@@ -17,8 +17,6 @@ import (
 	"github.com/liap-tui/savepoint/project"
 )
 
-//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
-
 var (
 	back         = sp.MigrateOptions{To: v1}
 	backWithLoss = sp.MigrateOptions{To: v1, AcceptLoss: true}

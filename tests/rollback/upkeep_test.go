@@ -23,8 +23,6 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
-//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
-
 // Nobody plays, so whatever the upkeep, canceling returns the game's values or names the game.
 func TestUpkeep_Random(t *testing.T) {
 	for seed := range long.Seeds(t, long.N(t, 30, 20_000)) {

@@ -126,7 +126,6 @@ func TestErrors_Prefix_Functions(t *testing.T) {
 			return err
 		},
 		"Preset": func(*testing.T) error {
-			//lint:ignore SA1019 Preset must keep working.
 			_, err := savepoint.Preset("none")
 			return err
 		},

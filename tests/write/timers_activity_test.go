@@ -15,8 +15,6 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
-//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
-
 // idleKind ends a game an hour after its last activity.
 func idleKind(major uint16, strategy savepoint.Strategy) savepoint.Kind[blitz] {
 	k := blitzKind(major)

@@ -15,8 +15,6 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
-//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
-
 // withAndWithoutResume runs a test in a bubble, for a kind that relies on the postponement of
 // timers and for one that moves its own deadline.
 func withAndWithoutResume(t *testing.T, fn func(t *testing.T, kind func(major uint16) savepoint.Kind[blitz])) {

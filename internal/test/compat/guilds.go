@@ -11,8 +11,6 @@ import (
 	"github.com/liap-tui/savepoint/report"
 )
 
-//lint:file-ignore SA1019 MigrateOptions.Restore and TakeBack must keep working.
-
 // A Guild is a game whose version 2 is rolled back. Stored files depend on the types and kinds in
 // this file, and their tests on what PlayRollback does.
 type Guild struct {
