@@ -9,6 +9,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/codec/graph"
+	"github.com/liap-tui/savepoint/internal/codec/graphdoc"
 )
 
 // reload implements [Store.Reload].
@@ -66,7 +67,7 @@ func (s *store) logLosses(id string, t *tracked, losses graph.Losses) {
 
 // past returns how doc, the stored game at the stamp now, has come from what a struct has last
 // seen. It returns nil if that is unknown, or if someone else has played the game since.
-func (s *store) past(ctx context.Context, id string, t *tracked, now exchange.Stamp, doc []byte) *graph.Past {
+func (s *store) past(ctx context.Context, id string, t *tracked, now exchange.Stamp, doc []byte) *graphdoc.Past {
 	var seen version
 	var interrupted interruption
 	sameOpening := false
@@ -80,7 +81,7 @@ func (s *store) past(ctx context.Context, id string, t *tracked, now exchange.St
 	if seen.doc == nil && seen.stamp == now { // A later save released the document, and then failed.
 		seen.doc = doc
 	}
-	past := &graph.Past{Doc: seen.doc, Version: versionOf(seen.stamp)}
+	past := &graphdoc.Past{Doc: seen.doc, Version: versionOf(seen.stamp)}
 	explained := func(from exchange.Stamp) bool { return s.bridge.Explain(ctx, s.typ.Name, id, from, now, past, doc) }
 	switch {
 	case seen.doc == nil:
@@ -95,7 +96,9 @@ func (s *store) past(ctx context.Context, id string, t *tracked, now exchange.St
 	return past
 }
 
-func versionOf(at exchange.Stamp) graph.Version { return graph.Version{Seq: at.Seq, Sum: at.Digest} }
+func versionOf(at exchange.Stamp) graphdoc.Version {
+	return graphdoc.Version{Seq: at.Seq, Sum: at.Digest}
+}
 
 // revert implements [Store.Revert].
 func (s *store) revert(ctx context.Context, id string, game any, p savepoint.Point, opts ...savepoint.WriteOption) (savepoint.Head, error) {

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/codec/graphdoc"
 	"github.com/liap-tui/savepoint/internal/codec/patch"
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/stretchr/testify/require"
@@ -443,7 +444,7 @@ func TestRandomGraphs(t *testing.T) {
 
 // takeBack loads doc, which is the document of want, changes the graph at random, and restores it.
 func takeBack(t *testing.T, c *Codec, doc []byte, want *world, seed uint64, where string) {
-	m, ids, past := newMutator(seed), new(Identities), &Past{Doc: doc, Version: Version{Seq: 1}}
+	m, ids, past := newMutator(seed), new(Identities), &graphdoc.Past{Doc: doc, Version: graphdoc.Version{Seq: 1}}
 	m.w, m.tags = new(world), 1<<20
 	require.NoError(t, c.DecodeForPlay(doc, m.w, ids, func() {}))
 	if m.IntN(2) == 0 {

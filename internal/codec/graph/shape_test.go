@@ -7,6 +7,7 @@ import (
 	"testing"
 	"text/tabwriter"
 
+	"github.com/liap-tui/savepoint/internal/codec/graphdoc"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -27,7 +28,7 @@ func TestLosses_FieldsThatStoredGamesLack(t *testing.T) {
 		_, after, _ = strings.Cut(after, ",")
 		return before + after
 	}
-	severities := func(c *Codec, shapes ...string) (all []Severity) {
+	severities := func(c *Codec, shapes ...string) (all []graphdoc.Severity) {
 		losses, err := c.Losses(shapes)
 		require.NoError(t, err)
 		for _, l := range losses {
@@ -36,11 +37,11 @@ func TestLosses_FieldsThatStoredGamesLack(t *testing.T) {
 		return all
 	}
 	assert.Empty(t, severities(c, without("Added")))
-	assert.Equal(t, []Severity{Fatal}, severities(c, without("lines")))
-	assert.Equal(t, []Severity{Tolerated}, severities(c, without("lines"), current))
+	assert.Equal(t, []graphdoc.Severity{graphdoc.Fatal}, severities(c, without("lines")))
+	assert.Equal(t, []graphdoc.Severity{graphdoc.Tolerated}, severities(c, without("lines"), current))
 
 	noOnce := New(reflect.TypeFor[game](), Options{Packages: o.Packages, Skip: []string{"game.Paid"}}).Shape()
-	assert.Equal(t, []Severity{Notable}, severities(c, noOnce))
+	assert.Equal(t, []graphdoc.Severity{graphdoc.Notable}, severities(c, noOnce))
 	assert.Empty(t, severities(c, noOnce, current))
 
 	o.Without = []string{"Writer.lines"}

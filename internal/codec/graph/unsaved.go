@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/internal/codec"
+	"github.com/liap-tui/savepoint/internal/codec/graphdoc"
 )
 
 // This file finds the unsaved changes of a graph, and combines them with a repair. They need not be
@@ -132,7 +133,7 @@ type combination struct {
 }
 
 // combine returns the repaired document with the unsaved changes, or nil if they must be taken back.
-func (c *Codec) combine(u *unsaved, repaired *image, past *Past) *combination {
+func (c *Codec) combine(u *unsaved, repaired *image, past *graphdoc.Past) *combination {
 	doc := repaired.encodedAgain()
 	if doc == nil || (len(past.Assigned) > 0 && !bytes.Equal(doc, repaired.b)) { // The offsets would be wrong.
 		return nil
