@@ -119,7 +119,7 @@ func TestRedact_KeepsAWholeValueThatItDoesNotChange(t *testing.T) {
 	assert.Zero(t, load(t, s, "g").Birds[0].Wings)
 }
 
-// A herd is a flock in which a player has left data that is not a string value.
+// A herd is a flock in which a player has left a text, a number and a key.
 type herd struct {
 	Keeper string
 	Beasts []beast
@@ -128,6 +128,7 @@ type herd struct {
 type beast struct {
 	X, Y, VX, VY float32
 	Owner        int64
+	Name         string
 	FedBy        map[string]int
 }
 
@@ -136,7 +137,7 @@ const herdOwner int64 = 4711471147
 // saveHerd saves the game "g" four times, and returns its beasts after each save.
 func saveHerd(t *testing.T, s *keep.Store[herd]) (played [][]beast) {
 	h := &herd{Beasts: make([]beast, 200)}
-	h.Beasts[0] = beast{Owner: herdOwner, FedBy: map[string]int{"zebulon": 1}}
+	h.Beasts[0] = beast{Owner: herdOwner, Name: "xanthippe", FedBy: map[string]int{"zebulon": 1}}
 	r := rand.New(rand.NewPCG(1, 0))
 	for day := range 4 {
 		h.Keeper = fmt.Sprint("keeper ", day)
@@ -151,6 +152,7 @@ func saveHerd(t *testing.T, s *keep.Store[herd]) (played [][]beast) {
 		played = append(played, slices.Clone(h.Beasts))
 	}
 	require.True(t, bytes.Contains(lastPatch(t, s, "g"), []byte("zebulon")), "the list is not stored whole")
+	require.True(t, bytes.Contains(lastPatch(t, s, "g"), []byte("xanthippe")), "the text is not repeated")
 	return played
 }
 
@@ -181,15 +183,17 @@ func TestRedact_CommandReachesWholeValues(t *testing.T) {
 	played := saveHerd(t, s)
 	require.NoError(t, db.Close())
 
-	command(t, "redact", path, "g", "1", "-clear", "State.Beasts.0.Owner", "-clear", "State.Beasts.0.FedBy", "-yes")
+	command(t, "redact", path, "g", "1", "-clear", "State.Beasts.0.Owner", "-clear", "State.Beasts.0.FedBy", "-clear", "State.Beasts.0.Name", "-yes")
 	exported := command(t, "export", path)
 	assert.False(t, strings.Contains(exported, "zebulon"), "the key has survived")
+	assert.False(t, strings.Contains(exported, "xanthippe"), "the text has survived")
 	assert.False(t, strings.Contains(exported, fmt.Sprint(herdOwner)), "the number has survived")
 	s = register(t, open(t, path, nil), kind)
 	for i, beasts := range played {
 		then := must(s.At(t.Context(), "g", savepoint.AtSeq(uint64(i+1)))).Value.Beasts
 		assert.Zero(t, then[0].Owner)
 		assert.Empty(t, then[0].FedBy)
+		assert.Empty(t, then[0].Name)
 		assert.Equal(t, beasts[0].X, then[0].X)
 		assert.Equal(t, beasts[1:], then[1:])
 	}

@@ -142,7 +142,7 @@ func TestDiffOutlined_ReplacesWhatIsSmallerWhole(t *testing.T) {
 		"small array":    {floats(100, 0.25), floats(100, 0.5), false},
 		"shorter edits":  {floats(200, 0.25), append(floats(160, 0.5), floats(200, 0.25)[160:]...), false},
 		"new text":       {append(floats(200, 0.25), "ann"), append(floats(200, 0.5), "bob"), true},
-		"unchanged text": {append(floats(200, 0.25), object{"name": "ann"}), append(floats(200, 0.5), object{"name": "ann"}), false},
+		"unchanged text": {append(floats(200, 0.25), object{"name": "ann"}), append(floats(200, 0.5), object{"name": "ann"}), true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := object{"same": "text", "value": c.a}

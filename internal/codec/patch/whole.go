@@ -29,36 +29,5 @@ func (d *differ) replaces(edits, value []byte) bool {
 	if len(edits) <= worthWeighing {
 		return false
 	}
-	// Text that has not changed is not stored again, so that release 0.9.0 too removes a name from the
-	// later states when it redacts the record that has set it.
-	return d.storedSize(value) < d.storedSize(edits) && textSize(value) == textSize(edits)
-}
-
-// textSize returns the total length of the strings and binary values in a document, without its keys.
-func textSize(doc []byte) int {
-	size, _ := textSizeAt(doc, 0)
-	return size
-}
-
-// textSizeAt is like textSize for the value at b[i], and also returns where that value ends.
-func textSizeAt(b []byte, i int) (size, end int) {
-	var values, keys int
-	switch codec.ClassOf(b[i]) {
-	case codec.String, codec.Binary:
-		text, end, _ := codec.ReadBytes(b, i)
-		return len(text), end
-	case codec.Array:
-		values, i, _ = codec.ReadArray(b, i)
-	case codec.Map:
-		values, i, _ = codec.ReadMap(b, i)
-		keys = 1
-	default:
-		return 0, codec.Skip(b, i, 1)
-	}
-	for range values {
-		var n int
-		n, i = textSizeAt(b, codec.Skip(b, i, keys))
-		size += n
-	}
-	return size, i
+	return d.storedSize(value) < d.storedSize(edits)
 }
