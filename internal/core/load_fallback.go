@@ -114,13 +114,8 @@ func (a *attempt) skipUnreadable(ctx context.Context, snapTo uint64, err error) 
 	if !IsProgramError(err) {
 		return nil, err
 	}
-	s := &a.snap
-	atLatestRecord := s.Seq > 0 && s.Seq == a.stored.Seq
-	newerThanHead := s.Version > a.out.Latest.Version
-	mayHaveOlder := s.Seq > a.out.Latest.Base
-	if atLatestRecord && newerThanHead && mayHaveOlder && errors.Is(err, savepoint.ErrNewer) {
-		// Up to 0.2.0, a Rebuild by a newer version left such a snapshot.
-		return a.fromReadable(ctx, s.Seq-1)
+	if a.startsAtStraySnapshot() && errors.Is(err, savepoint.ErrNewer) {
+		return a.fromReadable(ctx, a.snap.Seq-1)
 	}
 	failed := a.out
 	state, secondErr := a.fromSnapshot(ctx, snapTo, attemptOptions{skipToFullState: true})

@@ -168,8 +168,5 @@ func HeadAtSnapshot(s *record.Snapshot) record.Head {
 		h.Recorded = true
 		h.RecordedShape = s.Shape
 	}
-	if s.Deleted && s.Life == 0 { // Format 1 did not count lives.
-		h.Life = 1
-	}
 	return h
 }

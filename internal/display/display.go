@@ -19,6 +19,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/codec"
+	values "github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -162,10 +163,8 @@ func (r *Reader) outlinesOf(ctx context.Context, s source) (outlines []*codec.Ou
 		}
 	}
 	note := r.note(ctx, s.kind)
-	isVersion := func(v uint64) bool { return savepoint.V(record.SplitVersion(v)) == s.version }
 	for _, shape := range slices.Backward(note.Shapes) {
-		// Format 1 kept only the latest shapes, so they are the best guess for earlier versions.
-		if shape.Event == s.event && (note.Old || slices.ContainsFunc(shape.Versions, isVersion)) {
+		if shape.Event == s.event && note.MayDescribe(shape, values.PackVersion(s.version)) {
 			outlines = append(outlines, codec.OutlineOfShape(shape.Text))
 		}
 	}

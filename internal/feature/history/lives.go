@@ -80,7 +80,7 @@ func (w *lifeWalk) startAt(base *record.Snapshot) (earlier uint64) {
 		return base.Life
 	}
 	w.current.Deletion = base.Seq
-	return core.HeadAtSnapshot(base).Life - 1
+	return base.Life - 1
 }
 
 func (w *lifeWalk) follow(e *machinelog.Entry) {

@@ -114,11 +114,7 @@ func searchVersion(ctx context.Context, db *core.DB, k *core.Kind, id string, ve
 	if deleted {
 		p.state = nil
 	} else if found && p.state == nil {
-		t, err := db.StoredState(ctx, k, id, p.seq)
-		// Up to 0.2.0, Rebuild left such a snapshot on an older record.
-		if err == nil && t.Version > version {
-			t, _, err = db.StoredStateFrom(ctx, k, id, t.Seq-1, p.seq)
-		}
+		t, err := storedStateUpTo(ctx, db, k, id, p.seq, version)
 		if err != nil {
 			return p, err
 		}

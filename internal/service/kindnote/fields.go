@@ -3,7 +3,6 @@ package kindnote
 import (
 	"fmt"
 	"log/slog"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -212,13 +211,7 @@ func (f *Fields) Dropper(kind, event string) func(path string) bool {
 			return f.Without[path]
 		}
 		name := fieldName(event, path)
-		if f.Without[name] {
-			return true
-		}
-		if f.Old {
-			f.ignore(kind, name)
-		}
-		return f.Old
+		return f.Without[name] || f.ignores(kind, name)
 	}
 }
 
@@ -232,49 +225,4 @@ func (f *Fields) MayLose(event, path string, before any) bool {
 		return f.Without[path]
 	}
 	return f.Without[fieldName(event, path)] || (f.Old && hasField(before, strings.Split(path, ".")))
-}
-
-// hasField reports whether a document contains the field at path. Where the path crosses a slice or
-// a map, any element may contain it.
-func hasField(doc any, path []string) bool {
-	if len(path) == 0 {
-		return true
-	}
-	in := func(v any) bool { return hasField(v, path) }
-	switch doc := doc.(type) {
-	case []any:
-		return slices.ContainsFunc(doc, in)
-	case map[int64]any:
-		return slices.ContainsFunc(slices.Collect(maps.Values(doc)), in)
-	case map[uint64]any:
-		return slices.ContainsFunc(slices.Collect(maps.Values(doc)), in)
-	case map[string]any:
-		if v, there := doc[path[0]]; there && hasField(v, path[1:]) {
-			return true
-		}
-		return slices.ContainsFunc(slices.Collect(maps.Values(doc)), in)
-	}
-	return false
-}
-
-// Left returns the fields that have been dropped while reading data from file format 1; see
-// Note.Old.
-func (f *Fields) Left() []string {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return slices.Clone(f.ignored)
-}
-
-// ignore records that a field was dropped from data written in file format 1, because the
-// application no longer has that field. It logs a warning for the first such field of a kind.
-func (f *Fields) ignore(kind, field string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if slices.Contains(f.ignored, field) {
-		return
-	}
-	f.ignored = append(f.ignored, field)
-	if len(f.ignored) == 1 {
-		f.Log.Warn("ignoring fields of old records: they were written in file format 1, and the application's types no longer have those fields", "kind", kind, "first", field)
-	}
 }

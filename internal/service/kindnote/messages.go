@@ -13,8 +13,7 @@ import (
 )
 
 // The fields of the protobuf messages in a state or an event are recorded as a Shape of their own,
-// whose Event starts with record.MessagesShape. Earlier releases take it for an event that they do
-// not have, and ignore it. They would reject a new field in Shape, or new syntax in its Text.
+// whose Event starts with record.MessagesShape.
 
 // addMessages records the messages in t, the type of an event, or of the state if event is empty.
 func (n *Note) addMessages(event string, t reflect.Type, version uint64) (changed bool) {
