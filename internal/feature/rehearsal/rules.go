@@ -64,7 +64,7 @@ func (r *rehearser) unstoredRemedy(k *core.Kind) errs.Remedy {
 	switch {
 	case !r.db.StoresTails(k):
 		return errs.NeverStored
-	case r.closing != nil || r.rep.Running:
+	case r.extract || r.rep.Running:
 		return errs.SkippedMoves
 	}
 	return errs.UnstoredMoves

@@ -1,8 +1,8 @@
 // Package processor records on which processor architectures a database was written, because
 // floating-point arithmetic differs between them, and so can a replay.
 //
-// The record serves only for messages. Earlier releases do not update it, and servers that share a
-// database may have different architectures at the same time.
+// The record serves only for messages. It says nothing about writes from before it existed, and
+// servers that share a database may have different architectures at the same time.
 package processor
 
 import (

@@ -13,8 +13,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// sampleNote holds the finished machines of an extract. As ordinary machines, they could make
-// Register or the rehearsal of an earlier release reject a deploy, and a warm start might load them.
+// sampleNote holds the finished machines of an extract. As ordinary machines, they would be
+// scanned and counted, and a warm start might load them.
 var sampleNote = notes.Declare[[]Finished](notes.Spec{Name: record.NoteSample, What: "the sample of finished machines", IfCorrupt: notes.Ignore})
 
 // MaxSampleBytes limits the records and snapshots in sampleNote.
@@ -73,8 +73,7 @@ func (w *Writer) Sample(ctx context.Context, m *Machine, limit int) (added bool,
 	return true, nil
 }
 
-// ReadSample returns the finished machines of an extract. There are none in an ordinary database,
-// or if the source has savepoint 0.7.0 or earlier.
+// ReadSample returns the finished machines of an extract. There are none in an ordinary database.
 func ReadSample(ctx context.Context, e engine.Engine) ([]Finished, error) {
 	return sampleNote.Read(ctx, notes.Store{Engine: e})
 }
