@@ -24,10 +24,14 @@ func (db *DB) AwaitDurable(ctx context.Context, k *Kind, id string) (*Machine, e
 			return NewMachine(k, id), nil
 		}
 		start := db.Timeout.Now()
-		if err := m.Lock(ctx, callback.Call); err != nil {
+		locked, err := m.LockUnlessLong(ctx, callback.Call)
+		if err != nil {
 			return nil, err
 		}
-		err := db.Timeout.since(start)
+		if !locked {
+			return m, nil
+		}
+		err = db.Timeout.since(start)
 		switch {
 		case err != nil:
 		case m.failed.Load():

@@ -40,7 +40,11 @@ func (db *DB) FlushMachines(ctx context.Context, machines []*Machine) error {
 // goFlush queues the unsaved writes of m, if it has any. It returns the Ack that a flush must wait
 // for, or nil if there is none.
 func (db *DB) goFlush(ctx context.Context, m *Machine) (*Ack, error) {
-	if err := m.Lock(ctx, callback.Library); err != nil {
+	if db.Closed.Load() { // Shutdown has to wait for a long rewrite too, which now ends early.
+		if err := m.Lock(ctx, callback.Library); err != nil {
+			return nil, err
+		}
+	} else if locked, err := m.LockUnlessLong(ctx, callback.Library); !locked {
 		return nil, err
 	}
 	ack := m.awaited()

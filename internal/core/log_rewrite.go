@@ -23,6 +23,10 @@ type Rewriting struct {
 
 	DryRun bool // Queue writes nothing, so no queue slot is reserved
 	NoWait bool // release the machine once the write is queued; the caller waits and calls DropUnused
+
+	// Long means that Queue may take long. Only calls that need the machine's live state, or write
+	// to it, wait for that, and they hold up nothing else; see [callback.Lock.BeginLongHold].
+	Long bool
 }
 
 // Rewrite changes a machine's history as r describes. For the duration, it holds a queue slot and
@@ -40,6 +44,14 @@ func (db *DB) Rewrite(ctx context.Context, at Address, r Rewriting) error {
 		db.Release(m)
 	}()
 	err = db.Callbacks.Run(func() (err error) {
+		if r.Long {
+			m.lock.BeginLongHold()
+			defer m.lock.EndLongHold()
+		}
+		if !r.DryRun { // Writes to other machines may need the slot in the meantime.
+			db.queue.Lend()
+			defer db.queue.Reclaim()
+		}
 		ack, err = r.Queue(ctx, m)
 		if errors.Is(err, engine.ErrChanged) && !errors.Is(err, ErrRewritten) {
 			// Despite the lock, a checkpoint can interrupt a long read.
@@ -55,6 +67,12 @@ func (db *DB) Rewrite(ctx context.Context, at Address, r Rewriting) error {
 		r.Durable(m)
 	}
 	return err
+}
+
+// InLongRewrite reports whether a rewrite with [Rewriting.Long] holds a machine.
+func (k *Kind) InLongRewrite(id string) bool {
+	m := k.machines.find(id)
+	return m != nil && m.lock.HeldLong()
 }
 
 // acquireIdle returns the machine with its lock held and no writes queued. It does not load the

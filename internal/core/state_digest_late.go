@@ -238,8 +238,12 @@ func (db *DB) StoreSums(ctx context.Context) error {
 }
 
 // storeSum queues a write that adds the state digest l to the head of its machine. It returns a nil
-// Ack if there is nothing to write, because the machine has been written to since it was evicted.
+// Ack if there is nothing to write, because the machine has been written to since it was evicted,
+// or is being redacted, which computes another digest.
 func (db *DB) storeSum(ctx context.Context, l *lateSum) (*Machine, *Ack, error) {
+	if l.kind.InLongRewrite(l.id) {
+		return nil, nil, nil
+	}
 	return db.AmendHead(ctx, l.kind.At(l.id), func(h *record.Head, seq uint64) bool {
 		belongs := l.belongsIn(h, seq)
 		h.State, h.StateSeq = l.sum, l.seq

@@ -35,11 +35,14 @@ func (r *redactor) editBaseEarly(ctx context.Context) (err error) {
 	if err != nil { // The read under the lock decides.
 		return nil
 	}
-	return early.edit(nil)
+	return early.edit()
 }
 
 // passToCallback passes a state to the callback, but a snapshot's state only once.
 func (r *redactor) passToCallback(doc []byte, meta *savepoint.Meta) (before, after []byte, err error) {
+	if err := r.checkOpen(); err != nil {
+		return nil, nil, err
+	}
 	if meta.Name != "" {
 		return r.Game.Edit(doc, meta)
 	}

@@ -39,14 +39,8 @@ func (r *redactor) preview(ctx context.Context) (result repair.Result, _ error) 
 	if err := r.readRecords(ctx); err != nil {
 		return result, r.log().Explain(ctx, r.stored.version(), err)
 	}
-	if err := r.edit(r.Seqs); err != nil {
-		return result, r.refusal(err)
-	}
-	replay, err := r.startReplay()
+	replay, err := r.editAndReplay(ctx)
 	if err != nil {
-		return result, err
-	}
-	if err := replay.finishOrRefuse(ctx); err != nil {
 		return result, err
 	}
 	return repair.Result{Paths: replay.effects.Changed(), Kept: r.kept}, nil

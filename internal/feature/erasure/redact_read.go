@@ -1,7 +1,6 @@
 package erasure
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -14,37 +13,31 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// A storedMachine is the head and the snapshots of a machine at one time, before the redaction.
+// A storedMachine describes a machine before the redaction.
 type storedMachine struct {
-	head      engine.Head
-	parsed    record.Head
-	snapshots map[uint64][]byte // the intact ones
-	corrupt   []uint64          // the others
+	head    engine.Head
+	parsed  record.Head
+	corrupt []uint64 // the seqs of the snapshots that cannot be read
 }
 
 func (s *storedMachine) version() core.LogVersion { return core.LogVersionOf(&s.head, &s.parsed) }
 
-// readStored reads the machine's head and snapshots. It also returns the snapshots in parsed form.
-func (r *redactor) readStored(ctx context.Context) (s storedMachine, snaps map[uint64]*record.Snapshot, err error) {
-	s.snapshots = map[uint64][]byte{}
-	snaps = map[uint64]*record.Snapshot{}
-	s.head, s.parsed, err = r.log().Read(ctx, machinelog.Snapshots(engine.All), func(e *machinelog.Entry) error {
-		if e.Err != nil {
-			s.corrupt = append(s.corrupt, e.Seq)
-			return nil
-		}
-		s.snapshots[e.Seq] = bytes.Clone(e.Bytes)
-		snaps[e.Seq] = e.KeepSnapshot()
-		return nil
-	})
-	return s, snaps, err
-}
-
 // readHeadAndSnapshots reads the machine's head and snapshots, and returns an error if it cannot be
 // redacted.
 func (r *redactor) readHeadAndSnapshots(ctx context.Context) (err error) {
+	r.stored = storedMachine{}
+	r.snaps = map[uint64]*record.Snapshot{}
 	r.amended = map[uint64]bool{}
-	if r.stored, r.snaps, err = r.readStored(ctx); err != nil {
+	keep := func(e *machinelog.Entry) error {
+		if e.Err != nil {
+			r.stored.corrupt = append(r.stored.corrupt, e.Seq)
+		} else {
+			r.snaps[e.Seq] = e.KeepSnapshot()
+		}
+		return nil
+	}
+	r.stored.head, r.stored.parsed, err = r.log().Read(ctx, machinelog.Snapshots(engine.All), keep)
+	if err != nil {
 		return err
 	}
 	h := r.stored.parsed
@@ -79,18 +72,12 @@ func (r *redactor) readHeadAndSnapshots(ctx context.Context) (err error) {
 	return new(r.Kind.NewReplay(r.ID)).Start(base)
 }
 
-// readRecords reads the records up to the head in r.stored, except for those that it has read before.
+// readRecords reads the records up to the head in r.stored.
 func (r *redactor) readRecords(ctx context.Context) error {
 	k := r.Kind
 	log := r.log()
 	top := r.stored.head.Seq
-	after := r.top()
-	if len(r.records) == 0 {
-		after = 0
-	} else if after == top {
-		return nil
-	}
-	copied, err := log.Copy(ctx, machinelog.Records(after, top))
+	copied, err := log.Copy(ctx, machinelog.Records(0, top))
 	if err != nil {
 		return core.WrapEngineError(k, r.ID, err)
 	}
@@ -100,7 +87,7 @@ func (r *redactor) readRecords(ctx context.Context) error {
 		rest = rest[1:]
 	}
 	r.records = slices.Grow(r.records, len(rest))
-	return new(core.Replay).Run(ctx, log.In(copied), machinelog.Records(r.top(), top), func(e *machinelog.Entry) error {
+	return new(core.Replay).Run(ctx, log.In(copied), machinelog.Records(r.head.Base, top), func(e *machinelog.Entry) error {
 		stored := rest[0]
 		rest = rest[1:]
 		return r.addRecord(stored, e.KeepRecord())

@@ -19,11 +19,12 @@ type LiveState struct {
 	err    error         // why it cannot be encoded
 }
 
-// EncodeLive encodes the live state, if the machine is in memory, and waits until it is
-// durable. The machine's lock is held while it is encoded, not while it is compared.
+// EncodeLive encodes the live state, if the machine is in memory and is not being redacted, and
+// waits until it is durable. The machine's lock is held while it is encoded, not while it is
+// compared.
 func (v *Verifier) EncodeLive(ctx context.Context) error {
 	m := v.Machine
-	if err := m.Lock(ctx, callback.Call); err != nil {
+	if locked, err := m.LockUnlessLong(ctx, callback.Call); !locked {
 		return err
 	}
 	if v.encodeHeld() {

@@ -18,6 +18,7 @@ var ErrBusy = errors.New("savepoint: busy")
 type Lock struct {
 	state  atomic.Uint32          // lockFree, lockHeld or lockWanted
 	stuck  atomic.Bool            // a wait exceeded maxHold, and none has succeeded since
+	long   atomic.Bool            // see BeginLongHold; set only while mu is held
 	holder atomic.Pointer[Waiter] // the holder, if it came from NewWaiter
 
 	mu      sync.Mutex
@@ -34,10 +35,13 @@ const (
 // A turn represents one call that is waiting for a Lock.
 type turn struct {
 	came  chan struct{} // receives a value when the call has the lock
+	long  chan struct{} // receives a value when a long hold is ahead of the call
 	timer *time.Timer
 }
 
-func newTurn() any { return &turn{make(chan struct{}, 1), time.NewTimer(nestedCheckDelay)} }
+func newTurn() any {
+	return &turn{make(chan struct{}, 1), make(chan struct{}, 1), time.NewTimer(nestedCheckDelay)}
+}
 
 // Acquire takes the lock. It fails with:
 //
@@ -46,15 +50,24 @@ func newTurn() any { return &turn{make(chan struct{}, 1), time.NewTimer(nestedCh
 //   - ErrBusy, if too many calls are already waiting;
 //   - ErrGaveWay, if who holds other locks and must release them first.
 func (l *Lock) Acquire(ctx context.Context, m *Marks, who *Waiter) error {
+	return l.acquire(ctx, m, who, who.holds > 0)
+}
+
+// acquire implements Acquire. If avoidsLong is set, it returns errHeldLong instead of waiting for a
+// long hold.
+func (l *Lock) acquire(ctx context.Context, m *Marks, who *Waiter, avoidsLong bool) error {
 	if l.TryAcquire() {
 		return nil
+	}
+	if avoidsLong && l.HeldLong() {
+		return errHeldLong
 	}
 	t := m.turns.Get().(*turn)
 	defer m.turns.Put(t)
 	if acquired, err := l.enqueue(t, m, who); acquired || err != nil {
 		return err
 	}
-	err := l.await(ctx, t, m, who)
+	err := l.await(ctx, t, m, who, avoidsLong)
 	if err != nil && l.leave(t) {
 		return err
 	}
@@ -77,12 +90,19 @@ func (l *Lock) enqueue(t *turn, m *Marks, who *Waiter) (acquired bool, err error
 	if len(l.waiting) >= m.maxWaiting && !who.unlimited {
 		return false, fmt.Errorf("%w: %d calls are already waiting for the same lock", ErrBusy, m.maxWaiting)
 	}
+	select {
+	case <-t.long: // left over from an earlier wait
+	default:
+	}
+	if l.HeldLong() {
+		t.tellLong()
+	}
 	l.waiting = append(l.waiting, t)
 	return false, nil
 }
 
 // await waits until t has the lock, or returns the reason for giving up.
-func (l *Lock) await(ctx context.Context, t *turn, m *Marks, who *Waiter) error {
+func (l *Lock) await(ctx context.Context, t *turn, m *Marks, who *Waiter, avoidsLong bool) error {
 	if who.holds > 0 {
 		bounded, end := who.wait(ctx, m, l)
 		defer end()
@@ -97,6 +117,13 @@ func (l *Lock) await(ctx context.Context, t *turn, m *Marks, who *Waiter) error 
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
+		case <-t.long:
+			if avoidsLong {
+				return errHeldLong
+			}
+			if stepAside, ok := ctx.Value(longWaitKey{}).(func()); ok {
+				stepAside()
+			}
 		case <-checkNested:
 			if err := findNested(stack(), m.number, who.own); err != nil {
 				return err
