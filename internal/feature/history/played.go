@@ -175,8 +175,7 @@ type playedCheck struct {
 	resumed bool              // the replay has a copy of read's state, and passes the records up to it
 	// handedBack is the latest record so far with which a rollback has handed the machine back.
 	handedBack uint64
-	// redacted reports that a record was redacted. savepoint 0.4.0 and earlier left its text in
-	// such states.
+	// redacted reports that a record so far was redacted.
 	redacted bool
 	// doubtful reports that moves of other rules were applied since the last match.
 	doubtful bool
@@ -387,7 +386,7 @@ func (c *playedCheck) compareStates(seq uint64, replayed, stored any, shape uint
 	switch {
 	case same:
 		c.note(seq, core.SumEqual)
-	case c.redacted && seq < c.replay.Seq && sameWithout(k, carry.Blank, replayed, stored):
+	case c.keptRedactedText(seq, replayed, stored):
 	case k.WidensFloats(shape) && sameWithout(k, carry.BlankFloats, replayed, stored):
 	default:
 		c.note(seq, core.SumDiffers)
