@@ -185,6 +185,25 @@ func TestRedact_DelaysNoOtherMove(t *testing.T) {
 	}
 }
 
+func TestRedact_WaitingMovesKeepTheirOrder(t *testing.T) {
+	inParlors(t, savepoint.Options{}, func(s *parlorSite) {
+		finish := s.startRedaction("a")
+		var want, got [50]uint64
+		for i := range got {
+			want[i] = uint64(3 + i)
+			go func() {
+				head, _ := s.Append(s.ctx, "a", guestSip{})
+				got[i] = head.Seq
+			}()
+			synctest.Wait()
+		}
+		require.NoError(s.t, finish())
+		s.requireState("a", "nobody", 1+len(got))
+		synctest.Wait()
+		require.Equal(s.t, want, got)
+	})
+}
+
 func TestRedact_ReplayDelaysNoOtherGame(t *testing.T) {
 	inParlors(t, savepoint.Options{Queue: 1}, func(s *parlorSite) {
 		resume := make(chan struct{})

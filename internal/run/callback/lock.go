@@ -148,6 +148,10 @@ func (l *Lock) leave(t *turn) bool {
 // TryAcquire takes the lock if it is free.
 func (l *Lock) TryAcquire() bool { return l.state.CompareAndSwap(lockFree, lockHeld) }
 
+// Wanted reports whether a call has begun to wait for the lock, which the caller holds. That call
+// may have given up since.
+func (l *Lock) Wanted() bool { return l.state.Load() == lockWanted }
+
 // Release frees the lock, or hands it over to the call that has waited longest.
 func (l *Lock) Release() {
 	if l.state.CompareAndSwap(lockHeld, lockFree) {
