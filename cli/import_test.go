@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
-	"unicode/utf16"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -107,7 +105,6 @@ var badLines = []struct {
 	{"cut", "unexpected end of JSON", func(l string) string { return l[:len(l)/2+1] }},
 	{"two objects", "after the first value", func(l string) string { return l + l }},
 	{"an old Mac", "after the first value", func(l string) string { return l + "\r" + l }},
-	{"Latin-1", "not UTF-8", func(l string) string { return strings.Replace(l, "a note", "f\xFCnf", 1) }},
 	{"an unpaired surrogate", "unpaired UTF-16 surrogate", func(l string) string { return strings.Replace(l, "a note", `\ud83c`, 1) }},
 	{"an unknown field", `unknown field "player"`, func(l string) string { return strings.Replace(l, `"actor"`, `"player"`, 1) }},
 	{"an unknown field of the event", "Coin", func(l string) string { return strings.Replace(l, `"Note"`, `"Coin"`, 1) }},
@@ -205,36 +202,6 @@ func TestImport_Parts(t *testing.T) {
 		require.Equal(t, c.code, code, errs)
 	}
 	assert.Equal(t, recordsOf(t, whole), recordsOf(t, parts))
-}
-
-// TestImport_Encodings imports the same lines and mapping in each encoding that Windows uses.
-func TestImport_Encodings(t *testing.T) {
-	t.Parallel()
-	forms := map[string]func(string) string{
-		"a mark": func(s string) string { return "\uFEFF" + s },
-		"UTF-16": func(s string) string {
-			b := []byte{0xFF, 0xFE}
-			for _, u := range utf16.Encode([]rune(s)) {
-				b = append(b, byte(u), byte(u>>8))
-			}
-			return string(b)
-		},
-	}
-	dir := t.TempDir()
-	m := filepath.Join(dir, "map.json")
-	for name, saved := range forms {
-		for _, args := range [][]string{nil, {"-map", m}} {
-			require.NoError(t, os.WriteFile(m, []byte(saved(`{"kind":"room","id":"{id}","events":[{"event":"update","data":{"Set":{"n":"{data.Set.n}"}}}]}`)), 0o600))
-			path := filepath.Join(t.TempDir(), "new.db")
-			code, _, errs := withPurses(t, saved(`{"kind":"room","id":"Müller 🎲","event":"update","data":{"Set":{"n":"é"}}}`+"\r\n"), append([]string{"import", path}, args...)...)
-			require.Zero(t, code, "%s: %s", name, errs)
-			assert.Contains(t, good(t, "show", path, "Müller 🎲", "-json"), `"state":{"n":"é"}`, name)
-		}
-	}
-	code, out, errs := withPurses(t, "\uFEFF\n\n", "import", filepath.Join(dir, "none.db"))
-	assert.Zero(t, code)
-	assert.Contains(t, out+errs, "the input contains no records")
-	assert.NoFileExists(t, filepath.Join(dir, "none.db"))
 }
 
 // TestExport_Purses moves machines whose states do not follow from their events alone, with

@@ -40,11 +40,24 @@ func TestFile(t *testing.T) {
 	for _, c := range "1 " + secret("a") + "\r\n" {
 		utf16 += string([]byte{byte(c), 0})
 	}
-	for _, text := range []string{"\uFEFF1 " + secret("a"), utf16} {
+	for _, text := range []string{"\uFEFF1 " + secret("a"), utf16, "# Schl\xFCssel\n1 " + secret("a")} {
 		write(text, 0o600)
 		again, err := keys.Current()
 		require.NoError(t, err)
 		assert.Equal(t, xaes.Of(one).Check(), xaes.Of(again).Check())
+	}
+
+	for text, want := range map[string]string{
+		utf16[2:]:                      "line 1: ",
+		"\x00" + utf16[2:len(utf16)-1]: "line 1: ",
+		"#\x00\n\x00" + utf16[2:]:      "line 2: ",
+		utf16 + "#":                    "line 2: the text is not valid UTF-16",
+	} {
+		write(text, 0o600)
+		_, err := keys.Current()
+		require.ErrorIs(t, err, encryption.ErrKey)
+		assert.ErrorContains(t, err, path+", "+want)
+		assert.Regexp(t, "UTF-16.* save the file as UTF-8", err.Error())
 	}
 
 	for name, text := range map[string]string{

@@ -97,6 +97,7 @@ func TestParse_Refuses(t *testing.T) {
 		"{\"kind\": \"k\n}":           "line 1",
 		`{"kind": "k", "rulez": []}`:  `unknown field "rulez"`,
 		"{\"kind\": \"\xff\"}":        "UTF-8",
+		`{"kind": "\ud83c"}`:          "unpaired UTF-16 surrogate",
 		strings.Repeat(" ", 4<<20+1):  "4 MiB",
 		rule("a is 1"):                "rule 2, \"a is 1\": expected a `field`",
 		rule("`a` is 3 to 1"):         "the smaller number first",

@@ -64,10 +64,7 @@ func Parse(file []byte) (*Rules, error) {
 	if len(file) > maxFile {
 		return nil, fmt.Errorf("invariant: a rules file may be at most %d MiB", maxFile>>20)
 	}
-	file, err := textfile.UTF8(file)
-	if err == nil {
-		err = textfile.Valid(file)
-	}
+	file, err := textfile.DecodeJSON(file)
 	if err != nil {
 		return nil, fmt.Errorf("invariant: %w", err)
 	}

@@ -72,6 +72,10 @@ func (r *Reader) ReadHeader(names []string) error {
 		return r.whyNoHeader(lines, readErr)
 	}
 	for n := first; n < best.line-1; n++ {
+		if err := textfile.ValidLine(lines[n].text); err != nil {
+			r.Line = n + 1
+			return err
+		}
 		title := candidate{separator: best.separator}
 		title.count(lines[n].text, nil)
 		if title.filled > 2 && title.filled >= best.filled {

@@ -86,7 +86,7 @@ func TestJSON_Exact(t *testing.T) {
 	nan, err := ParseDocument(display.JSON{Exact: true}.Append(nil, math.NaN()))
 	require.NoError(t, err)
 	assert.True(t, codec.Equal(math.NaN(), nan))
-	for _, bad := range []string{`{"$none": 1}`, `{"$time": "now"}`, `{"$numbered": {"x": 1}}`, `[1`, `[1,]`, `{"a":1,}`, `1 2`, `{"a":1,"a":2}`, `"\udc00"`, `"\\\ud800\u0041"`,
+	for _, bad := range []string{`{"$none": 1}`, `{"$time": "now"}`, `{"$numbered": {"x": 1}}`, `[1`, `[1,]`, `{"a":1,}`, `1 2`, `{"a":1,"a":2}`, `"\udc00"`, "\"f\xFCnf\"", `"\\\ud800\u0041"`,
 		`123456789012345678901`, `{"$time":"99999-02-30T00:00:00Z"}`, strings.Repeat("[", 300) + strings.Repeat("]", 300)} {
 		_, err := ParseDocument([]byte(bad))
 		assert.Error(t, err, bad)

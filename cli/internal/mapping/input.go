@@ -31,7 +31,7 @@ func (m *Mapper) objects(in io.Reader) iter.Seq2[object, error] {
 	if m.Form == "pgn" {
 		return pgnObjects(in)
 	}
-	text := bufio.NewReader(textfile.NewReader(in))
+	text := bufio.NewReader(in)
 	first, err := firstCharacter(text)
 	switch {
 	case errors.Is(err, io.EOF):

@@ -79,10 +79,7 @@ func ReadFile(path string) (*Mapping, error) {
 		return nil, fmt.Errorf("mapping file: %w", err)
 	}
 	m := Mapping{Null: []string{"", "NULL", `\N`}}
-	text, err := textfile.UTF8(file)
-	if err == nil {
-		err = textfile.Valid(text)
-	}
+	text, err := textfile.DecodeJSON(file)
 	if err == nil {
 		err = m.decode(text)
 	}
