@@ -151,8 +151,8 @@ const (
 	// followLag is how long a running server may take to back up a record, as in its Health. It
 	// exceeds every Options.Backup.Delay, which the command may not know.
 	followLag = time.Minute
-	// unusedLag applies, in addition to the delay, if the lease file shows that the server has no
-	// backup. An earlier release leaves that flag in place when it resumes the backup.
+	// unusedLag applies, in addition to the delay, if the lease file shows that the server runs
+	// without the backup that the lease file names. The server may still have another one.
 	unusedLag = 10 * time.Second
 )
 

@@ -85,9 +85,9 @@ func TestDeploy(t *testing.T) {
 		deploy("dice-v1")
 		deploy("dice-v2")
 		crash("dice-v2")
-		require.Error(t, run("dice-v1").Wait(), "version 1 cannot take over before the migration")
+		require.Error(t, run("dice-v1").Wait(), "version 1 cannot take over before the rollback")
 		play()
-		require.NoError(t, run("dice-v2", "migrate", "dice.db", "-to", "1.1.0", "-yes").Wait())
+		require.NoError(t, run("dice-v1", "rollback", "dice.db", "-yes").Wait())
 		play()
 		deploy("dice-v1")
 	}

@@ -346,9 +346,10 @@ func TestPrevious_ClosedFile(t *testing.T) {
 
 	games, path = played(t, v2)
 	require.NoError(t, games.DB().Close())
-	assert.Contains(t, command(t, 3, []string{"rollback", path, "-yes"}, cli.Kind(potKind(sp.Hybrid))), "-kind pot -to 1.0.0")
-	command(t, 0, []string{"migrate", path, "-to", "1.0.0", "-yes"}, cli.Kind(jackpotKind(sp.Hybrid, v2)))
+	assert.Contains(t, command(t, 3, []string{"rollback", path, "-yes"}, cli.Kind(potKind(sp.Hybrid))), "start it and repeat this command")
+	games = served(t, path, jackpotKind(sp.Hybrid, v2))
 	rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
+	require.NoError(t, games.DB().Close())
 	assert.Equal(t, 4, must(served(t, path, potKind(sp.Hybrid)).Load(t.Context(), "g")).Value.Chips)
 }
 

@@ -2,9 +2,8 @@ package jsonl
 
 import "github.com/liap-tui/savepoint/internal/storage/record"
 
-// The paths that the command set has assigned are exported in the field "seed". Earlier releases
-// reject a line with an unknown field, and this is the only one that they accept for a full state
-// without storing it. They would store it for a patch of package keep, which needs no paths.
+// The paths that the command set has assigned are exported in the field "seed", for which a full
+// state has no other use.
 
 // SeedOf returns the value of the field "seed" for a record, or nil.
 func SeedOf(e *record.Envelope) []byte {

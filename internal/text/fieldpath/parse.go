@@ -26,8 +26,7 @@ func CutCondition(text string) (p Path, rest string, err error) {
 // CutAssignment parses the path of the command set, up to an equals sign or the end of text. It
 // also returns what follows the path. The path is never empty.
 //
-// Such paths are stored in records and sent to servers. An earlier release must find the same steps
-// in them, so CutAssignment must not accept any further spelling.
+// Such paths are stored in records, so a spelling that is accepted must keep its meaning.
 func CutAssignment(text string) (p Path, rest string, err error) {
 	if text == "" || text[0] == '=' {
 		return nil, "", errors.New("the path is empty")
