@@ -86,7 +86,9 @@ func TestLink_ReadOnlyDirectory(t *testing.T) {
 		o := archivingOptions
 		o.Admin = true
 		s := servePlaced(t, link, o).compact()
-		succeed(t, "rehearse", link)
+		if ofLink { // The admin socket is next to the file.
+			succeed(t, "rehearse", link)
+		}
 		_, err := s.DB().Backup(t.Context(), io.Discard)
 		assert.NoError(t, err)
 		assert.Contains(t, s.stop(), "read-only file system")

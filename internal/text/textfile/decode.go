@@ -20,7 +20,7 @@ import (
 // An Encoding is a character encoding, with its name for messages.
 //
 // This package knows only the encodings that a byte order mark can declare, because every server
-// links it. The tables of the others take about a megabyte.
+// links it. The tables of the others take over half a megabyte.
 type Encoding struct {
 	encoding.Encoding
 	Name string
