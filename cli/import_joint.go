@@ -3,16 +3,22 @@ package cli
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/liap-tui/savepoint/cli/internal/jsonl"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/text/sides"
 )
 
+// maxSkew is how many microseconds the sides of a transaction of savepoint 0.8.0 or earlier may be
+// apart.
+const maxSkew = int64(time.Second / time.Microsecond)
+
 // A jointRecord is a record of a transaction across machines that the import has stored.
 type jointRecord struct {
 	machine *importedMachine
 	time    int64
+	tx      record.Transaction
 }
 
 // sidesOfImport collects what an import shows of transactions across machines.
@@ -27,7 +33,7 @@ type sidesOfImport struct {
 // add notes a line that has been stored. It must be called before m.latest is advanced.
 func (s *sidesOfImport) add(m *importedMachine, l *jsonl.Line) {
 	if l.Joint {
-		s.records = append(s.records, jointRecord{m, l.Time})
+		s.records = append(s.records, jointRecord{m, l.Time, l.Transaction})
 	}
 	if l.Snapshot != nil && m.at > m.latest {
 		s.hidden = max(s.hidden, l.Time)
@@ -42,18 +48,38 @@ func (i *importer) warnOfSides() {
 	}
 }
 
-// countOneSided returns how many of the records have none of another machine at about the same
-// time. An export does not say more about their transactions. It sorts the records.
+// countOneSided returns how many of the records lack another side of their transaction.
 func (s *sidesOfImport) countOneSided() (n int) {
-	records := s.records
+	var unidentified []jointRecord
+	machines := map[uint64]map[*importedMachine]bool{}
+	for _, r := range s.records {
+		if r.tx.ID == 0 {
+			unidentified = append(unidentified, r)
+		} else if machines[r.tx.ID] == nil {
+			machines[r.tx.ID] = map[*importedMachine]bool{r.machine: true}
+		} else {
+			machines[r.tx.ID][r.machine] = true
+		}
+	}
+	for _, r := range s.records {
+		if len(machines[r.tx.ID]) < int(r.tx.Machines) && r.time > s.hidden {
+			n++
+		}
+	}
+	return n + s.countAlone(unidentified)
+}
+
+// countAlone returns how many of the records have none of another machine at about the same time,
+// which is all that is known of a transaction without an ID. It sorts the records.
+func (s *sidesOfImport) countAlone(records []jointRecord) (n int) {
 	slices.SortFunc(records, func(a, b jointRecord) int { return cmp.Compare(a.time, b.time) })
 	for start, end := 0, 0; start < len(records); start = end {
 		for end < len(records) && records[end].machine == records[start].machine {
 			end++
 		}
 		for _, r := range records[start:end] {
-			follows := start > 0 && r.time-records[start-1].time <= record.MaxSkew
-			precedes := end < len(records) && records[end].time-r.time <= record.MaxSkew
+			follows := start > 0 && r.time-records[start-1].time <= maxSkew
+			precedes := end < len(records) && records[end].time-r.time <= maxSkew
 			if !follows && !precedes && r.time > s.hidden {
 				n++
 			}

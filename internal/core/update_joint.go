@@ -1,42 +1,89 @@
 package core
 
 import (
+	"math"
+	"math/rand/v2"
+
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// Meta.Joint says whether a record's transaction wrote to more than one machine. That is not yet
-// known when the record is encoded. A transaction therefore assumes the same value as for the
-// previous transaction, and corrects its records if the guess was wrong.
-
-// guessJoint predicts whether a new transaction will write to more than one machine. Its records
-// are first encoded with this value for Meta.Joint.
-func (db *DB) guessJoint() bool { return !db.lastTxAlone.Load() }
-
-// correctJoint runs once it is known whether a transaction writes to more than one machine. It
-// corrects Meta.Joint in the transaction's records if guessJoint was wrong.
-func (db *DB) correctJoint(drafts []*Draft) error {
-	writers := 0
+// markJoint gives the records of a transaction their [record.Transaction], if it writes to more
+// than one machine. That is not known until the callback has returned.
+func markJoint(drafts []*Draft) error {
+	var t record.Transaction
 	for _, d := range drafts {
 		if d.Seq > d.Machine.Seq {
-			writers++
+			t.Machines++
+		}
+		t.Span += uint32(d.Seq - d.Machine.queued) // Unsaved writes get their positions now too.
+		if d.back != nil {                         // The write may end with a record of the older version.
+			t.Span++
 		}
 	}
-	joint := writers > 1
-	if writers > 0 && db.guessJoint() != joint {
-		db.lastTxAlone.Store(!joint)
+	if t.Machines < 2 {
+		return nil
 	}
+	t.ID = 1 + rand.Uint64N(math.MaxUint64)
 	for _, d := range drafts {
 		if d.Seq == d.Machine.Seq {
 			continue
 		}
-		// The draft's records may have had a wrong guess or, under SnapshotOnly, no Meta.Joint.
-		d.Head.Bounds.Joint = d.Machine.Head.Bounds.JointAfter(d.Now, joint)
-		if !savepoint.KeepsEvents(d.Machine.Kind.Strategy) || d.joint == joint {
+		d.Head.Bounds.Joint = d.Now
+		if !savepoint.KeepsEvents(d.Machine.Kind.Strategy) {
 			continue
 		}
-		if err := d.setJoint(joint); err != nil {
+		if err := d.setJoint(t); err != nil {
 			return d.Machine.errorf("write to", err)
 		}
 	}
+	return nil
+}
+
+// setJoint encodes the draft's records again as a part of t, and updates the digests in the head
+// and the snapshots to match.
+func (d *Draft) setJoint(t record.Transaction) error {
+	digest := d.Machine.Head.Digest
+	var grown uint64
+	migration := len(d.made.records) - len(d.made.events) // It is stored in a step of its own.
+	snaps := d.snaps.made
+	var env record.Envelope
+	for i, b := range d.made.records {
+		if i < migration {
+			digest = digest.Next(b)
+			continue
+		}
+		if err := env.Parse(b, &env); err != nil {
+			return err
+		}
+		env.Joint = env.Reason != record.Migrated
+		env.Transaction = t
+		if d.Machine.Kind.Erasable {
+			env.Salt = NewSalt()
+		}
+		marked := d.appendScratch(env.Append)
+		d.made.records[i] = marked
+		d.made.events[i-migration].Bytes = marked
+		digest = digest.Next(marked)
+		grown += uint64(len(marked) - len(b))
+		seq := d.Machine.Seq + uint64(i) + 1
+		for len(snaps) > 0 && snaps[0].Seq <= seq {
+			snap := &snaps[0]
+			snaps = snaps[1:]
+			if snap.Seq < seq {
+				continue
+			}
+			var s record.Snapshot
+			if err := s.Parse(snap.Bytes, d.Machine.Key); err != nil {
+				return err
+			}
+			s.Digest = digest
+			s.Bytes += grown
+			snap.Bytes = s.Append(nil, d.Machine.Key)
+		}
+	}
+	d.Head.Digest = digest
+	d.Head.Bytes += grown
+	d.made.size += int64(grown)
 	return nil
 }

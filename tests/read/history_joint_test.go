@@ -17,6 +17,8 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/internal/test/long"
@@ -34,7 +36,6 @@ type market struct {
 	log   bytes.Buffer
 }
 
-// inMemory returns a place whose engine has a feed.
 func inMemory() dbtest.Place { return dbtest.OnEngine(faulty.NewMemory(faulty.KeepOpen())) }
 
 func openMarket(t *testing.T, at dbtest.Place, major uint16) *market {
@@ -115,9 +116,11 @@ func TestRecover_NamesOnlyTheOtherSides(t *testing.T) {
 		"a + xy + bca + yz": "1 bc",
 		"a xy ab":           "1 b",
 		"a ba xy":           "1 b",
-		"a xy ab vw":        "1", // This may as well be xya and bvw.
-		"a xya bvw":         "1",
-		"a abcd":            "1 b",
+		"a xy ab vw":        "1 b",
+		"a xya bvw":         "1 xy",
+		"a abcd":            "1 bcd",
+		"a xy bca vw -y -c": "1 b",
+		"a b b + bxa -x":    "1 b",
 		"a + bcade + xy":    "1 bcde",
 		"a + ba ac + x":     "2 bc",
 		"a ba ac":           "2 bc",
@@ -134,47 +137,152 @@ func TestRecover_NamesOnlyTheOtherSides(t *testing.T) {
 	}
 }
 
-func TestRecover_CountsTransactionsWithoutAFeed(t *testing.T) {
-	m := openMarket(t, dbtest.OnEngine(faulty.New()), 1)
-	m.play("a aab")
-	assert.Equal(t, "2", m.recover("a", 1))
-}
-
-// Up to 0.8.0, each side of a transaction had its own time.
-func TestRecover_SidesWithDifferentTimes(t *testing.T) {
-	skews := map[string]int64{"a": 2, "b": 2, "c": 1, "d": 3, "e": 5e6, "x": 4, "y": 5}
-	skewed := faulty.Fault{Feed: func(c faulty.Feed) (uint64, error) {
-		yield := c.Yield
-		c.Yield = func(r engine.Record) error {
-			var env record.Envelope
-			require.NoError(t, env.Parse(r.Bytes, nil))
-			env.Time += skews[r.Machine[len(r.Machine)-1:]]
-			r.Bytes = env.Append(nil)
-			return yield(r)
-		}
-		return c.Run()
-	}}
-	for script, want := range map[string]string{
-		"a ac":       "1 c",
-		"a cad":      "1 cd",
-		"a ca bd":    "1 c", // a and b have the same time.
-		"a xy ca bd": "1",
-		"a ae":       "1",
+// Up to 0.9.0, a record said only that it was joint. A word stores one machine, with a letter for
+// each of its records: "j" is joint, "t" is joint and has an ID, "m" is a migration, and "." a move.
+func TestRecover_TransactionsWithoutAnID(t *testing.T) {
+	records := map[rune]record.Envelope{
+		'.': {Name: "trodden"},
+		'j': {Name: "trodden", Joint: true},
+		't': {Name: "trodden", Joint: true, Transaction: record.Transaction{ID: 7, Machines: 2, Span: 2}},
+		'm': {Name: record.Replaced, Reason: record.Migrated},
+	}
+	for script, want := range map[string]string{ // Machine a returns to its first record.
+		"a:.j b:j":          "1 b",
+		"x:. a:.jj b:jj.":   "2 b",
+		"a:.j b:j c:j":      "1", // In general, three machines may belong to two transactions.
+		"a:.j b:j c:t":      "1",
+		"a:.j b:jm c:j":     "1",
+		"a:.j b:j c:j. -c":  "1",
+		"a:.j b:j imported": "1",
 	} {
-		m := openMarket(t, dbtest.OnEngine(faulty.NewMemory(skewed)), 1)
-		m.play(script)
+		eng := faulty.NewMemory(faulty.KeepOpen())
+		open := func() *market {
+			m := &market{t: t}
+			kind := savepoint.Kind[trail]{Name: "trail", Events: savepoint.Events[trail]{"trodden": trodden{}}}
+			m.Store = dbtest.OpenKind(t, "", savepoint.Options{Engine: eng, NoVerify: true}, kind)
+			return m
+		}
+		require.NoError(t, open().DB().Close())
+		var later []string
+		var now int64
+		for word := range strings.FieldsSeq(script) {
+			id, letters, ok := strings.Cut(word, ":")
+			if !ok {
+				later = append(later, word)
+				continue
+			}
+			var log []record.Envelope
+			for _, letter := range letters {
+				now++ // Up to 0.8.0, each side had its own time.
+				env := records[letter]
+				env.Time, env.Payload = now, []byte{0x80}
+				log = append(log, env)
+			}
+			dbtest.StoreRecords(t, eng, 1, "trail", id, []byte{0x80}, log...)
+		}
+		m := open()
+		for _, word := range later {
+			if word == "imported" {
+				move := exchange.Record{Seq: 1, Envelope: record.Envelope{Name: "trodden", Time: now, Payload: []byte{0x80}}}
+				ack, err := bridge.Of(m.DB()).Put(t.Context(), "trail", "z", &move)
+				require.NoError(t, err)
+				dbtest.Must(t)(ack.Wait(t.Context()))
+			} else {
+				m.play(word)
+			}
+		}
 		assert.Equal(t, want, m.recover("a", 1), script)
 	}
 }
 
-// An import stores one machine after another, so the last record of a precedes the first of b.
-func TestRecover_CountsImportedTransactions(t *testing.T) {
+// An import stores one machine after another, so the sides are no longer next to each other. Their
+// ID still shows whether an Update takes all of them back.
+func TestRevertTo_ImportedTransactions(t *testing.T) {
 	path := dbtest.NewPath(t)
 	m := openMarket(t, dbtest.FileAt(path), 1)
-	m.play("a ax by b")
+	m.play("a b c d e x y ab cx dy en")
 	require.NoError(t, m.DB().Close())
 	m = openMarket(t, dbtest.FileAt(dbtest.Reimport(t, path, trailKind(1))), 1)
-	assert.Equal(t, "1", m.recover("a", 1))
+	require.NoError(t, m.each("ab", undoLast))
+	require.NoError(t, m.each("cd", undoLast))
+	require.NoError(t, m.each("en", func(g *savepoint.Machine[trail]) error {
+		if g.ID() == "n" {
+			return g.Delete()
+		}
+		return undoLast(g)
+	}))
+	assert.Equal(t, "1", m.recover("x", 1))
+	assert.Equal(t, []string{
+		"c by=RevertTo records=1 others=[]",
+		"d by=RevertTo records=1 others=[]",
+		"x by=recovery records=1 others=[]",
+	}, m.warnings())
+}
+
+// A machine under SnapshotOnly uses positions for its writes, but has no records at them.
+func TestRevertTo_NextToAMachineWithoutRecords(t *testing.T) {
+	m := openMarket(t, inMemory(), 1)
+	k := trailKind(1)
+	k.Name, k.Strategy = "bank", savepoint.SnapshotOnly
+	banks, err := savepoint.Register(m.DB(), k)
+	require.NoError(t, err)
+	withBank := func(inBank, inGames func(*savepoint.Machine[trail]) error) error {
+		return m.DB().Update(t.Context(), func(tx *savepoint.Tx) error {
+			a, errA := m.In(tx, "a")
+			bank, errBank := banks.In(tx, "z")
+			b, errB := m.In(tx, "b")
+			require.NoError(t, errors.Join(errA, errBank, errB))
+			return errors.Join(inGames(a), inBank(bank), inGames(b))
+		})
+	}
+	tread := func(g *savepoint.Machine[trail]) error { return g.Append(trodden{}) }
+	m.play("a b")
+	for range 20 { // These are stored with the transaction.
+		banks.Go(t.Context(), "z", trodden{})
+	}
+	require.NoError(t, withBank(tread, tread))
+	require.NoError(t, withBank((*savepoint.Machine[trail]).Delete, undoLast), "all sides")
+	require.NoError(t, withBank(tread, tread))
+	require.NoError(t, m.each("ab", undoLast), "without the bank")
+	assert.Equal(t, []string{
+		"a by=RevertTo records=1 others=[trail/b]",
+		"b by=RevertTo records=1 others=[trail/a]",
+	}, m.warnings())
+}
+
+func TestRecover_NamesAllSidesOfALargeTransaction(t *testing.T) {
+	var letters []rune
+	for r := range rune(999) {
+		letters = append(letters, 'Ā'+r)
+	}
+	m := openMarket(t, inMemory(), 1)
+	m.play("a xy " + string(letters[:700]) + "a" + string(letters[700:]) + " vw")
+	assert.Equal(t, "1 "+string(letters), m.recover("a", 1))
+}
+
+// During a rollback, each side ends with a record of the older version.
+func TestRecover_TransactionDuringARollback(t *testing.T) {
+	at := inMemory()
+	m := openMarket(t, at, 1)
+	m.play("a b c")
+	require.NoError(t, m.DB().Close())
+	m = openMarket(t, at, 2)
+	_, err := m.Migrate(t.Context(), savepoint.MigrateOptions{To: savepoint.V(1, 0, 0)})
+	require.NoError(t, err)
+	m.play("abc")
+	require.NoError(t, m.DB().Close())
+	assert.Equal(t, "1 bc", openMarket(t, at, 1).recover("a", 1))
+}
+
+func TestRecover_FindsARedactedSide(t *testing.T) {
+	m := openMarket(t, inMemory(), 1)
+	m.play("a b xy ab vw")
+	require.NoError(t, m.Redact(t.Context(), "b", []uint64{2}, func(r *savepoint.Record[trail]) error {
+		r.Because = "removed"
+		return nil
+	}))
+	dbtest.Verified(t, m.Store, "b")
+	assert.Equal(t, "1 b", m.recover("a", 1))
 }
 
 func TestRecover_OfARecovery(t *testing.T) {
@@ -236,7 +344,7 @@ func TestRecover_ReadsOnlyAroundTheTransaction(t *testing.T) {
 	assert.Equal(t, "0", m.recover("c", 1))
 	assert.Zero(t, read.Load())
 	assert.Equal(t, "1 b", m.recover("a", 1))
-	assert.LessOrEqual(t, read.Load(), int64(2*2*16), "two pages, also for the dry run")
+	assert.LessOrEqual(t, read.Load(), int64(2*3), "the record and its neighbors, also for the dry run")
 }
 
 func TestRevertTo_WarnsOfOneSide(t *testing.T) {
@@ -336,7 +444,7 @@ func TestRevertTo_ManyTradesOfBothSidesDoNotWarn(t *testing.T) {
 	assert.Empty(t, m.warnings())
 }
 
-func TestRevertTo_SearchesOnceForAllMachines(t *testing.T) {
+func TestRevertTo_OfAllSidesNeedsNoSearch(t *testing.T) {
 	var feeds atomic.Int64
 	counted := faulty.Fault{Feed: func(c faulty.Feed) (uint64, error) {
 		feeds.Add(1)
@@ -350,13 +458,13 @@ func TestRevertTo_SearchesOnceForAllMachines(t *testing.T) {
 	m := openMarket(t, dbtest.OnEngine(faulty.NewMemory(counted)), 1)
 	m.play(all + " + " + all + " +")
 	require.NoError(t, m.each(all, undoLast))
-	assert.LessOrEqual(t, feeds.Load(), int64(len(letters)))
+	assert.Zero(t, feeds.Load())
 	assert.Empty(t, m.warnings())
 }
 
 func TestRevertTo_WarnsOfAnUnknownSideDespiteAnotherWrite(t *testing.T) {
 	m := openMarket(t, inMemory(), 1)
-	m.play("a xy ab vw") // b cannot be found.
+	m.play("a xy ab vw -b")
 	require.NoError(t, m.each("az", func(g *savepoint.Machine[trail]) error {
 		if g.Head().ID == "z" {
 			return g.Append(trodden{})

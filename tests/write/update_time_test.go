@@ -145,7 +145,7 @@ func TestDB_Update_ClockSetBack(t *testing.T) {
 					assert.Equal(t, peak, moved(t, s, "a"))
 					clock.Turn(6 * time.Second)
 					assert.True(t, moved(t, s, "a").After(peak), "the clock has caught up")
-					trade(t, s, "a") // It is first encoded with Meta.Joint, like the previous one.
+					trade(t, s, "a") // It has no other side.
 				})
 				clock.Turn(-9 * time.Second)
 				run(func(s *tallyStore) {

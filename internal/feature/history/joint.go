@@ -8,6 +8,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // A Split describes the transactions of which a machine changes only its own side when it returns
@@ -16,9 +17,9 @@ type Split struct {
 	Records int      // the machine's records of such transactions
 	Others  []string // the other machines that were found, as kind/id, sorted
 
-	keys       []string // their keys, in any order
-	incomplete bool     // there may be more of them
-	searched   int      // transactions; see maxSearched
+	keys       map[string]bool // their keys
+	incomplete bool            // there may be more of them
+	searched   int             // see maxSearched
 }
 
 // SplitBy returns the transactions that a machine splits if it goes from its state after record now
@@ -35,7 +36,7 @@ func SplitBy(ctx context.Context, db *core.DB, k *core.Kind, id string, now, the
 		return Split{}, err
 	}
 	var split Split
-	s := newSplitter(ctx, db)
+	s := newSplitter(db, nil)
 	for _, c := range changed {
 		s.add(ctx, &split, c)
 	}
@@ -61,54 +62,60 @@ func changesOf(ctx context.Context, db *core.DB, k *core.Kind, id string, now, t
 }
 
 // maxSearched is the number of a machine's transactions whose other sides are looked for, because
-// the caller may hold its lock. Further ones count as split. Those that the same Update settles are
-// exempt, so that taking all sides back together never warns.
+// the caller may hold its lock. A transaction counts once more for every 100 positions that it
+// spans. Further ones count as split. Those that the same Update settles are exempt, so that taking
+// all sides back together never warns.
 const maxSearched = 1000
 
 // A splitter adds changes to Splits. It reads least if they come in the order of their positions.
 type splitter struct {
-	db      *core.DB
-	search  *sideSearch
-	others  lineages
-	settled func(transaction) bool // reports whether the other sides are changed too; may be nil
+	db     *core.DB
+	update *settlement // nil outside of an Update
+	others lineages
 
-	tx    transaction // of the previous change
-	whole bool        // tx is not split
+	previous uint64 // the ID of the previous change's transaction
+	sides    sides  // of that transaction
 }
 
-func newSplitter(ctx context.Context, db *core.DB) *splitter {
-	return &splitter{db: db, search: newSideSearch(ctx, db), others: lineages{}}
+func newSplitter(db *core.DB, update *settlement) *splitter {
+	return &splitter{db: db, update: update, others: lineages{}}
 }
 
 // add adds c to split if c splits its transaction.
 func (s *splitter) add(ctx context.Context, split *Split, c jointChange) {
-	switch {
-	case s.tx.own.has(c.pos) && s.tx.own.joint:
-	case split.searched >= maxSearched:
-		s.tx, s.whole = transaction{}, false
-	default:
-		s.tx = s.search.transactionAt(ctx, c.pos)
-		s.whole = s.settled != nil && s.settled(s.tx)
-		if !s.whole {
-			split.searched++
-			s.whole = !c.undone && s.tx.complete && s.others.allInEffect(ctx, s.db, s.tx.others)
+	if s.update != nil && s.update.revertsAll(c.tx) {
+		return
+	}
+	isNew := c.tx.ID == 0 || c.tx.ID != s.previous
+	if isNew {
+		s.previous, s.sides = c.tx.ID, sides{}
+		if split.searched < maxSearched {
+			s.sides = findSides(ctx, s.db, c)
 		}
 	}
-	if s.whole {
+	if s.update != nil && s.update.settles(c.tx, s.sides) {
+		return
+	}
+	if isNew {
+		split.searched += 1 + int(c.tx.Span/100)
+	}
+	others := s.sides.without(c.key)
+	if !c.undone && s.sides.complete && s.others.allInEffect(ctx, s.db, others) {
 		return
 	}
 	split.Records++
-	split.incomplete = split.incomplete || !s.tx.complete
-	for _, w := range s.tx.others {
-		split.keys = append(split.keys, w.key)
+	split.incomplete = split.incomplete || !s.sides.complete
+	if split.keys == nil {
+		split.keys = map[string]bool{}
+	}
+	for _, other := range others {
+		split.keys[other.key] = true
 	}
 }
 
 // name fills in Others.
 func (s *Split) name(db *core.DB) {
-	slices.Sort(s.keys)
-	s.keys = slices.Compact(s.keys)
-	for _, key := range s.keys {
+	for key := range s.keys {
 		kind, id, _ := db.Kinds.MachineOf(key)
 		s.Others = append(s.Others, kind+"/"+id)
 	}
@@ -127,16 +134,20 @@ func (s Split) Warn(db *core.DB, k *core.Kind, id, by string) {
 
 // WithinKind reports whether all other sides are known to be machines of kind k.
 func (s Split) WithinKind(db *core.DB, k *core.Kind) bool {
-	return !s.incomplete && !slices.ContainsFunc(s.keys, func(key string) bool {
-		kind, _, _ := db.Kinds.MachineOf(key)
-		return kind != k.Name
-	})
+	for key := range s.keys {
+		if kind, _, _ := db.Kinds.MachineOf(key); kind != k.Name {
+			return false
+		}
+	}
+	return !s.incomplete
 }
 
 // A jointChange is a record of a transaction that is in effect in only one of two states.
 type jointChange struct {
+	key    string // of its machine
 	pos    uint64
 	time   int64
+	tx     record.Transaction
 	undone bool // it is in effect in the state that the machine leaves
 }
 
@@ -158,7 +169,7 @@ func jointChanges(ctx context.Context, log machinelog.Log, now, then uint64) (ch
 			seq, returns := returnsTo(e)
 			stands := returns && next <= seq // The other state also lacks what e has taken back.
 			if e.Record.Joint && e.Record.IsActivity() && !stands {
-				changed = append(changed, jointChange{e.Pos, e.Record.Time, later == &now})
+				changed = append(changed, jointChange{log.Key, e.Pos, e.Record.Time, e.Record.Transaction, later == &now})
 			}
 			if returns {
 				next = min(seq, e.Seq-1)
@@ -190,7 +201,7 @@ type lineage struct {
 type lineages map[string]*lineage
 
 // allInEffect reports whether the writes are known to count in the latest states of their machines.
-func (ls lineages) allInEffect(ctx context.Context, db *core.DB, writes []write) bool {
+func (ls lineages) allInEffect(ctx context.Context, db *core.DB, writes []side) bool {
 	for _, w := range writes {
 		log, l := db.LogAt(w.key), ls[w.key]
 		if l == nil {

@@ -106,7 +106,6 @@ func readRecord(ctx context.Context, d *core.Draft, seq uint64) (savepoint.AnyRe
 	if err := env.Parse(b, nil); err != nil {
 		return savepoint.AnyRecord{}, core.Corrupt(k, id, "event", seq, err)
 	}
-	env.Joint = env.Joint && seq <= d.Machine.Seq // In the draft it is only a guess.
 	rec, err := (&core.Upcaster{Kind: k, ID: id}).Record(seq, pos, &env)
 	lacksOnlyEvent := k.NewerEvent(env.Name) != nil && rec.Version.Major <= k.Version.Major
 	if err != nil && env.Recorded() && lacksOnlyEvent { // RevertTo does not need the event.

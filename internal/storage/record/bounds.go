@@ -25,9 +25,6 @@ const MaxHold = 10 * time.Second
 // maxPeak covers any wrong time zone. After a wrong year, a rollback must not declare a year of moves.
 const maxPeak = 48 * time.Hour
 
-// MaxSkew is how many microseconds the sides of a transaction of 0.8.0 or earlier may be apart.
-const MaxSkew = int64(time.Second / time.Microsecond)
-
 // NotBefore returns bound if that is later than now, by at most [MaxHold]. Otherwise it returns now.
 func NotBefore(now, bound int64) int64 { return laterWithin(MaxHold, now, bound) }
 
@@ -44,18 +41,12 @@ func (b *TimeBounds) follow(previous int64, e *Envelope) {
 	if b.Peak == e.Time {
 		b.Peak = 0
 	}
-	b.Joint = b.JointAfter(e.Time, e.Joint)
-}
-
-// JointAfter returns the value of b.Joint after a record with the time at.
-func (b TimeBounds) JointAfter(at int64, joint bool) int64 {
 	switch {
-	case joint:
-		return at
-	case at < b.Joint:
-		return 0
+	case e.Joint:
+		b.Joint = e.Time
+	case e.Time < b.Joint:
+		b.Joint = 0
 	}
-	return b.Joint
 }
 
 // appendFields adds b to the extension fields of a head whose latest record has the time updated.

@@ -27,12 +27,22 @@ func TestEnvelope_RoundTrip(t *testing.T) {
 func TestEnvelope_EachFieldAlone(t *testing.T) {
 	for i, e := range []Envelope{{To: "x"}, {Actor: "x"}, {Origin: 1}, {Reason: "x"}, {Key: "x", KeySum: 1}, {Cause: "x"},
 		{Correlation: "x"}, {Tags: []string{"x"}}, {Revision: 1}, {RevisionName: "x"}, {Mark: 1}, {Error: "x"},
-		{Because: "x"}, {Report: "x"}, {State: StateSum{Shape: 1}}, {State: StateSum{Sum: 1}}, {Unwalked: true}} {
+		{Because: "x"}, {Report: "x"}, {State: StateSum{Shape: 1}}, {State: StateSum{Sum: 1}}, {Unwalked: true},
+		{Joint: true}, {Joint: true, Transaction: Transaction{ID: 1 << 63, Machines: 1000, Span: 70000}}} {
 		e.Payload = []byte("p")
 		var got Envelope
 		require.NoError(t, got.Parse(e.Append(nil), nil))
 		assert.Equal(t, e, got, "case %d", i)
 	}
+}
+
+func TestEnvelope_TransactionIsSmall(t *testing.T) {
+	marked := Envelope{Joint: true}
+	trade, tournament := marked, marked
+	trade.Transaction = Transaction{ID: 1 << 63, Machines: 2, Span: 2}
+	tournament.Transaction = Transaction{ID: 1 << 63, Machines: 1000, Span: 10000}
+	assert.Len(t, trade.Append(nil), len(marked.Append(nil))+10)
+	assert.Len(t, tournament.Append(nil), len(marked.Append(nil))+12)
 }
 
 func TestEnvelope_Truncated(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 )
 
 // notReplayed lists the fields of a record that cannot affect the Apply of an event.
-var notReplayed = []string{"Delta", "RecordedShape", "KeyActor", "Revision", "RevisionName", "Report", "State", "Salt", "Postponed", "Separate", "Newer", "Assigned"}
+var notReplayed = []string{"Delta", "RecordedShape", "KeyActor", "Revision", "RevisionName", "Report", "State", "Salt", "Postponed", "Separate", "Newer", "Assigned", "Transaction"}
 
 // The document of a StateTail keeps every field that a replay needs.
 func TestEncodeTail_KeepsFields(t *testing.T) {

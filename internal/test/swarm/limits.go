@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	sp "github.com/liap-tui/savepoint"
 )
@@ -87,15 +86,13 @@ func (w *world) checkReruns(s store) {
 
 // checkManyTrades recovers a game to before about maxSearched transactions, and takes that back.
 func (w *world) checkManyTrades(s store, kind string) {
-	// Transactions from before an import are not searched, and the real clock dates an import.
-	w.now.Store(time.Now().Add(time.Hour).UnixMicro())
 	_, err := s.(eventStore).append("trader", move{Name: "add"})
 	w.must("Append", err)
 	trades := maxSearched - 1 + w.rng.IntN(4)
 	w.log("a game makes %d transactions", trades)
 	for i := range trades {
 		w.ops.Add(1)
-		w.now.Add(1)
+		w.now.Add(int64(w.rng.IntN(2))) // The sides are found even if the clock stands still.
 		partner := "regular"
 		if i == 0 {
 			partner = "earliest"
