@@ -29,7 +29,6 @@ func metaStored(kind, id string, seq, pos uint64, e *record.Envelope) (m savepoi
 // equal, because a replay reuses one Meta for all records and each pointer write is expensive while
 // the garbage collector runs.
 func setMeta(m *savepoint.Meta, kind, id string, seq uint64, e *record.Envelope) {
-	e.Renew()
 	put := func(s *string, v string) {
 		if *s != v {
 			*s = v

@@ -32,7 +32,6 @@ func AddRestored(ctx context.Context, d *core.Draft, s *core.LoadedState, rep *r
 
 // ReportOf decodes the report in a record that a recovery or a RevertTo appended.
 func ReportOf(env *record.Envelope) (rep report.Recover, err error) {
-	env.Renew()
 	err = json.Unmarshal([]byte(env.Report), &rep)
 	return rep, err
 }

@@ -45,6 +45,19 @@ func TestEnvelope_TransactionIsSmall(t *testing.T) {
 	assert.Len(t, tournament.Append(nil), len(marked.Append(nil))+12)
 }
 
+func TestEnvelope_Format1(t *testing.T) {
+	for _, c := range []struct{ stored, want Envelope }{
+		{Envelope{Reason: Saved, Error: "why"}, Envelope{Reason: Saved, Because: "why"}},
+		{Envelope{Reason: Restored, Cause: "why", Error: "{}"}, Envelope{Reason: Restored, Because: "why", Report: "{}"}},
+		{Envelope{Mark: 1, Error: "lost"}, Envelope{Mark: 1, Error: "lost"}},
+	} {
+		var got Envelope
+		require.NoError(t, got.Parse(c.stored.Append(nil), nil))
+		got.Payload = nil
+		assert.Equal(t, c.want, got)
+	}
+}
+
 func TestEnvelope_Truncated(t *testing.T) {
 	e := fullEnvelope()
 	e.Payload = nil
