@@ -254,6 +254,26 @@ func TestRedact_WaitingTransactionHoldsNoOtherGame(t *testing.T) {
 	}
 }
 
+// More timers wait for redactions than the scheduler examines at a time.
+func TestRedact_DelaysNoOtherTimer(t *testing.T) {
+	inParlors(t, savepoint.Options{}, func(s *parlorSite) {
+		dbtest.StartTimers(s.t, s.Store)
+		finishes := map[string]func() error{}
+		for i := range 100 {
+			id := fmt.Sprint("redacted", i)
+			dbtest.AppendAll(s.t, s.Store, id, guestCame{"Ottoline"}, guestSat{time.Now().Add(time.Second)})
+			finishes[id] = s.startRedaction(id)
+		}
+		dbtest.AppendAll(s.t, s.Store, "b", guestSat{time.Now().Add(2 * time.Second)})
+		time.Sleep(2*time.Second + time.Millisecond)
+		s.requireState("b", "Ottoline", 2)
+		for id, finish := range finishes {
+			require.NoError(s.t, finish())
+			s.requireState(id, "nobody", 1) // The timer was first in line.
+		}
+	})
+}
+
 // Each call would fail at the end of the context if it waited for the redaction.
 func TestRedact_DelaysNoCallOnTheDatabase(t *testing.T) {
 	inParlors(t, savepoint.Options{}, func(s *parlorSite) {

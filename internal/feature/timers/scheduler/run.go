@@ -11,6 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/pace"
+	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/service/notify"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -122,8 +123,10 @@ func Serve(ctx context.Context, env Env) error {
 		c, pause := r.next()
 		if c != nil {
 			running.Go(func() {
-				defer func() { <-slots }()
-				r.fire(ctx, c)
+				free := sync.OnceFunc(func() { <-slots })
+				defer free()
+				// A check that waits for a redaction keeps its place among the machine's moves.
+				r.fire(callback.OnLongWait(ctx, free), c)
 			})
 			continue
 		}
