@@ -90,14 +90,14 @@ func TestRegister_ReportsLostAndRetypedFields(t *testing.T) {
 	require.Equal(t, &after{&newSeat{coins: 7, added: false}, -3, &newSeat{}}, load(t, s, "g"))
 }
 
-func TestRegister_AcceptLostFields(t *testing.T) {
+func TestRegister_AcceptLossOf(t *testing.T) {
 	type newer struct{ gold, silver int }
 	type older struct{ gold int }
 	path := tempFile(t)
 	db := open(t, path, nil)
 	save(t, register(t, db, keep.Kind[newer]{Name: "game"}), "g", &newer{1, 2})
 	require.NoError(t, db.Close())
-	s := register(t, open(t, path, &savepoint.Options{AcceptLostFields: true}), keep.Kind[older]{Name: "game"})
+	s := register(t, open(t, path, &savepoint.Options{AcceptLossOf: []string{"game:older.silver"}}), keep.Kind[older]{Name: "game"})
 	require.Equal(t, &older{1}, load(t, s, "g"))
 }
 

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -102,6 +103,14 @@ var boards = map[string]func(t *testing.T, db *savepoint.DB, without []string, m
 	},
 }
 
+// acceptedIf returns the entries of Options.AcceptLossOf that the older messages need, or none.
+func acceptedIf(accept bool) []string {
+	if !accept {
+		return nil
+	}
+	return []string{"board:(savepoint.test.Card)#2", "board:(savepoint.test.Everything)#29"}
+}
+
 func TestRollback(t *testing.T) {
 	lost := []string{"(savepoint.test.Card)#2", "(savepoint.test.Everything)#29"}
 	full := &testpb.Everything{ByName: map[string]*testpb.Card{"ann": {Rank: 7, Suit: testpb.Suit_HEARTS}}, Move: &testpb.Everything_Say{Say: "hi"}}
@@ -113,7 +122,7 @@ func TestRollback(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "boards.db")
 			start := func(accept bool, without []string, move, want *testpb.Everything) error {
 				t.Helper()
-				db, err := savepoint.Open(path, &savepoint.Options{AcceptLostFields: accept, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+				db, err := savepoint.Open(path, &savepoint.Options{AcceptLossOf: acceptedIf(accept), Logger: slog.New(slog.NewTextHandler(&log, nil))})
 				require.NoError(t, err)
 				defer db.Close()
 				b, err := use(t, db, without, move)
@@ -132,7 +141,7 @@ func TestRollback(t *testing.T) {
 				var rejected *savepoint.KindError
 				require.ErrorAs(t, start(false, nil, nil, nil), &rejected)
 				assert.Len(t, rejected.Problems, 2)
-				assert.ErrorContains(t, rejected, "SAVEPOINT_ACCEPT_LOSS_OF=")
+				assert.ErrorContains(t, rejected, "SAVEPOINT_ACCEPT_LOSS_OF='"+strings.Join(acceptedIf(true), ",")+"'")
 				require.NoError(t, start(true, nil, nil, reduced))
 				for _, field := range lost {
 					assert.ErrorContains(t, rejected, field)
@@ -196,7 +205,7 @@ func TestRollback_MajorVersion(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "boards.db")
 			start := func(v savepoint.Version, accept bool, without ...string) (board, error) {
-				db, err := savepoint.Open(path, &savepoint.Options{AcceptLostFields: accept, Logger: slog.New(slog.DiscardHandler)})
+				db, err := savepoint.Open(path, &savepoint.Options{AcceptLossOf: acceptedIf(accept), Logger: slog.New(slog.DiscardHandler)})
 				require.NoError(t, err)
 				defer db.Close()
 				s, b, err := use(db, v, without)
@@ -210,7 +219,7 @@ func TestRollback_MajorVersion(t *testing.T) {
 			asOlder(t, func() {
 				_, err := start(v1, false)
 				assert.ErrorAs(t, err, new(*savepoint.KindError))
-				assert.ErrorContains(t, err, "SAVEPOINT_ACCEPT_LOSS_OF=")
+				assert.ErrorContains(t, err, "SAVEPOINT_ACCEPT_LOSS_OF='"+strings.Join(acceptedIf(true), ",")+"'")
 				b, err := start(v1, true)
 				require.NoError(t, err)
 				assert.True(t, proto.Equal(reduced, b.Last), "got %v", b.Last)

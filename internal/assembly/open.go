@@ -15,6 +15,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/task"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 )
 
@@ -25,11 +26,11 @@ func Open(ctx context.Context, path string, opts *config.Options, doc savepoint.
 		return nil, err
 	}
 	opt := opts.WithDefaults()
-	accepted, err := opt.Acceptance().WithEnv()
+	accepted, err := kindnote.Acceptance(opt.AcceptLossOf).WithEnv()
 	if err != nil {
 		return nil, err
 	}
-	opt.AcceptLostFields, opt.AcceptLossOf = accepted.All, accepted.Named
+	opt.AcceptLossOf = accepted
 	db := core.New(path, opt, upcalls{}, doc)
 	if db.Options.ReadOnly { // Otherwise prepareSideFiles does it.
 		findArchive(db)

@@ -49,11 +49,8 @@ func (o *Options) Sources() string {
 		if v.Kind() == reflect.Bool {
 			text = strconv.FormatBool(v.Bool())
 		}
-		if lost, err := kindnote.AcceptsLoss(); name == "AcceptLostFields" && lost && err == nil {
-			text, from = "true", "variable "+kindnote.AcceptVariable
-		}
-		if name == "AcceptLossOf" && os.Getenv(kindnote.AcceptNamedVariable) != "" {
-			text, from = "set", "variable "+kindnote.AcceptNamedVariable
+		if name == "AcceptLossOf" && os.Getenv(kindnote.AcceptVariable) != "" {
+			text, from = "set", "variable "+kindnote.AcceptVariable
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\n", name, text, from)
 	}

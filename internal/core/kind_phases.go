@@ -6,6 +6,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
 )
 
 // PhaseOf returns the phase of value, a *S. It returns a panic in Phase as an error.
@@ -61,10 +62,23 @@ func (k *Kind) KnowsPhase(phase string) bool {
 	return known
 }
 
+// AcceptsLossOfPhase reports whether Options.AcceptLossOf lets machines be in a phase that Legal
+// does not list.
+func (k *Kind) AcceptsLossOfPhase(phase string) bool {
+	return k.Fields.Accepted.Covers(k.Name, kindnote.PhaseName(phase))
+}
+
+// orAcceptPhase ends an error about a phase that Legal does not list.
+func (k *Kind) orAcceptPhase(phase string) string {
+	return "; if the machine may stay in that phase for good, accept that" +
+		k.Fields.Accepted.Advice(k.Name, kindnote.PhaseName(phase))
+}
+
 // mayStorePhase reports whether Register would accept the kind again with a machine in a phase.
 // It must accept no more than checkPhases in package registration.
 func (k *Kind) mayStorePhase(phase string) bool {
-	return k.Legal == nil || k.KnowsPhase(phase) || k.Fields.AnyPhase || k.RolledBack || k.Fields.Waiver.LacksPhase(phase)
+	return k.Legal == nil || k.KnowsPhase(phase) || k.RolledBack ||
+		k.AcceptsLossOfPhase(phase) || k.Fields.Waiver.LacksPhase(phase)
 }
 
 // checkResultPhase refuses a write that leads into a phase that would keep this release from
@@ -96,8 +110,8 @@ func (m *Machine) CheckPhaseOf(db *DB, st *any) error {
 
 // unlistedPhase returns the *RefusedError for a write that would end in a phase that Legal lacks.
 func (m *Machine) unlistedPhase(phase string) error {
-	illegal := fmt.Errorf("%w: the machine would end in phase %q, which Legal does not list: list the phase, choose another point, or correct the code that leads there",
-		savepoint.ErrIllegal, phase)
+	illegal := fmt.Errorf("%w: the machine would end in phase %q, which Legal does not list: list the phase, choose another point, or correct the code that leads there%s",
+		savepoint.ErrIllegal, phase, m.Kind.orAcceptPhase(phase))
 	return m.refusal("", errors.New(savepoint.NotPossible), illegal)
 }
 
@@ -122,7 +136,7 @@ func (k *Kind) checkUpcastPhase(value any) error {
 	if k.KnowsPhase(phase) {
 		return nil
 	}
-	if k.Fields.AnyPhase {
+	if k.AcceptsLossOfPhase(phase) {
 		_, logged := k.inPhases.LoadOrStore(phase, true)
 		if !logged {
 			k.Fields.Log.Warn("migrations leave machines in a phase that the application does not know, so those machines are stuck in that phase: list the phase in Kind.Legal, or rename it in the state migration",
@@ -130,7 +144,8 @@ func (k *Kind) checkUpcastPhase(value any) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("the migrated state is in phase %q, which Legal does not list, so the machine could never leave that phase: list the phase, or rename it in the state migration", phase)
+	return fmt.Errorf("the migrated state is in phase %q, which Legal does not list, so the machine could never leave that phase: list the phase, or rename it in the state migration%s",
+		phase, k.orAcceptPhase(phase))
 }
 
 // RecomputePhase recomputes the phase in h if the state was upcast, because migrations may rename

@@ -367,8 +367,8 @@ func (k *Kind) MigrationPath(from savepoint.Version) ([]*upcast.Hop, error) {
 		// The newer version only adds fields.
 		return nil, nil
 	case c > 0 && from.Major == k.Version.Major:
-		return nil, fmt.Errorf("%w: the data has version %s, but the application has %s: run the newer release, or accept the loss of any added fields with %s=true",
-			savepoint.ErrNewer, from, k.Version, kindnote.AcceptVariable)
+		return nil, fmt.Errorf("%w: the data has version %s, but the application has %s: run the newer release, or accept the loss of any added fields%s",
+			savepoint.ErrNewer, from, k.Version, k.Fields.Accepted.Advice(k.Name))
 	case c > 0:
 		return nil, fmt.Errorf("%w: the data has version %s, but the application has %s: only the newer release can read it",
 			savepoint.ErrNewer, from, k.Version)

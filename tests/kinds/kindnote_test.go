@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -157,8 +158,11 @@ func TestRegister_OlderProgram(t *testing.T) {
 			})
 			_, err := tryWith(t, at, savepoint.Options{}, old)
 			dbtest.AssertError(t, err, nil, `to roll back, run "rollback <file.db>"`, "or accept the loss", "SAVEPOINT_ACCEPT_LOSS_OF='purse:Copper,purse:given.To.Copper,purse:given.Was.Copper'")
+			lost := []string{"purse:Copper", "purse:given.To.Copper", "purse:given.Was.Copper"}
+			_, err = tryWith(t, at, savepoint.Options{AcceptLossOf: lost[:2]}, old)
+			dbtest.AssertError(t, err, nil, "given.Was.Copper")
 			var log bytes.Buffer
-			st, err := tryWith(t, at, savepoint.Options{AcceptLostFields: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}, old)
+			st, err := tryWith(t, at, savepoint.Options{AcceptLossOf: lost, Logger: slog.New(slog.NewTextHandler(&log, nil))}, old)
 			require.NoError(t, err)
 			assert.Equal(t, purse{1, 2}, st.Value)
 			for _, field := range []string{"Copper", "given.To.Copper", "given.Was.Copper"} {
@@ -167,20 +171,17 @@ func TestRegister_OlderProgram(t *testing.T) {
 			assert.Contains(t, log.String(), "replays are wrong if the newer Apply used it")
 			_, err = tryWith(t, at, savepoint.Options{}, old)
 			require.Error(t, err, "it was accepted for one night only")
-			t.Setenv("SAVEPOINT_ACCEPT_LOST_FIELDS", "true")
+			t.Setenv("SAVEPOINT_ACCEPT_LOSS_OF", strings.Join(lost, ","))
 			dbtest.UseWith(t, at, savepoint.Options{}, old, func(s *savepoint.Store[purse]) {
 				_, err := s.Append(t.Context(), "a", given[purse]{To: purse{7, 8}})
 				require.NoError(t, err)
 			})
-			t.Setenv("SAVEPOINT_ACCEPT_LOST_FIELDS", "")
+			t.Setenv("SAVEPOINT_ACCEPT_LOSS_OF", "")
 			again, err := tryWith(t, at, savepoint.Options{}, givenKind[richer](newer))
 			require.NoError(t, err)
 			assert.Equal(t, richer{7, 8, 0}, again.Value)
 		})
 	}
-	t.Setenv("SAVEPOINT_ACCEPT_LOST_FIELDS", "perhaps")
-	_, err := savepoint.Open(savepoint.Memory, nil)
-	dbtest.AssertError(t, err, nil, "SAVEPOINT_ACCEPT_LOST_FIELDS", "use true or false")
 }
 
 // TestRegister_FieldsOfFormat1 reads data in format 1 with a field that the application later

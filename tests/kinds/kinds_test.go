@@ -150,7 +150,7 @@ func TestMigration_UnknownPhase(t *testing.T) {
 					dbtest.AssertError(t, rep.Failed[0], savepoint.ErrProgram, `"g"`, `phase "turn"`, "Legal does not list")
 				}
 				_, err := s.Load(ctx, "g")
-				dbtest.AssertError(t, err, savepoint.ErrProgram, `phase "turn"`)
+				dbtest.AssertError(t, err, savepoint.ErrProgram, `phase "turn"`, "SAVEPOINT_ACCEPT_LOSS_OF='table:phase=turn'")
 				_, err = s.Append(ctx, "g", &table.Noted{Text: "no"})
 				dbtest.AssertError(t, err, savepoint.ErrProgram, `phase "turn"`)
 				if strategy != savepoint.SnapshotOnly {
@@ -160,7 +160,7 @@ func TestMigration_UnknownPhase(t *testing.T) {
 				}
 			})
 			var log bytes.Buffer
-			dbtest.UseWith(t, at, savepoint.Options{AcceptLostFields: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}, renamed, func(s *savepoint.Store[table.State]) {
+			dbtest.UseWith(t, at, savepoint.Options{AcceptLossOf: []string{"table:phase=turn"}, Logger: slog.New(slog.NewTextHandler(&log, nil))}, renamed, func(s *savepoint.Store[table.State]) {
 				for range 3 {
 					assert.Equal(t, "turn", dbtest.Load(t, s, "g").Phase)
 					_, err := s.At(ctx, "g", savepoint.Latest())

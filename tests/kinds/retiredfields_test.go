@@ -3,10 +3,12 @@
 package kinds_test
 
 import (
+	"fmt"
 	"log/slog"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -38,6 +40,18 @@ func (r fieldRelease) deploy(t *testing.T, path string, o savepoint.Options) err
 		return err
 	}
 	return write()
+}
+
+var suggestedLosses = regexp.MustCompile(`SAVEPOINT_ACCEPT_LOSS_OF='(.*)'`)
+
+// deployAccepting is like deploy, but tries again with the setting that a refusal suggests.
+func (r fieldRelease) deployAccepting(t *testing.T, path string) error {
+	t.Helper()
+	err := r.deploy(t, path, savepoint.Options{})
+	if m := suggestedLosses.FindStringSubmatch(fmt.Sprint(err)); m != nil {
+		return r.deploy(t, path, savepoint.Options{AcceptLossOf: strings.Split(m[1], ",")})
+	}
+	return err
 }
 
 func releaseOfKind[S any](k savepoint.Kind[S]) fieldRelease {
@@ -127,17 +141,15 @@ func TestRegister_RetiredFields(t *testing.T) {
 		"hotfix retired":     {series{first, purseRelease[richer](1), purseRelease[hotfix](0), purseRelease[richer](1, "Tin"), purseRelease[merged](2)}, "new field Tin"},
 		"same, one version":  {series{first, purseRelease[richer](0), first, purseRelease[hotfix](0), purseRelease[merged](0)}, ""},
 
-		// The blanket acceptance lets these pass Register, but not the rehearsal.
-		"new loss":           {series{first, purseRelease[coins](1)}, "would lose Gold, given.To.Gold"},
-		"loss in a rollback": {series{first, purseRelease[richer](1), first, purseRelease[coins](0)}, "would lose Gold, given.To.Gold"},
-		"second loss":        {series{first, purseRelease[richer](1), first, purseRelease[richer](1), purseRelease[purse](2)}, "would lose Copper"},
-		"loss in keep":       {series{keptRelease[purse](0), keptRelease[coins](1)}, "SAVEPOINT_ACCEPT_LOSS_OF='purse:coins.Gold'"},
+		// Unless a release may be a rollback, it is not offered to accept a loss.
+		"new loss":    {series{first, purseRelease[coins](1)}, `list "Gold" in Kind.Without`},
+		"second loss": {series{first, purseRelease[richer](1), first, purseRelease[richer](1), purseRelease[purse](2)}, `list "Copper" in Kind.Without`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			long.OneIn(t, 4)
 			path := filepath.Join(t.TempDir(), "games.db")
 			for i, r := range c.releases {
-				err := r.deploy(t, path, savepoint.Options{AcceptLostFields: true})
+				err := r.deployAccepting(t, path)
 				if i == len(c.releases)-1 && c.want != "" {
 					require.ErrorContains(t, err, c.want)
 				} else {
@@ -146,6 +158,16 @@ func TestRegister_RetiredFields(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A release that has written without a field is told the setting that it needs for that.
+func TestRegister_RanWithoutAField(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "games.db")
+	require.NoError(t, purseRelease[purse](0).deploy(t, path, savepoint.Options{}))
+	lost := []string{"purse:Gold", "purse:given.To.Gold", "purse:given.Was.Gold"}
+	require.NoError(t, purseRelease[silver](1).deploy(t, path, savepoint.Options{AcceptLossOf: lost}))
+	err := purseRelease[silver](1).deploy(t, path, savepoint.Options{})
+	assert.ErrorContains(t, err, "SAVEPOINT_ACCEPT_LOSS_OF='"+strings.Join(lost, ",")+"'")
 }
 
 func TestRegister_AcceptLossOf(t *testing.T) {
@@ -165,11 +187,11 @@ func TestRegister_AcceptLossOf(t *testing.T) {
 			require.NoError(t, c.newer.deploy(t, path, savepoint.Options{}))
 			err := c.older.deploy(t, path, savepoint.Options{})
 			require.ErrorContains(t, err, variable+"='other:Copper,other:pair[int,bool].x,purse:")
-			t.Setenv(variable, regexp.MustCompile(`='(.*)'`).FindStringSubmatch(err.Error())[1])
+			t.Setenv(variable, suggestedLosses.FindStringSubmatch(err.Error())[1])
 			require.NoError(t, c.older.deploy(t, path, savepoint.Options{}))
 
-			err = c.mistaken.deploy(t, path, savepoint.Options{AcceptLostFields: true})
-			assert.ErrorAs(t, err, new(*savepoint.KindError), "the names limit the blanket acceptance")
+			err = c.mistaken.deploy(t, path, savepoint.Options{})
+			assert.ErrorAs(t, err, new(*savepoint.KindError), "only the named losses are accepted")
 			assert.ErrorContains(t, err, "Gold")
 		})
 	}

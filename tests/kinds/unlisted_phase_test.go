@@ -29,7 +29,7 @@ func TestLegal_NoWayBackToADroppedPhase(t *testing.T) {
 	})
 	refused := func(_ any, err error) {
 		t.Helper()
-		dbtest.AssertError(t, err, savepoint.ErrIllegal, `phase "turn"`, "Legal does not list")
+		dbtest.AssertError(t, err, savepoint.ErrIllegal, `phase "turn"`, "Legal does not list", "table:phase=turn'")
 	}
 	dbtest.Use(t, at, withoutTurns(), func(s *savepoint.Store[table.State]) {
 		refused(s.Recover(ctx, "g", savepoint.RecoverOptions{To: inTurn, DryRun: true}))
@@ -55,9 +55,45 @@ func TestLegal_NoWayBackToADroppedPhase(t *testing.T) {
 	dbtest.Use(t, at, withoutTurns(), func(s *savepoint.Store[table.State]) {
 		assert.EqualValues(t, 2, dbtest.Load(t, s, "g").Seq)
 	})
-	dbtest.UseWith(t, at, savepoint.Options{AcceptLostFields: true}, withoutTurns(), func(s *savepoint.Store[table.State]) {
+	dbtest.UseWith(t, at, savepoint.Options{AcceptLossOf: []string{"table:phase=other"}}, withoutTurns(), func(s *savepoint.Store[table.State]) {
+		refused(s.Recover(ctx, "g", savepoint.RecoverOptions{To: inTurn}))
+	})
+	dbtest.UseWith(t, at, savepoint.Options{AcceptLossOf: []string{"table:phase=turn"}}, withoutTurns(), func(s *savepoint.Store[table.State]) {
 		dbtest.Must(t)(s.Recover(ctx, "g", savepoint.RecoverOptions{To: inTurn}))
 	})
+}
+
+// One refusal gives the value that accepts all the phases that a release lacks, whatever their
+// names are, and no other phase.
+func TestLegal_AcceptLossOfPhases(t *testing.T) {
+	const variable = "SAVEPOINT_ACCEPT_LOSS_OF"
+	older := withoutTurns()
+	older.Version = savepoint.V(1, 0, 0)
+	for name, version := range map[string]savepoint.Version{"same version": older.Version, "minor version": savepoint.V(1, 1, 0)} {
+		t.Run(name, func(t *testing.T) {
+			at, newer := dbtest.Somewhere(t), table.Kind()
+			newer.Version, newer.Legal = version, nil
+			leaveIn := func(phases ...string) {
+				dbtest.Use(t, at, newer, func(s *savepoint.Store[table.State]) {
+					for _, phase := range phases {
+						dbtest.Must(t)(s.Append(t.Context(), "in "+phase, table.Moved{To: phase}))
+					}
+				})
+			}
+			leaveIn("turn", "[bid, it's: 5 ")
+			_, err := tryWith(t, at, savepoint.Options{}, older)
+			const value = "table:phase=%5Bbid%2C%20it%27s:%205%20,table:phase=turn"
+			require.ErrorContains(t, err, variable+"='"+value+"'")
+
+			t.Setenv(variable, value)
+			dbtest.Use(t, at, older, func(s *savepoint.Store[table.State]) {
+				assert.Equal(t, "turn", dbtest.Load(t, s, "in turn").Phase)
+			})
+			leaveIn("voting")
+			_, err = tryWith(t, at, savepoint.Options{}, older)
+			dbtest.AssertError(t, err, nil, `phase "voting"`, variable+"='"+value+",table:phase=voting'")
+		})
+	}
 }
 
 // misspelled is table.Moved with a mistake.

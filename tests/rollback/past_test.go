@@ -336,7 +336,7 @@ func TestPast_UndoAfterALackedEventIsARefusal(t *testing.T) {
 func TestPast_AnotherServerHasContinued(t *testing.T) {
 	store := memory.New()
 	server := func(k sp.Kind[pot]) *sp.Store[pot] {
-		opt := sp.Options{Engine: store.Share(), Shared: true, AcceptLostFields: true, Logger: slog.New(slog.DiscardHandler)}
+		opt := sp.Options{Engine: store.Share(), Shared: true, AcceptLossOf: []string{"pot:"}, Logger: slog.New(slog.DiscardHandler)}
 		return dbtest.OpenKind(t, "shared", opt, k)
 	}
 	newer := server(potRelease(1, doubleBet{}))

@@ -132,7 +132,7 @@ func TestKey_AfterRollback(t *testing.T) {
 	dbtest.Use(t, at, bidKind(savepoint.V(1, 1, 0), "raised", bidding[tauntedBid]{}), func(s passStore) {
 		dbtest.Must(t)(s.Append(t.Context(), "g", bidding[tauntedBid]{tauntedBid{3, "ha"}}, savepoint.Key("1")))
 	})
-	dbtest.UseWith(t, at, savepoint.Options{AcceptLostFields: true}, bidKind(savepoint.V(1, 0, 0), "raised", bidding[plainBid]{}), func(s passStore) {
+	dbtest.UseWith(t, at, savepoint.Options{AcceptLossOf: []string{"dice:raised.Bid.Taunt"}}, bidKind(savepoint.V(1, 0, 0), "raised", bidding[plainBid]{}), func(s passStore) {
 		head, err := s.Append(t.Context(), "g", bidding[plainBid]{plainBid{3}}, savepoint.Key("1"))
 		require.NoError(t, err)
 		assert.True(t, head.Repeated)

@@ -159,10 +159,10 @@ type Fields struct {
 	Drop    func(path string) bool // for fields of the state; nil if none may be dropped
 	Log     *slog.Logger
 
-	Waiver   *Waiver  // nil unless the command rollback has run
-	AnyPhase bool     // a phase that Kind.Legal lacks is only logged
-	Lost     []string // the stored fields that need an Acceptance
-	Hidden   []string // those that this release is the first to lose, under a blanket Acceptance
+	Accepted   Acceptance // from the options and the environment
+	Waiver     *Waiver    // nil unless the command rollback has run
+	Lost       []string   // the stored fields that need an Acceptance
+	LostPhases []string   // the phases that need one, by PhaseName
 
 	LacksEvent bool // the kind lacks a stored event, so no Acceptance would let it start
 
