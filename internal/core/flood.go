@@ -7,9 +7,9 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// This file holds the hint that Kind.Recorded floods the disk. It looks for a simulation with a
-// fixed tick: one machine that keeps storing heavy records, at the pace of a game loop. Totals for
-// the kind would prove nothing, because many card games together write just as much.
+// This file warns if Kind.Recorded floods the disk. It looks for a simulation with a fixed tick:
+// one machine that keeps storing heavy records, at the pace of a game loop. Totals for the kind
+// would prove nothing, because many card games together write just as much.
 
 // A record is heavy if its delta meets all of these limits.
 const (
@@ -88,7 +88,7 @@ func (d *Draft) noteDelta(env *record.Envelope) {
 		return
 	}
 	m := d.Machine
-	if s, ok := m.Kind.hints.flood.add(m.ID, d.Seq+1, TimeOf(env.Time), size); ok {
+	if s, ok := m.Kind.flood.add(m.ID, d.Seq+1, TimeOf(env.Time), size); ok {
 		d.DB.Log.Warn("Kind.Recorded stores much of the state at every tick of a game, which floods the disk: leave Recorded off for this kind, so that only the events are stored; see docs/REALTIME.md",
 			"kind", m.Kind.Name, "id", m.ID, "bytes_per_event", s.bytes/s.heavy, "bytes_per_second", s.rate(s.bytes))
 	}

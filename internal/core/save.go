@@ -47,7 +47,6 @@ func (db *DB) saveStateOnce(
 		if err != nil || done || enc == nil {
 			return err
 		}
-		d.DB.noteSave(d.Machine, enc)
 		return d.Replace(record.Saved, enc)
 	})
 }

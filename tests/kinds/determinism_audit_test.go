@@ -6,12 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
-	"math/rand/v2"
 	"net"
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -392,44 +390,4 @@ func TestSharedPointerInEvent_IsRejected(t *testing.T) {
 	head, err := s.Append(t.Context(), "g", pairing{Players: []*penStroke{p}, First: &penStroke{}, X: list, Y: list[:1]})
 	require.NoError(t, err)
 	assert.EqualValues(t, 1, head.Seq)
-}
-
-func TestSave_WarnsAboutSmallChangesToLargeStates(t *testing.T) {
-	type mural struct {
-		Turn    int
-		Pixels  []uint64
-		Strokes []int
-	}
-	for name, c := range map[string]struct {
-		size              int
-		repaint, inUpdate bool
-		warnings          int
-	}{
-		"Store.Save":    {size: 4000, warnings: 1},
-		"Machine.Save":  {size: 4000, inUpdate: true, warnings: 1},
-		"small state":   {size: 100},
-		"large changes": {size: 4000, repaint: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			db, closeAndLog := openLogged(t)
-			s, err := savepoint.Register(db, savepoint.Kind[mural]{Name: "mural"})
-			require.NoError(t, err)
-			rng, m := rand.New(rand.NewPCG(1, 2)), mural{Pixels: make([]uint64, c.size)}
-			for i := range 100 {
-				for j := range m.Pixels {
-					if i == 0 || c.repaint {
-						m.Pixels[j] = rng.Uint64()
-					}
-				}
-				m.Turn, m.Strokes = i*i*i, append(slices.Clip(m.Strokes), i)
-				if c.inUpdate {
-					_, err = s.Update(t.Context(), "g", func(g *savepoint.Machine[mural]) error { return g.Save(m) })
-				} else {
-					_, err = s.Save(t.Context(), "g", m)
-				}
-				require.NoError(t, err)
-			}
-			assert.Equal(t, c.warnings, strings.Count(closeAndLog(), "github.com/liap-tui/savepoint/keep"))
-		})
-	}
 }

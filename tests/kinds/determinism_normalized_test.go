@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -302,37 +301,6 @@ func TestNormalized_Savepointtest(t *testing.T) {
 	f = &failures{TB: t}
 	savepointtest.Replay(f, path, k)
 	assert.Contains(t, f.text, want)
-}
-
-// On the fake clock, a forest takes a millisecond to walk, and an event takes no time to apply.
-type forest struct {
-	Trees   string
-	Thicket thicket `msgpack:",omitempty"`
-}
-
-type thicket struct{ Set bool }
-
-func (t thicket) IsZero() bool { time.Sleep(time.Millisecond); return !t.Set }
-
-type felled struct{}
-
-func (felled) Apply(*forest, savepoint.Meta) error { return nil }
-
-func TestNormalized_Hint(t *testing.T) {
-	for _, declared := range []bool{false, true} {
-		dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
-			db, logged := openLogged(t)
-			s, err := savepoint.Register(db, savepoint.Kind[forest]{Name: "forest", Events: savepoint.Events[forest]{"felled": felled{}}, Normalized: declared})
-			require.NoError(t, err)
-			_, err = s.Save(ctx, "f", forest{Trees: strings.Repeat("t", largeQuarry), Thicket: thicket{true}})
-			require.NoError(t, err)
-			for range 320 {
-				_, err = s.Append(ctx, "f", felled{})
-				require.NoError(t, err)
-			}
-			assert.Equal(t, map[bool]int{false: 1}[declared], strings.Count(logged(), "see Kind.Normalized"))
-		})
-	}
 }
 
 type docCounted struct{}
