@@ -9,12 +9,14 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // Dir returns a Target that stores objects as files under the directory path. The directory is
@@ -89,33 +91,52 @@ func (d dir) Get(_ context.Context, name string) (io.ReadCloser, error) {
 // temporaryName matches the name under which Put writes a file before it renames it.
 var temporaryName = regexp.MustCompile(`^` + regexp.QuoteMeta(atomicfile.Unfinished) + `.+-\d+$`)
 
-// List implements Target. It also removes temporary files that a crash left more than an hour ago.
-func (d dir) List(ctx context.Context, prefix string) (names []string, err error) {
+// dirPage is the number of names after which a page of a Dir ends, once the next directory begins.
+var dirPage = threshold.New("backup.dirPage", 10000, 2)
+
+// ListPage implements Target. It also removes temporary files that a crash left more than an hour
+// ago. A token is the name of the directory with which its page begins, so that a directory of many
+// files is read only once.
+func (d dir) ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error) {
 	from := string(d)
 	if at := strings.LastIndexByte(prefix, '/'); at >= 0 {
 		from = filepath.Join(from, filepath.FromSlash(prefix[:at]))
 	}
+	begun := token == ""
 	err = filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil // Nothing was stored yet, or it was removed concurrently.
 		}
-		if err != nil || ctx.Err() != nil || e.IsDir() {
+		if err != nil || ctx.Err() != nil {
 			return errors.Join(err, ctx.Err())
 		}
-		if strings.HasPrefix(e.Name(), atomicfile.Unfinished) {
-			if info, err := e.Info(); err == nil && temporaryName.MatchString(e.Name()) && time.Since(info.ModTime()) > time.Hour {
-				_ = os.Remove(path) // the next List tries again
-			}
-			return nil
-		}
 		name, err := filepath.Rel(string(d), path)
+		if err != nil || path == from && e.IsDir() {
+			return err
+		}
 		name = filepath.ToSlash(name)
-		if strings.HasPrefix(name, prefix) {
+		// This is the order of WalkDir. The token's directory may no longer exist.
+		begun = begun || slices.Compare(strings.Split(name, "/"), strings.Split(token, "/")) >= 0
+		switch {
+		case !begun:
+			if e.IsDir() && !strings.HasPrefix(token, name+"/") {
+				return fs.SkipDir
+			}
+		case e.IsDir():
+			if len(names) >= dirPage {
+				next = name
+				return fs.SkipAll
+			}
+		case strings.HasPrefix(e.Name(), atomicfile.Unfinished):
+			if info, err := e.Info(); err == nil && temporaryName.MatchString(e.Name()) && time.Since(info.ModTime()) > time.Hour {
+				_ = os.Remove(path) // The next listing tries again.
+			}
+		case strings.HasPrefix(name, prefix):
 			names = append(names, name)
 		}
-		return err
+		return nil
 	})
-	return names, err
+	return names, next, err
 }
 
 // Delete implements Target. It also removes directories that become empty.

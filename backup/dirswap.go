@@ -41,7 +41,7 @@ func (d dir) versions(name string) (parent string, numbers []uint64, err error) 
 	return parent, numbers, err
 }
 
-// Read implements Swapper.
+// Read implements Target.
 func (d dir) Read(_ context.Context, name string) ([]byte, string, error) {
 	var missing string // the version whose file the previous round did not find
 	for {
@@ -64,7 +64,7 @@ func (d dir) Read(_ context.Context, name string) ([]byte, string, error) {
 	}
 }
 
-// Swap implements Swapper. An object that was stored by Put has no version, so Swap cannot replace
+// Swap implements Target. An object that was stored by Put has no version, so Swap cannot replace
 // it, and returns ErrChanged.
 func (d dir) Swap(_ context.Context, name, version string, data []byte) (string, error) {
 	parent, numbers, err := d.versions(name)

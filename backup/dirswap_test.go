@@ -20,7 +20,7 @@ func TestDir_Swap(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	ctx := t.Context()
-	s := backup.Dir(dir).(backup.Swapper)
+	s := backup.Dir(dir)
 	_, _, err := s.Read(ctx, "n")
 	require.ErrorIs(t, err, fs.ErrNotExist)
 	_, err = s.Swap(ctx, "n", "1", nil)
@@ -54,7 +54,7 @@ func TestDir_Swap(t *testing.T) {
 		assert.ErrorIs(t, err, backup.ErrChanged)
 	}
 
-	_, _, err = backup.Dir(filepath.Join(dir, "unmounted")).(backup.Swapper).Read(ctx, "n")
+	_, _, err = backup.Dir(filepath.Join(dir, "unmounted")).Read(ctx, "n")
 	require.Error(t, err)
 	assert.NotErrorIs(t, err, os.ErrNotExist, "a missing disk is not a missing object")
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/remote/continuous"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
+	"github.com/liap-tui/savepoint/internal/test/fakestore"
 )
 
 // TestDir_PutBesideDelete checks that a Put succeeds while a concurrent Delete removes the last
@@ -58,7 +59,7 @@ func TestDir_Faults(t *testing.T) {
 		err := d.Put(t.Context(), "a/b", []byte("new"))
 		b, err2 := os.ReadFile(filepath.Join(path, "a", "b"))
 		require.NoError(t, err2)
-		names, err2 := d.List(t.Context(), "")
+		names, err2 := fakestore.List(t.Context(), d, "")
 		require.NoError(t, err2)
 		assert.Equal(t, []string{"a/b"}, names)
 		entries, err2 := os.ReadDir(filepath.Join(path, "a"))

@@ -286,10 +286,10 @@ func TestPrune_Histories(t *testing.T) {
 	for range 5 {
 		copyOf(other)
 	}
-	p, err := Prune(t.Context(), w.client.Target, 1, 0)
+	p, err := Prune(t.Context(), w.client.Target.(Target), 1, 0)
 	require.NoError(t, err)
 	assert.Equal(t, 4, p.Copies)
-	all, err := List(t.Context(), w.client.Target)
+	all, err := List(t.Context(), w.client.Target.(Target))
 	require.NoError(t, err)
 	var left [][]int
 	for _, g := range all {
@@ -325,7 +325,7 @@ func TestPrune_Abandoned(t *testing.T) {
 		w.putCopy(older, 2)
 		w.now = w.now.Add(time.Hour)
 		w.putCopy(older, 2)
-		_, err := Prune(t.Context(), w.client.Target, 1, 0)
+		_, err := Prune(t.Context(), w.client.Target.(Target), 1, 0)
 		require.NoError(t, err)
 		assert.Equal(t, 1-want, w.client.Target.(*fakestore.Memory).Count(name), "after %d days", days)
 	}
@@ -345,7 +345,7 @@ func TestPrune_OutlivesCopy(t *testing.T) {
 		w.now = w.now.Add(time.Hour)
 		w.putCopy(f, 1)
 	}
-	p, err := Prune(t.Context(), w.client.Target, 1, 12*time.Hour)
+	p, err := Prune(t.Context(), w.client.Target.(Target), 1, 12*time.Hour)
 	require.NoError(t, err)
 	assert.Zero(t, p.Copies)
 }

@@ -200,14 +200,14 @@ func TestPrune_Busy(t *testing.T) {
 	for age, stays := range map[time.Duration]bool{time.Hour: true, 25 * time.Hour: false} {
 		require.NoError(t, c.Put(t.Context(), name, chunk))
 		require.NoError(t, c.Put(t.Context(), busyName(1), []byte(time.Now().Add(-age).Format(time.RFC3339))))
-		p, err := Prune(t.Context(), c.Target, 1, 0)
+		p, err := Prune(t.Context(), c.Target.(Target), 1, 0)
 		require.NoError(t, err)
 		assert.Equal(t, stays, p.Busy)
 		there, err := continuous.ReadChunks(t.Context(), c)
 		require.NoError(t, err)
 		assert.Equal(t, stays, there[name])
 	}
-	_, err := Prune(t.Context(), c.Target, 0, 0)
+	_, err := Prune(t.Context(), c.Target.(Target), 0, 0)
 	assert.ErrorContains(t, err, "at least one")
 }
 

@@ -37,11 +37,11 @@ func (t tappedTarget) Delete(ctx context.Context, name string) error {
 	return t.Target.Delete(context.WithoutCancel(ctx), name)
 }
 
-func (t tappedTarget) List(ctx context.Context, prefix string) ([]string, error) {
+func (t tappedTarget) ListPage(ctx context.Context, prefix, token string) ([]string, string, error) {
 	if err := t.before("list " + prefix); err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	return t.Target.List(ctx, prefix)
+	return t.Target.ListPage(ctx, prefix, token)
 }
 
 func TestPrune_ConcurrentCopy(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -131,35 +130,21 @@ func TestStoreChunks_Interrupted(t *testing.T) {
 	}
 }
 
-// TestReadChunks checks that a large number of chunks is listed in parts, and a small number with a
-// single list.
+// TestReadChunks lists several pages, some of which fail.
 func TestReadChunks(t *testing.T) {
-	for _, each := range []int{0, 1, continuous.FewChunks + 1} {
-		target := &fakestore.Memory{Objects: map[string][]byte{"generations/x": nil}, Puts: map[string]int{}}
-		for i := range each {
-			target.Objects[fmt.Sprintf("%s00/%064x", continuous.ChunksIn, i)] = nil
-			target.Objects[continuous.ChunkName([32]byte{byte(continuous.ChunkDirs - 1 - i)})] = nil
-		}
-		pages := map[string]int{}
-		target.SetFault(func(n int, _, prefix string, b []byte) ([]byte, error) {
-			target.Lock()
-			defer target.Unlock()
-			pages[prefix]++
-			if n%20 == 0 {
-				return nil, fakestore.ErrTransient
-			}
-			return b, nil
-		})
-		there, err := continuous.ReadChunks(t.Context(), continuous.NewClient(target))
-		require.NoError(t, err)
-		assert.Len(t, there, 2*each)
-		for name := range there {
-			assert.True(t, strings.HasPrefix(name, continuous.ChunksIn))
-		}
-		if each > continuous.FewChunks {
-			assert.Len(t, pages, continuous.ChunkDirs)
-		} else {
-			assert.Len(t, pages, 2)
-		}
+	target := &fakestore.Memory{Objects: map[string][]byte{"generations/x": nil, continuous.ChunksIn + "foreign": nil}}
+	want := map[string]bool{}
+	for i := range 2*fakestore.PageSize + 1 {
+		name := continuous.ChunkName([32]byte{byte(i), byte(i >> 8)})
+		target.Objects[name], want[name] = nil, true
 	}
+	target.SetFault(func(n int, _, _ string, b []byte) ([]byte, error) {
+		if n == 2 {
+			return nil, fakestore.ErrTransient
+		}
+		return b, nil
+	})
+	there, err := continuous.ReadChunks(t.Context(), continuous.NewClient(target))
+	require.NoError(t, err)
+	assert.Equal(t, want, there)
 }

@@ -24,7 +24,6 @@ func eachRequest(t *testing.T, test func(t *testing.T, b *fakestore.Bucket, c *c
 	for name, do := range map[string]func(context.Context, *continuous.Client) error{
 		"put":    func(ctx context.Context, c *continuous.Client) error { return c.Put(ctx, "a", []byte("b")) },
 		"get":    func(ctx context.Context, c *continuous.Client) error { _, err := c.Get(ctx, "a", 1); return err },
-		"page":   func(ctx context.Context, c *continuous.Client) error { _, err := c.List(ctx, ""); return err },
 		"list":   func(ctx context.Context, c *continuous.Client) error { _, err := c.List(ctx, ""); return err },
 		"delete": func(ctx context.Context, c *continuous.Client) error { return c.Delete(ctx, "b") },
 	} {
@@ -32,9 +31,6 @@ func eachRequest(t *testing.T, test func(t *testing.T, b *fakestore.Bucket, c *c
 			synctest.Test(t, func(t *testing.T) {
 				b := &fakestore.Bucket{}
 				c := continuous.NewClient(b)
-				if name == "list" {
-					c.Target = struct{ Target }{b}
-				}
 				require.NoError(t, b.Put(t.Context(), "a", []byte("b")))
 				require.NoError(t, do(t.Context(), c))
 				test(t, b, c, func() error { return do(t.Context(), c) })
@@ -169,29 +165,21 @@ func TestList_Pages(t *testing.T) {
 func TestList_Long(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := bucketWith(10 * fakestore.PageSize)
-		for latency, target := range map[time.Duration]Target{100 * time.Second: b, time.Minute: struct{ Target }{b}} {
-			b.Latency = latency
-			names, err := continuous.NewClient(target).List(t.Context(), "")
-			require.NoError(t, err)
-			assert.Len(t, names, 10*fakestore.PageSize)
-		}
+		b.Latency = 100 * time.Second
+		names, err := continuous.NewClient(b).List(t.Context(), "")
+		require.NoError(t, err)
+		assert.Len(t, names, 10*fakestore.PageSize)
 	})
 }
 
-// badPages is a target whose ListPage always returns the same token and error.
-type badPages struct {
-	Target
-	err error
-}
+// badPages is a target whose ListPage always returns the same token.
+type badPages struct{ Target }
 
 func (b badPages) ListPage(context.Context, string, string) ([]string, string, error) {
-	return nil, "same", b.err
+	return nil, "same", nil
 }
 
 func TestList_BadPages(t *testing.T) {
-	_, err := continuous.NewClient(badPages{bucketWith(1), nil}).List(t.Context(), "")
+	_, err := continuous.NewClient(badPages{bucketWith(1)}).List(t.Context(), "")
 	assert.ErrorContains(t, err, "same token")
-	names, err := continuous.NewClient(badPages{bucketWith(1), errors.ErrUnsupported}).List(t.Context(), "")
-	require.NoError(t, err)
-	assert.Len(t, names, 1)
 }

@@ -2,11 +2,11 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"io"
 )
 
-// A Target stores the objects of a backup by name. [Dir] and [At] return Targets. To support a
-// lease (see Options.Lease), a Target must also implement [Swapper].
+// A Target stores the objects of a backup by name. [Dir] and [At] return Targets.
 //
 // Its methods are called concurrently, and may fail or block until ctx is done. Everything that
 // they return is checked.
@@ -26,12 +26,9 @@ import (
 //
 // # Optional methods
 //
-//	ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error)
 //	Versioned(ctx context.Context) (bool, error)
 //	Endpoint() string
 //	Expect(objects int)
-//
-// ListPage is described under List.
 //
 // Versioned reports whether deleted objects are kept, as in an S3 bucket whose versioning is
 // enabled or suspended. Such a Target is rejected as a key store.
@@ -52,13 +49,29 @@ type Target interface {
 	Put(ctx context.Context, name string, data []byte) error
 	// Get reads an object. The error matches fs.ErrNotExist if there is none.
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
-	// List returns the names of all objects that begin with prefix, in any order.
-	//
-	// A Target for an object store should also have ListPage, which returns one page of that
-	// result, so that each page has its own time limit and retries. token is "" for the first page,
-	// and next is "" for the last. If ListPage fails with errors.ErrUnsupported, List is used.
-	List(ctx context.Context, prefix string) ([]string, error)
+	// ListPage returns one page of the names that begin with prefix, in any order. token is "" for
+	// the first page, and otherwise the previous page's next, which is "" for the last. A page may be
+	// empty. Each page has its own time limit and retries, so it should take at most a few seconds.
+	ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error)
 	// Delete removes an object. It is not an error if there is none. A backup works even if Delete
 	// always fails with fs.ErrPermission, but then only grows.
 	Delete(ctx context.Context, name string) error
+
+	// Read returns a small object and its version, which is never empty. If there is no such
+	// object, the error matches fs.ErrNotExist. Read must see the effect of every Swap that
+	// returned before it began.
+	//
+	// Only the lease of a backup at Options.URL uses Read and Swap. In a Target for Options.Target,
+	// both may return errors.ErrUnsupported.
+	Read(ctx context.Context, name string) (data []byte, version string, err error)
+	// Swap stores data as the named object, but only if the object still has the given version. If
+	// the version argument is empty, the object must not exist yet. Swap returns the object's new
+	// version. If the condition does not hold, the error matches [ErrChanged]. After any other
+	// error, the object may or may not have been stored. If the object store has no conditional
+	// writes, return errors.ErrUnsupported, and turn off Options.Lease.
+	Swap(ctx context.Context, name, version string, data []byte) (string, error)
 }
+
+// ErrChanged means that [Target.Swap] stored nothing, because the object does not have the expected
+// version.
+var ErrChanged = errors.New("the object has been changed by another process")

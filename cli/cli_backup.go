@@ -65,9 +65,6 @@ func (cont *continuous) open(c *call) (err error) {
 	}
 	cont.read = &meteredTarget{Target: t}
 	cont.target = cont.read
-	if p, ok := t.(pager); ok {
-		cont.target = pagedTarget{cont.read, p}
-	}
 	return nil
 }
 
@@ -213,10 +210,10 @@ func (t *meteredTarget) Get(ctx context.Context, name string) (io.ReadCloser, er
 	return r, markOutage(err)
 }
 
-// List implements backup.Target.
-func (t *meteredTarget) List(ctx context.Context, prefix string) ([]string, error) {
-	names, err := t.Target.List(ctx, prefix)
-	return names, markOutage(err)
+// ListPage implements backup.Target.
+func (t *meteredTarget) ListPage(ctx context.Context, prefix, token string) ([]string, string, error) {
+	names, next, err := t.Target.ListPage(ctx, prefix, token)
+	return names, next, markOutage(err)
 }
 
 // Delete implements backup.Target.
@@ -233,22 +230,6 @@ func (r objectReader) Read(b []byte) (int, error) {
 		err = markOutage(err)
 	}
 	return n, err
-}
-
-// A pager is a backup.Target that has the optional method ListPage.
-type pager interface {
-	ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error)
-}
-
-// A pagedTarget is a meteredTarget that also forwards ListPage to the underlying target.
-type pagedTarget struct {
-	*meteredTarget
-	pages pager
-}
-
-func (t pagedTarget) ListPage(ctx context.Context, prefix, token string) ([]string, string, error) {
-	names, next, err := t.pages.ListPage(ctx, prefix, token)
-	return names, next, markOutage(err)
 }
 
 // openAndList calls open and then list. If the application supplies its own Target, an empty backup

@@ -21,6 +21,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/internal/remote/offsite"
+	"github.com/liap-tui/savepoint/internal/test/fakestore"
 )
 
 // A bucket is a directory that is reached as bucket://name, lists in pages, and can fail.
@@ -58,22 +59,17 @@ func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	return b.Target.Get(ctx, name)
 }
 
-func (b *bucket) List(ctx context.Context, prefix string) ([]string, error) {
-	if err := b.fault.Load(); err != nil {
-		return nil, *err
-	}
-	return b.Target.List(ctx, prefix)
-}
-
-func (b *bucket) ListPage(ctx context.Context, prefix, _ string) ([]string, string, error) {
+func (b *bucket) ListPage(ctx context.Context, prefix, token string) ([]string, string, error) {
 	b.pages.Add(1)
-	names, err := b.List(ctx, prefix)
-	return names, "", err
+	if err := b.fault.Load(); err != nil {
+		return nil, "", *err
+	}
+	return b.Target.ListPage(ctx, prefix, token)
 }
 
 // names returns the names of the objects that contain text.
 func (b *bucket) names(t *testing.T, text string) (found []string) {
-	all, err := b.List(t.Context(), "")
+	all, err := fakestore.List(t.Context(), b, "")
 	require.NoError(t, err)
 	for _, name := range all {
 		if strings.Contains(name, text) {

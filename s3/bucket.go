@@ -23,7 +23,7 @@ import (
 
 // New returns a backup target that stores its objects under prefix in an S3 bucket. New sends no
 // request. The prefix may be empty. It is treated as a directory name, so the prefix "games" covers
-// "games/x" but not "games2/x". The target is also a [backup.Swapper].
+// "games/x" but not "games2/x".
 //
 // The target uses a copy of client in which retries and logging are turned off. The copy protects
 // uploads with a Content-MD5 header, because many S3-compatible object stores reject the SDK's

@@ -16,22 +16,29 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/test/fakestore"
 	"github.com/liap-tui/savepoint/s3/internal/miniotest"
 )
 
-// target is everything that the package's targets implement.
-type target interface {
+// optional is everything that the package's targets implement.
+type optional interface {
 	backup.Target
-	backup.Swapper
-	ListPage(ctx context.Context, prefix, token string) ([]string, string, error)
 	Versioned(ctx context.Context) (bool, error)
+}
+
+// A target adds List to a target of the package.
+type target struct{ optional }
+
+// List returns the names on all pages, without retries.
+func (to target) List(ctx context.Context, prefix string) ([]string, error) {
+	return fakestore.List(ctx, to, prefix)
 }
 
 func at(t *testing.T, address string) target {
 	t.Helper()
 	to, err := backup.At(address)
 	require.NoError(t, err)
-	return to.(target)
+	return target{to.(optional)}
 }
 
 // madeUp are the credentials for stubs. They are short, so only an exact match can redact them.

@@ -12,9 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-var _ backup.Swapper = (*bucket)(nil)
-
-// Read implements [backup.Swapper]. The version is the object's ETag.
+// Read implements [backup.Target]. The version is the object's ETag.
 func (b *bucket) Read(ctx context.Context, name string) (data []byte, version string, err error) {
 	object, err := b.get(ctx, name)
 	if err != nil {
@@ -30,7 +28,7 @@ func (b *bucket) Read(ctx context.Context, name string) (data []byte, version st
 	return data, version, nil
 }
 
-// Swap implements [backup.Swapper] with a conditional write.
+// Swap implements [backup.Target] with a conditional write.
 //
 // HTTP requires quotes around the ETag in If-Match, but Ceph and the object stores built on it
 // match only an ETag without them. So if the object store rejects the write although the object

@@ -41,7 +41,7 @@ func restarted(t *testing.T) (target *fakestore.Memory, needed []string) {
 }
 
 func segmentNames(t *testing.T, target backup.Target) []string {
-	names, err := target.List(t.Context(), "generations/")
+	names, err := fakestore.List(t.Context(), target, "generations/")
 	require.NoError(t, err)
 	slices.Sort(names)
 	return slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(name, "/log/") })
@@ -101,10 +101,10 @@ type staleListing struct {
 	once    sync.Once
 }
 
-func (s *staleListing) List(ctx context.Context, prefix string) ([]string, error) {
-	names, err := s.Target.List(ctx, prefix)
+func (s *staleListing) ListPage(ctx context.Context, prefix, token string) ([]string, string, error) {
+	names, next, err := s.Target.ListPage(ctx, prefix, token)
 	s.once.Do(func() { names = append(names, s.deleted) })
-	return names, err
+	return names, next, err
 }
 
 // TestCheck_DuringPrune lists the oldest full copy before a prune removes it, and the log while
@@ -116,7 +116,7 @@ func TestCheck_DuringPrune(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		target, needed := restarted(t)
-		names, err := target.List(ctx, "generations/")
+		names, err := fakestore.List(ctx, target, "generations/")
 		require.NoError(t, err)
 		manifest := names[slices.IndexFunc(names, func(name string) bool { return strings.Contains(name, "/copies/") })]
 		path, _ := restore(t, target, backup.Moment{})

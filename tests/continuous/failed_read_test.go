@@ -136,7 +136,7 @@ func TestRestore_RolledBackDiskAfterFailedRead(t *testing.T) {
 
 // lastSegment returns the name of the last segment of the latest generation.
 func (s *server) lastSegment() string {
-	names, err := s.target.List(s.t.Context(), "generations/"+s.generation()+"/log/")
+	names, err := fakestore.List(s.t.Context(), s.target, "generations/"+s.generation()+"/log/")
 	require.NoError(s.t, err)
 	return names[len(names)-1]
 }

@@ -124,7 +124,7 @@ func onlyStarted(t *testing.T, target backup.Target) string {
 	all, err := backup.List(t.Context(), target)
 	require.NoError(t, err)
 	latest := all[len(all)-1].Name
-	names, err := target.List(t.Context(), "generations/"+latest)
+	names, err := fakestore.List(t.Context(), target, "generations/"+latest)
 	require.NoError(t, err)
 	for _, name := range names {
 		if !strings.HasSuffix(name, "/start") {

@@ -224,7 +224,7 @@ func TestIdle_CorruptChunk(t *testing.T) {
 		dir := t.TempDir()
 		target := backup.Dir(filepath.Join(dir, "backup"))
 		g := openFilled(t, filepath.Join(dir, "games.db"), 4096, scheduled(target))
-		names, err := target.List(t.Context(), "chunks/")
+		names, err := fakestore.List(t.Context(), target, "chunks/")
 		require.NoError(t, err)
 		require.Greater(t, len(names), 30)
 		require.NoError(t, target.Put(t.Context(), names[7], []byte("corrupt")))

@@ -24,6 +24,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/test/fakestore"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -67,9 +68,9 @@ func (k *killingTarget) Delete(ctx context.Context, name string) error {
 	return k.call(func() error { return k.Target.Delete(ctx, name) }, func() {})
 }
 
-func (k *killingTarget) List(ctx context.Context, prefix string) (names []string, err error) {
-	err = k.call(func() (err error) { names, err = k.Target.List(ctx, prefix); return err }, func() {})
-	return names, err
+func (k *killingTarget) ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error) {
+	err = k.call(func() (err error) { names, next, err = k.Target.ListPage(ctx, prefix, token); return err }, func() {})
+	return names, next, err
 }
 
 const killVariable = "SAVEPOINT_BACKUP_KILL"
@@ -139,7 +140,7 @@ func TestContinuous_Kill(t *testing.T) {
 	bridge.Of(g.db).AwaitBackupAtClose()
 	g.play(t, 10)
 	g.stored(t)
-	left, err := target.List(t.Context(), "busy/")
+	left, err := fakestore.List(t.Context(), target, "busy/")
 	require.NoError(t, err)
 	for _, name := range left {
 		marker, err := target.Get(t.Context(), name)

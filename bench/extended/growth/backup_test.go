@@ -107,8 +107,8 @@ type gated struct {
 	gate sync.RWMutex
 }
 
-func (g *gated) List(ctx context.Context, prefix string) ([]string, error) {
+func (g *gated) ListPage(ctx context.Context, prefix, token string) ([]string, string, error) {
 	g.gate.RLock()
 	defer g.gate.RUnlock()
-	return g.Target.List(ctx, prefix)
+	return g.Target.ListPage(ctx, prefix, token)
 }

@@ -10,12 +10,10 @@ import (
 	"io"
 	"iter"
 	"strings"
-	"sync"
 
 	"github.com/golang/snappy"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -113,37 +111,14 @@ func (h *CopyHeader) MissingChunk(chunks [][sha256.Size]byte, there map[string]b
 	return ""
 }
 
-const ChunkDirs = 256 // the number of directories that contain chunks
-
-// FewChunks is the largest number of chunks per directory for which a single call of List
-// fetches the names of all chunks. With more chunks, that call could time out. At this limit,
-// an object store needs 64 requests to answer the call.
-var FewChunks = threshold.New("backup.fewChunks", 250, 0)
-
-// ReadChunks returns the names of the chunks in a target. If the target cannot list in pages and
-// its first directory contains many chunks, each directory is listed separately.
+// ReadChunks returns the names of the chunks in a target.
 func ReadChunks(ctx context.Context, c *Client) (map[string]bool, error) {
-	var mu sync.Mutex
+	names, err := c.List(ctx, ChunksIn)
 	there := map[string]bool{}
-	list := func(ctx context.Context, prefix string) error {
-		names, err := c.List(ctx, prefix)
-		mu.Lock()
-		defer mu.Unlock()
-		for _, name := range names {
-			if strings.HasPrefix(name, prefix) && IsChunkName(name) {
-				there[name] = true
-			}
-		}
-		return err
-	}
-	listDir := func(ctx context.Context, i int) error { return list(ctx, fmt.Sprintf("%s%02x/", ChunksIn, i)) }
-	if _, paged := c.Target.(pageLister); !paged {
-		if err := listDir(ctx, 0); err != nil {
-			return nil, err
+	for _, name := range names {
+		if IsChunkName(name) {
+			there[name] = true
 		}
 	}
-	if len(there) <= FewChunks {
-		return there, list(ctx, ChunksIn)
-	}
-	return there, parallel.Each(ctx, Concurrency, ChunkDirs-1, func(ctx context.Context, i int) error { return listDir(ctx, i+1) })
+	return there, err
 }

@@ -17,11 +17,11 @@ import (
 	"github.com/liap-tui/savepoint/internal/run/async"
 )
 
-// A Target stores objects by name. It has the methods of backup.Target, which documents them.
+// A Target stores objects by name. It has those methods of backup.Target that need no lease.
 type Target interface {
 	Put(ctx context.Context, name string, data []byte) error
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
-	List(ctx context.Context, prefix string) ([]string, error)
+	ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error)
 	Delete(ctx context.Context, name string) error
 }
 
@@ -112,42 +112,34 @@ func (c *Client) Read(ctx context.Context, name string, limit int64, check func(
 	}
 }
 
-// A pageLister is a Target that lists one page at a time.
-type pageLister interface {
-	ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error)
-}
-
-// List returns the names that begin with prefix.
+// List returns the names that begin with prefix. Each page has its own time limit and retries.
 func (c *Client) List(ctx context.Context, prefix string) ([]string, error) {
-	if to, ok := c.Target.(pageLister); ok {
-		if names, err := c.listPages(ctx, to, prefix); !errors.Is(err, errors.ErrUnsupported) {
-			return names, err
-		}
-	}
-	r := Request{Method: "list", Name: prefix, class: prefix, limit: entireListTime}
-	return Call(ctx, c, &r, func(ctx context.Context) ([]string, error) { return c.Target.List(ctx, prefix) })
+	return ListPages(prefix, func(token string) (Page, error) {
+		return Call(ctx, c, &Request{Method: "list", Name: prefix}, func(ctx context.Context) (p Page, err error) {
+			p.Names, p.Next, err = c.Target.ListPage(ctx, prefix, token)
+			return p, err
+		})
+	})
 }
 
-// listPages is like List, with a separate time limit and retries for each page.
-func (c *Client) listPages(ctx context.Context, to pageLister, prefix string) (names []string, _ error) {
-	type page struct {
-		names []string
-		next  string
-	}
+// A Page is the result of a Target's ListPage.
+type Page struct {
+	Names []string
+	Next  string
+}
+
+// ListPages returns the names on all pages of the listing of prefix, which fetch returns by token.
+func ListPages(prefix string, fetch func(token string) (Page, error)) (names []string, _ error) {
 	var token string
 	seen := map[string]bool{}
 	for !seen[token] {
 		seen[token] = true
-		from := token // An abandoned try may still read it.
-		p, err := Call(ctx, c, &Request{Method: "list", Name: prefix}, func(ctx context.Context) (p page, err error) {
-			p.names, p.next, err = to.ListPage(ctx, prefix, from)
-			return p, err
-		})
+		p, err := fetch(token)
 		if err != nil {
 			return nil, err
 		}
-		names = append(names, p.names...)
-		token = p.next
+		names = append(names, p.Names...)
+		token = p.Next
 		if token == "" {
 			return names, nil
 		}

@@ -25,9 +25,6 @@ const (
 	overdueAfter = 3 * time.Second
 	tryTime      = 2 * time.Minute
 	timePerByte  = time.Microsecond // extends both limits, for each byte to send
-	// entireListTime is used instead of tryTime for a List call if the target cannot return the
-	// names in pages.
-	entireListTime = 15 * time.Minute
 
 	LongestPause = 4 * time.Second // the longest pause after a failed try
 	ReportAfter  = 5               // a call is reported as failing after this many tries
@@ -54,10 +51,9 @@ func Permanent(err error) bool {
 // A Request describes a call of the target.
 type Request struct {
 	Method, Name string
-	size         int           // bytes to send
-	limit        time.Duration // the time limit of the first try; 0 means tryTime
-	class        any           // requests of one method and class take about equally long
-	overlapped   bool          // set by Call if two tries ran at the same time
+	size         int  // bytes to send
+	class        any  // requests of one method and class take about equally long
+	overlapped   bool // set by Call if two tries ran at the same time
 }
 
 func (r *Request) writes() bool { return r.Method == "put" || r.Method == "delete" }
@@ -119,7 +115,7 @@ func (t *tries[T]) run(ctx context.Context) (none T, err error) {
 	began := time.Now()
 	pause := pauses.Next()
 	usual := t.client.overdue(t.r)
-	limit := max(t.r.limit, tryTime, 2*usual) + time.Duration(t.r.size)*timePerByte
+	limit := max(tryTime, 2*usual) + time.Duration(t.r.size)*timePerByte
 	for {
 		if ctx.Err() != nil {
 			return none, withCause(ctx, err)

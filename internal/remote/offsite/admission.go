@@ -26,7 +26,6 @@ type admission struct {
 	record leaseRecord // of the latest Read
 	readAt time.Time   // when that began
 	former leaseRecord // the latest record that another process has written
-	probed bool        // by read
 	warned bool        // of a holder
 
 	deciding sync.Mutex
@@ -83,9 +82,6 @@ func (a *admission) run(ctx context.Context) error {
 
 func (a *admission) do(ctx context.Context, step startup.Step) error {
 	if step == startup.Pause {
-		if a.gate == nil {
-			return pace.Rest(ctx, time.Second)
-		}
 		return pace.Rest(ctx, min(a.gate.mine.Lasts/30, time.Second))
 	}
 	if err := a.checkMounted(); err != nil {
@@ -95,9 +91,6 @@ func (a *admission) do(ctx context.Context, step startup.Step) error {
 	case startup.Read:
 		return a.read(ctx)
 	case startup.Probe:
-		if a.probed {
-			return nil
-		}
 		return a.probe(ctx)
 	case startup.Challenge:
 		r := a.record
@@ -131,18 +124,13 @@ func (a *admission) leaseWriteError(err error) error {
 
 // read does the step Read.
 func (a *admission) read(ctx context.Context) error {
-	if a.gate == nil { // The object store cannot have a lease, but it has to answer.
-		err := a.do(ctx, startup.Probe)
-		a.probed = err == nil
-		return err
-	}
 	began := time.Now()
 	r, err := a.gate.read(ctx)
 	if a.lease == nil && permanent(err) && !errors.Is(err, engine.ErrNewer) {
 		r, err = leaseRecord{}, nil // The object is not a lease, or only the backup may be read.
 	}
 	if err != nil {
-		return err
+		return adviseNoLease(err)
 	}
 	a.record = r
 	a.readAt = began

@@ -392,15 +392,27 @@ func TestStart_StoreHangsAfterItsFirstAnswer(t *testing.T) {
 	})
 }
 
+// A plainStore has no conditional writes.
+type plainStore struct{ backup.Target }
+
+func (plainStore) Swap(context.Context, string, string, []byte) (string, error) {
+	return "", errors.ErrUnsupported
+}
+
 func TestStart_StoreWithoutConditionalWrites(t *testing.T) {
 	backup.Register("plain", func(url string) (backup.Target, error) {
 		l, _ := links.Load(strings.Replace(url, "plain:", "test:", 1))
-		return struct{ backup.Target }{l.(*link)}, nil
+		return plainStore{l.(*link)}, nil
 	})
 	inStudio(t, func(t *testing.T, s *studio) {
 		a, b := s.server(), s.server()
 		for _, v := range []*server{a, b} {
 			v.opt.Backup.URL = strings.Replace(v.opt.Backup.URL, "test:", "plain:", 1)
+			assert.ErrorContains(t, v.open(), "BACKUP_LEASE_SECONDS=off")
+			v.link.fail(func(context.Context, string, string) error { return errors.ErrUnsupported })
+			assert.ErrorContains(t, v.open(), "BACKUP_LEASE_SECONDS=off", "it cannot even read a lease")
+			v.link.fail(nil)
+			v.opt.Backup.Lease = -1
 		}
 		a.start().play("g", 1)
 		_, shutdown := a.handOver()

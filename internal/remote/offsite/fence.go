@@ -6,23 +6,9 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-// pager is an optional interface of a backup.Target, for listing objects one page at a time.
-type pager interface {
-	ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error)
-}
-
 // Target returns the backup location as a backup.Target whose Put and Delete fail unless
 // [Site.Held] returns nil.
-func (s *Site) Target() backup.Target {
-	f := fenced{s.target, s}
-	if pages, ok := s.target.(pager); ok {
-		return struct {
-			fenced
-			pager
-		}{f, pages}
-	}
-	return f
-}
+func (s *Site) Target() backup.Target { return fenced{s.target, s} }
 
 type fenced struct {
 	backup.Target

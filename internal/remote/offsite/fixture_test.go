@@ -124,9 +124,9 @@ func (l *link) Swap(ctx context.Context, name, version string, data []byte) (str
 	})
 }
 
-func (l *link) List(ctx context.Context, prefix string) ([]string, error) {
+func (l *link) ListPage(ctx context.Context, prefix, _ string) ([]string, string, error) {
 	err := l.do(ctx, "LIST", prefix, func() error { return nil })
-	return l.names(prefix), err
+	return l.names(prefix), "", err
 }
 
 func (l *link) Delete(ctx context.Context, name string) error {

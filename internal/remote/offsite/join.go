@@ -57,7 +57,7 @@ const startTimeout = 3 * time.Second
 // using the backup. Join normally waits until then. For a file to which the exception above
 // applies, Join returns immediately instead, and takes over the lease in the background.
 func (s *Site) Join(ctx context.Context, f File, predecessor <-chan struct{}) error {
-	if s.gate != nil && !s.admitted && !s.holding() {
+	if !s.admitted && !s.holding() {
 		if id := s.loadLeaseFile(f.ID); id != "" {
 			s.gate.mine.LeaseFileID = id
 			s.heldLast = true

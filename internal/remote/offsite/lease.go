@@ -58,7 +58,7 @@ type leaseRecord struct {
 // segment stays in the old timeline. A late delete can remove a chunk, which the new holder's next
 // self-check replaces.
 type lease struct {
-	target backup.Swapper
+	target backup.Target
 	mine   leaseRecord // used by one goroutine at a time
 
 	emptied    chan struct{} // receives a value when the lease object was found missing
@@ -69,7 +69,7 @@ type lease struct {
 	confirmed time.Time // the start of the latest request that showed this process as the holder
 }
 
-func newLease(target backup.Swapper, lasts time.Duration) *lease {
+func newLease(target backup.Target, lasts time.Duration) *lease {
 	host, _ := os.Hostname() // Without a name, a restart waits like any other server.
 	mine := leaseRecord{
 		Object: leaseObject + leaseFormat,

@@ -2,7 +2,6 @@ package offsite
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 
@@ -41,18 +40,8 @@ type listing struct {
 	listed furthest
 }
 
-func (l *listing) List(ctx context.Context, prefix string) ([]string, error) {
-	names, err := l.Target.List(ctx, prefix)
-	l.listed.add(names...)
-	return names, err
-}
-
 func (l *listing) ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error) {
-	pages, ok := l.Target.(pager)
-	if !ok {
-		return nil, "", errors.ErrUnsupported
-	}
-	names, next, err = pages.ListPage(ctx, prefix, token)
+	names, next, err = l.Target.ListPage(ctx, prefix, token)
 	l.listed.add(names...)
 	return names, next, err
 }

@@ -49,13 +49,10 @@ func Preflight(ctx context.Context, path string, o backup.Options, f File, moved
 	if err := s.checkMounted(); err != nil {
 		return err
 	}
-	var r leaseRecord
-	if s.gate != nil {
-		r, err = s.gate.read(ctx)
-		tolerated := s.lease == nil && permanent(err) // as in admission.read
-		if err != nil && !tolerated {
-			return err
-		}
+	r, err := s.gate.read(ctx)
+	tolerated := s.lease == nil && permanent(err) // as in admission.read
+	if err != nil && !tolerated {
+		return adviseNoLease(err)
 	}
 	leaseFileID := s.validLeaseFile(f.ID).ID
 	if leaseFileID != "" && r.LeaseFileID == leaseFileID { // The backup is this file's, so it need not be read.

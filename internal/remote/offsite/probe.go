@@ -11,7 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/backup"
 )
 
-// Plain and conditional writes are tested on separate objects, because a backup.Swapper need not be
+// Plain and conditional writes are tested on separate objects, because a backup.Target need not be
 // able to change an object that Put has stored. A directory cannot.
 const (
 	plainProbeName = "probe"
@@ -62,7 +62,7 @@ func probeData() []byte {
 
 // probeChange changes the probe object with a conditional write, after creating it with one if
 // necessary.
-func probeChange(ctx context.Context, target backup.Swapper) error {
+func probeChange(ctx context.Context, target backup.Target) error {
 	current, err := readProbe(ctx, target)
 	for rejections := 0; err == nil; {
 		before := current
@@ -92,7 +92,7 @@ func probeChange(ctx context.Context, target backup.Swapper) error {
 // probeRejection checks that the object store rejects both types of conditional write if the
 // condition is false. The probe object must exist. It runs after probeChange, from which a target
 // may have learned how the object store wants conditions to be written.
-func probeRejection(ctx context.Context, target backup.Swapper) error {
+func probeRejection(ctx context.Context, target backup.Target) error {
 	for _, version := range []string{"", `"00000000000000000000000000000000"`} {
 		_, err := swapProbe(ctx, target, version, probeData())
 		if err == nil {
@@ -111,7 +111,7 @@ type probeObject struct {
 	version string
 }
 
-func readProbe(ctx context.Context, target backup.Swapper) (probeObject, error) {
+func readProbe(ctx context.Context, target backup.Target) (probeObject, error) {
 	return retrySmall(ctx, func(ctx context.Context) (probeObject, error) {
 		data, version, err := target.Read(ctx, probeName)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -121,6 +121,6 @@ func readProbe(ctx context.Context, target backup.Swapper) (probeObject, error) 
 	})
 }
 
-func swapProbe(ctx context.Context, target backup.Swapper, version string, data []byte) (string, error) {
+func swapProbe(ctx context.Context, target backup.Target, version string, data []byte) (string, error) {
 	return retrySmall(ctx, func(ctx context.Context) (string, error) { return target.Swap(ctx, probeName, version, data) })
 }

@@ -25,8 +25,8 @@ type Site struct {
 	wait   time.Duration // how long to wait for a running server to release the lease
 	log    *slog.Logger
 	target backup.Target
-	lease  *lease   // nil if there is none
-	gate   *lease   // the lease even if it is turned off; nil if the object store cannot have one
+	lease  *lease   // nil if it is turned off
+	gate   *lease   // the lease even if it is turned off
 	stored furthest // of the objects that this process has stored
 
 	heldLast bool // a valid lease file shows that this database file was the last to hold the lease
@@ -67,18 +67,13 @@ func New(path string, o backup.Options, wait time.Duration, log *slog.Logger) (*
 		lost:   make(chan struct{}),
 		tried:  make(chan struct{}),
 	}
-	if target, ok := t.(backup.Swapper); ok {
-		s.gate = newLease(target, s.opt.Lease)
-		s.gate.mine.LeaseFileID = rand.Text()
-		if s.opt.Lease > 0 {
-			s.lease = s.gate
-		} else {
-			s.gate.mine.Free = true
-			s.gate.mine.Lasts = unusedLease
-		}
-	}
-	if s.lease == nil && o.Strict {
-		return nil, fmt.Errorf("%w: this type of object store does not support a lease, which Options.Backup.Strict requires: turn Strict off", errors.ErrUnsupported)
+	s.gate = newLease(t, s.opt.Lease)
+	s.gate.mine.LeaseFileID = rand.Text()
+	if s.opt.Lease > 0 {
+		s.lease = s.gate
+	} else {
+		s.gate.mine.Free = true
+		s.gate.mine.Lasts = unusedLease
 	}
 	s.background, s.cancel = context.WithCancel(context.Background())
 	return s, nil

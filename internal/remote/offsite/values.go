@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/liap-tui/savepoint/backup"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
 )
 
 // values is a key-value store on top of a backup target, for archived segments and encryption keys.
@@ -55,7 +56,12 @@ func (v values) Delete(ctx context.Context, name string) error {
 
 // List returns the names that begin with prefix.
 func (v values) List(ctx context.Context, prefix string) ([]string, error) {
-	listed, err := retry(ctx, 0, func(ctx context.Context) ([]string, error) { return v.target.List(ctx, v.prefix+prefix) })
+	listed, err := continuous.ListPages(v.prefix+prefix, func(token string) (continuous.Page, error) {
+		return retry(ctx, 0, func(ctx context.Context) (p continuous.Page, err error) {
+			p.Names, p.Next, err = v.target.ListPage(ctx, v.prefix+prefix, token)
+			return p, err
+		})
+	})
 	names := make([]string, len(listed))
 	for i := range listed {
 		names[i] = strings.TrimPrefix(listed[i], v.prefix)

@@ -141,7 +141,7 @@ type lease struct {
 
 func readLease(t *testing.T, dir string) (l lease) {
 	t.Helper()
-	b, _, err := backup.Dir(filepath.Join(dir, compat.Location)).(backup.Swapper).Read(t.Context(), "lease")
+	b, _, err := backup.Dir(filepath.Join(dir, compat.Location)).Read(t.Context(), "lease")
 	require.NoError(t, err)
 	require.NoError(t, json.Unmarshal(b, &l))
 	return l

@@ -9,7 +9,7 @@ import (
 )
 
 // Bucket is a simulated object store for tests that use the clock of testing/synctest. It adds
-// latency, paged lists, hooks and metering to Memory. Wrap it in struct{ Target } to hide ListPage.
+// latency, hooks and metering to Memory.
 type Bucket struct {
 	Memory
 	Latency time.Duration // of each request
@@ -137,7 +137,7 @@ func (b *Bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	return b.Memory.Get(ctx, name)
 }
 
-// ListPage implements the optional method of a Target.
+// ListPage implements backup.Target.
 func (b *Bucket) ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error) {
 	if err := b.request(ctx, "LIST", prefix, 0, func(u *Usage) { u.List++ }); err != nil {
 		return nil, "", err
@@ -146,19 +146,6 @@ func (b *Bucket) ListPage(ctx context.Context, prefix, token string) (names []st
 		next = names[PageSize-1]
 	}
 	return names, next, nil
-}
-
-// List implements backup.Target.
-func (b *Bucket) List(ctx context.Context, prefix string) (names []string, err error) {
-	for token := ""; ; {
-		var page []string
-		if page, token, err = b.ListPage(ctx, prefix, token); err != nil {
-			return nil, err
-		}
-		if names = append(names, page...); token == "" {
-			return names, nil
-		}
-	}
 }
 
 // Delete implements backup.Target.

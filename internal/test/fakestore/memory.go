@@ -87,18 +87,33 @@ func (m *Memory) Get(_ context.Context, name string) (io.ReadCloser, error) {
 // PageSize is the number of names on a full page of a list.
 const PageSize = 1000
 
-// List implements backup.Target.
-func (m *Memory) List(ctx context.Context, prefix string) (names []string, err error) {
-	for after := ""; ; after = names[len(names)-1] {
-		if _, err := m.do("list", prefix, nil); err != nil || ctx.Err() != nil {
-			return nil, errors.Join(err, ctx.Err())
-		}
-		page := m.page(prefix, after)
-		names = append(names, page...)
-		if len(page) < PageSize {
-			return names, nil
-		}
+// ListPage implements backup.Target.
+func (m *Memory) ListPage(ctx context.Context, prefix, token string) (names []string, next string, err error) {
+	if _, err := m.do("list", prefix, nil); err != nil || ctx.Err() != nil {
+		return nil, "", errors.Join(err, ctx.Err())
 	}
+	if names = m.page(prefix, token); len(names) == PageSize {
+		next = names[PageSize-1]
+	}
+	return names, next, nil
+}
+
+// List returns the names on all pages of a target's listing, without retries.
+func List(ctx context.Context, t continuous.Target, prefix string) ([]string, error) {
+	return continuous.ListPages(prefix, func(token string) (p continuous.Page, err error) {
+		p.Names, p.Next, err = t.ListPage(ctx, prefix, token)
+		return p, err
+	})
+}
+
+// Read implements backup.Target. Memory has no conditional writes.
+func (m *Memory) Read(context.Context, string) ([]byte, string, error) {
+	return nil, "", errors.ErrUnsupported
+}
+
+// Swap implements backup.Target. Memory has no conditional writes.
+func (m *Memory) Swap(context.Context, string, string, []byte) (string, error) {
+	return "", errors.ErrUnsupported
 }
 
 func (m *Memory) page(prefix, after string) (names []string) {
