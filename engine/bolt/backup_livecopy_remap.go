@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/liap-tui/savepoint/engine/bolt/internal/safeguard"
+	"github.com/liap-tui/savepoint/internal/bolt/safeguard"
 )
 
 // remapPoll is the longest time for which a held tree delays a remap, and with it all transactions.

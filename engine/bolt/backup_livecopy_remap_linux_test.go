@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
+	"github.com/liap-tui/savepoint/internal/bolt/system"
 )
 
 // TestCopyHold_RemapWhileBeginning remaps the file while a new hold has begun its transaction and

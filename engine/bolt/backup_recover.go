@@ -9,7 +9,7 @@ import (
 	"os"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/journal"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/liap-tui/savepoint/engine/bolt/internal/safeguard"
+	"github.com/liap-tui/savepoint/internal/bolt/safeguard"
 )
 
 // warningsAtOpen opens and closes a file, and returns the warnings that were logged.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/internal/bolt/memtable"
+	"github.com/liap-tui/savepoint/internal/bolt/pagecheck"
 )
 
 // Buckets implements [engine.Engine]. It returns how much space each bbolt bucket of the file

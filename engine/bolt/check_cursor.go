@@ -1,6 +1,6 @@
 package bolt
 
-import "github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+import "github.com/liap-tui/savepoint/internal/bolt/pagecheck"
 
 // pageCursor moves like a bbolt cursor, in a read transaction. It checks the path from the root to
 // each leaf that it enters.

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/internal/bolt/pagecheck"
 )
 
 // proof checks the pages of a file as they are reached. Given a corrupt page, bbolt may return wrong

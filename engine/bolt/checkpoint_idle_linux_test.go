@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
 
-	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
+	"github.com/liap-tui/savepoint/internal/bolt/system"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 

@@ -2,8 +2,8 @@ package bolt
 
 import (
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
+	"github.com/liap-tui/savepoint/internal/bolt/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 

@@ -10,8 +10,8 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/safeguard"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
+	"github.com/liap-tui/savepoint/internal/bolt/safeguard"
+	"github.com/liap-tui/savepoint/internal/bolt/system"
 )
 
 // A handle is an open bbolt file. Methods that read or write pages must be called inside guarded,

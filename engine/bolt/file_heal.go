@@ -8,8 +8,8 @@ import (
 	"os"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/unwritten"
+	"github.com/liap-tui/savepoint/internal/bolt/pagecheck"
+	"github.com/liap-tui/savepoint/internal/bolt/unwritten"
 )
 
 // After a failed write, the page cache disagrees with the disk, also for the next process. This

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/liap-tui/savepoint/encryption"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
+	"github.com/liap-tui/savepoint/internal/bolt/system"
 )
 
 // dirOnExt4 returns a temporary directory on ext4. The usual one is in memory during quick runs.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
+	"github.com/liap-tui/savepoint/internal/bolt/system"
 )
 
 // A restore or a copy leaves holes in place of a file's free pages and its journal. Writing to a

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
+	"github.com/liap-tui/savepoint/internal/bolt/system"
 	"github.com/liap-tui/savepoint/internal/test/sparse"
 )
 

@@ -5,8 +5,8 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
+	"github.com/liap-tui/savepoint/internal/bolt/pagecheck"
+	"github.com/liap-tui/savepoint/internal/bolt/system"
 )
 
 // shrinkJournal is called by Close. If the journal has grown and takes up at least a fifth of the

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
+	"github.com/liap-tui/savepoint/internal/bolt/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )

@@ -6,8 +6,8 @@ import (
 	"io"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/internal/bolt/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/pagecheck"
 )
 
 // pieces maps a journal that is spread over several ranges of the file, called pieces, to the

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
+	"github.com/liap-tui/savepoint/internal/bolt/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 

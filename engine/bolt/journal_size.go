@@ -3,7 +3,7 @@ package bolt
 import (
 	"time"
 
-	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/journal"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/journal"
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 

@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/memtable"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
+	"github.com/liap-tui/savepoint/internal/bolt/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/memtable"
+	"github.com/liap-tui/savepoint/internal/bolt/pagecheck"
+	"github.com/liap-tui/savepoint/internal/bolt/system"
 	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/journal"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 

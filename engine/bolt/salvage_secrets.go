@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/siv"
+	"github.com/liap-tui/savepoint/internal/bolt/siv"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 

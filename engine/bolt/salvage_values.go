@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"encoding/binary"
 
-	"github.com/liap-tui/savepoint/engine/bolt/internal/sorter"
+	"github.com/liap-tui/savepoint/internal/bolt/sorter"
 )
 
 // foundValue is the location of an intact value, or of one of its pieces.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/journal"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )

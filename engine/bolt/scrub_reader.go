@@ -6,8 +6,8 @@ import (
 	"io"
 	"syscall"
 
-	"github.com/liap-tui/savepoint/engine/bolt/internal/journal"
-	"github.com/liap-tui/savepoint/engine/bolt/internal/pagecheck"
+	"github.com/liap-tui/savepoint/internal/bolt/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/pagecheck"
 )
 
 // scrubReader reads the file from the disk for a scrub, with a small cache of its own. Every round

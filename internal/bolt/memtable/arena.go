@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/liap-tui/savepoint/engine/bolt/internal/system"
+	"github.com/liap-tui/savepoint/internal/bolt/system"
 )
 
 // An arena holds the memtable's groups in memory outside the Go heap. On the heap they would cost
