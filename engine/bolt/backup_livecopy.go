@@ -71,10 +71,6 @@ const (
 	// recountAfter is the interval at which recount checks whether another program still has the
 	// file open. Each check reads the file descriptors of all processes.
 	recountAfter = 10 * time.Second
-	// remapRoom is the free space in bbolt's memory map that one transaction may need, or a
-	// sixteenth of the initial map if that is less. With less free space no tree is held, so that a
-	// remap rarely has to wait for a treeGuard.
-	remapRoom = 256 << 20
 )
 
 const mustRemap = "the file must be remapped"
@@ -147,7 +143,7 @@ func (h *copyHold) holdLatest() error {
 	if err := e.latest.check(e.file); err != nil { // the other program is overwriting the file, so bbolt would panic
 		return err
 	}
-	if e.handle.nearlyFull(e.name.size.Load()) {
+	if e.handle.nearlyFull(e.name.size.Load()) { // so that a remap rarely has to wait for a guard
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if len(h.trees) == 0 && h.open > 0 { // Otherwise beforeWrite reports it.
@@ -170,7 +166,6 @@ func (h *copyHold) holdLatest() error {
 	if err != nil {
 		return err
 	}
-	tx.proof = h.e().proof
 	t.tx = tx
 	t.id = tx.id()
 	h.addTree(t, last)

@@ -28,7 +28,7 @@ func (b *backup) recover(ctx context.Context) error {
 	}
 	o := config{
 		mustExist: true, copied: true, fullCheckBytes: math.MaxInt64, adoptCopy: e.opt.adoptCopy,
-		keys: e.opt.keys, noCompression: e.opt.noCompression, maxStep: e.opt.maxStep, version: e.opt.version,
+		keys: e.opt.keys, noCompression: e.opt.noCompression, version: e.opt.version,
 	}
 	// The original was locked, so the copy is not suspected of having been made during writes.
 	o.seams.isOriginal = func([]byte, *os.File) (original, known bool) { return false, false }

@@ -4,19 +4,19 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bolt/system"
-	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
 	"github.com/liap-tui/savepoint/internal/storage/format"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
-// fieldRestored is a field number. MarkRestored begins a new era, and stores this field in it. The
-// number is odd, so older releases skip the field.
+// fieldRestored is a field number. markRestored begins a new era, and stores this field in it.
 //
-// The field contains three big-endian 8-byte numbers: the two numeric arguments of MarkRestored
+// The field contains three big-endian 8-byte numbers: the two numeric arguments of markRestored
 // (opening, change), and the file's creation time. The next Open for writing replaces the era, so
 // the field is gone before any new write.
 const (
@@ -24,16 +24,16 @@ const (
 	restoredLen   = 24
 )
 
-// restoredLockWait is how long MarkRestored waits for the lock of the file.
+// restoredLockWait is how long markRestored waits for the lock of the file.
 const restoredLockWait = 3 * time.Second
 
 // restoredFrom identifies the last change to the original database that a restored file contains;
-// see [MarkRestored] for the two fields. The zero value means unknown.
+// see [markRestored] for the two fields. The zero value means unknown.
 type restoredFrom struct{ opening, change uint64 }
 
-// MarkRestored prepares a restored file so that continuous backup can resume from it. It stores in
+// markRestored prepares a restored file so that continuous backup can resume from it. It stores in
 // the file which commit of the original database was the last to be restored. The file at path must
-// have been written by [Engine.Backup] or [Apply], and must not be open.
+// have been written by a backup or a restore, and must not be open.
 //
 // Two arguments identify that commit:
 //   - change is the commit's number, [engine.Change].Number.
@@ -44,21 +44,16 @@ type restoredFrom struct{ opening, change uint64 }
 // arguments: Origin.Restored is set to the argument change, and Origin.Before to the argument
 // opening.
 //
-// MarkRestored always begins a new [engine.Era] in the file. If the argument change is 0,
-// MarkRestored only begins the era, and stores neither argument. MarkRestored needs no encryption
+// markRestored always begins a new [engine.Era] in the file. If the argument change is 0,
+// markRestored only begins the era, and stores neither argument. markRestored needs no encryption
 // keys, even if the file is encrypted.
-func MarkRestored(path string, opening, change uint64) error {
-	return markRestored(path, opening, change, time.Now())
-}
-
-func init() { boltbridge.MarkRestored = markRestored }
-
+//
+// The argument taken becomes the time that the file reports as engine.Identity.Left.
 func markRestored(path string, opening, change uint64, taken time.Time) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
-	o := config{}.withDefaults()
 	err = guarded(func() error {
 		// Retry, because a child process that is being started holds the previous Open's lock until
 		// it calls exec.
@@ -69,24 +64,24 @@ func markRestored(path string, opening, change uint64, taken time.Time) error {
 			err = system.TryLock(f, true)
 		}
 		if err == nil {
-			err = healUnwritten(f, &o)
+			err = healUnwritten(f, atomicfile.SyncFile, slog.New(slog.DiscardHandler))
 		}
 		if err != nil {
 			return errors.Join(err, f.Close())
 		}
-		h, err := openHandle(path, false, &o, 0, func(string, int, os.FileMode) (*os.File, error) { return f, nil })
+		h, err := openHandle(path, handleOptions{openFile: usingFile(f)})
 		if err != nil {
 			return errors.Join(err, f.Close())
 		}
-		err = writeOnce(h, &o, func(tx *txn, _ *config) error {
+		err = h.write(func(tx *txn) error {
 			if err := (restoredFrom{opening, change}).put(tx); err != nil {
 				return err
 			}
 			return retimeFileMark(tx, taken)
-		})
+		}, (*txn).commit)
 		if err == nil { // The disk may fill up before the file is opened.
 			end, _ := h.space()
-			_ = fillHoles(f, &o.seams, [2]int64{0, end}) // The file is complete without that space, and Open tries again.
+			_ = fillHoles(f, system.Allocate, [2]int64{0, end}) // The file is complete without that space, and Open tries again.
 		}
 		return errors.Join(err, h.close())
 	})
@@ -122,21 +117,18 @@ func (r restoredFrom) put(tx *txn) error {
 	return err
 }
 
-// readRestored returns what MarkRestored has recorded, or the zero value if the file has changed
-// since then. It compares the file's creation time in order to detect a salvage, which keeps the
+// readRestored returns what markRestored has recorded, or the zero value if the file has changed
+// since then. last is the file's last position. It compares the file's creation time in order to detect a salvage, which keeps the
 // eras.
-func readRestored(tx *txn, found *fileState) restoredFrom {
-	if !tx.history.there() {
-		return restoredFrom{}
-	}
+func readRestored(tx *txn, id *fileIdentity, last uint64) restoredFrom {
 	k, v := tx.history.cursor().last()
 	era, err := parseEra(k, v)
-	if err != nil || era.After != found.counters.pos || !found.clean {
+	if err != nil || era.After != last || parseFileMark(tx.meta.get(metaMark)) == markOpen {
 		return restoredFrom{}
 	}
 	_, payload, _ := format.ParseValue(v, longestMeta) // parseEra has checked both.
 	b, _ := format.Field(payload[eraLen:], fieldRestored)
-	if len(b) != restoredLen || binary.BigEndian.Uint64(b[16:]) != found.identity.made {
+	if len(b) != restoredLen || binary.BigEndian.Uint64(b[16:]) != id.made {
 		return restoredFrom{}
 	}
 	return restoredFrom{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}

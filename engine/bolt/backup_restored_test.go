@@ -5,6 +5,7 @@ package bolt
 import (
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -23,16 +24,16 @@ func TestMarkRestored(t *testing.T) {
 	_, err = e.Backup(t.Context(), path, engine.BackupOptions{})
 	require.NoError(t, err)
 	require.NoError(t, e.Close())
-	require.ErrorContains(t, MarkRestored(original, 7, 9), "not a backup")
+	require.ErrorContains(t, markRestored(original, 7, 9, time.Now()), "not a backup")
 
-	require.NoError(t, MarkRestored(path, 7, 9))
+	require.NoError(t, markRestored(path, 7, 9, time.Now()))
 	checkBolt(t, path)
 	open := func() engine.Origin {
 		f := &follower{t: t}
 		e, err := openWith(path, config{subscriber: f})
 		require.NoError(t, err)
 		assert.True(t, e.report.Content.OK())
-		require.ErrorIs(t, MarkRestored(path, 7, 9), engine.ErrLocked)
+		require.ErrorIs(t, markRestored(path, 7, 9, time.Now()), engine.ErrLocked)
 		require.NoError(t, e.Close())
 		return f.origin
 	}

@@ -2,7 +2,6 @@ package bolt
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/crc32"
 
@@ -52,10 +51,6 @@ type sums struct {
 	of    [sumLen]bucketSum // by number of the bucket
 	known bool              // the field of has been loaded, and includes the transaction's changes
 }
-
-// errNoSums is returned for a file whose checksums are missing. Opening a file for writing creates
-// them.
-var errNoSums = errors.New("the bucket checksums are missing")
 
 // read loads the stored checksums, unless they are loaded already.
 func (s *sums) read(counters *tree) (err error) {
@@ -124,9 +119,6 @@ func (s *sums) put(counters *tree, transaction uint64) error {
 
 // count computes the checksum of a bucket.
 func (t *tree) count() (s bucketSum) {
-	if !t.there() {
-		return s
-	}
 	cur := t.cursor()
 	for k, v := cur.first(); k != nil; k, v = cur.next() {
 		s.add(entryHash(t.number, k, v))

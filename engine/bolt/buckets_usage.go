@@ -78,7 +78,7 @@ func (e *Engine) measureSystem(tx *txn, u *engine.Usage) error {
 	if err != nil {
 		return err
 	}
-	f := e.pages(tx)
+	f := tx.pages()
 	free, list, err := f.FreePages(meta.FreeList)
 	if err != nil {
 		return err
@@ -93,12 +93,6 @@ func (e *Engine) measureSystem(tx *txn, u *engine.Usage) error {
 	u.FreePages = free
 	u.SystemPages = int64(len(metas)) + list + root.Pages
 	return nil
-}
-
-// pages returns a pagecheck.File for reading the pages that tx sees, without going through bbolt.
-func (f *openedFile) pages(tx *txn) pagecheck.File {
-	size := f.handle.pageSize()
-	return pagecheck.File{R: f.file, Page: size, Pages: uint64(tx.size() / size)}
 }
 
 // measureJournal sets u.Journal to the number of records and bytes in the journal entries that are
@@ -124,20 +118,17 @@ func measureJournal(entries []memtable.Entry, checkpointed uint64, u *engine.Usa
 func (e *Engine) measureBucket(ctx context.Context, b *engine.Bucket) error {
 	var u pagecheck.Usage
 	var next []byte // the key at which the next transaction continues
-	for more := true; more; {
+	for more := true; more; more = next != nil {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		err := e.view(func(tx *txn) (err error) {
 			t := tx.tree(b.Name)
-			if next, err = e.measurePart(tx, &t, next, &u); err != nil {
-				return err
-			}
-			more = next != nil
-			return nil
+			next, err = t.measure(e.opt.readBytes, next, &u)
+			return err
 		})
 		if err != nil {
-			return pageError(err)
+			return err
 		}
 	}
 	b.Entries = u.Entries
@@ -145,22 +136,4 @@ func (e *Engine) measureBucket(ctx context.Context, b *engine.Bucket) error {
 	b.ValueBytes = u.ValueBytes
 	b.Pages = u.Pages
 	return nil
-}
-
-func (e *Engine) measurePart(tx *txn, t *tree, from []byte, u *pagecheck.Usage) (next []byte, err error) {
-	if !t.there() {
-		return nil, nil
-	}
-	if root := t.root(); root != 0 {
-		f := e.pages(tx)
-		f.Nested = true // the journal may be split over nested buckets
-		return f.Measure(root, from, max(1, e.opt.readBytes/int(f.Page)), u)
-	}
-	cur := t.cursor() // the bucket is smaller than a page
-	for k, v := cur.seek(from); k != nil; k, v = cur.next() {
-		u.Entries++
-		u.KeyBytes += int64(len(k))
-		u.ValueBytes += int64(len(v))
-	}
-	return nil, nil
 }

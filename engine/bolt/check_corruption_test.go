@@ -153,8 +153,9 @@ func TestDamage_EachByte(t *testing.T) {
 		return nil
 	})
 	require.Len(t, places, 1+3+2+4)
-	db, err := openRaw(path, bbolt.Options{})
+	h, err := openHandle(path, handleOptions{})
 	require.NoError(t, err)
+	db := h.db
 	for _, p := range places {
 		step := max(1, p.size/97)
 		if p.size < 300 {
@@ -173,7 +174,7 @@ func TestDamage_EachByte(t *testing.T) {
 				return b.Put([]byte(p.key), bad)
 			}
 			require.NoError(t, db.Update(flip))
-			e := &Engine{path: path, openedFile: &openedFile{handle: newHandle(db, 0)}, opt: config{}.withDefaults()}
+			e := &Engine{path: path, openedFile: &openedFile{handle: h}, opt: config{}.withDefaults()}
 			e.loaders.New = func() any { return new(loader) }
 			got, err := readAll(e, "a")
 			damaged := err != nil

@@ -81,8 +81,8 @@ func scrubAll(t *testing.T, e *Engine, from string) engine.CheckReport {
 
 // pagesProven returns how many pages have been checked on first use.
 func pagesProven(e *Engine) (n int) {
-	for id := range e.proof.leaves.end {
-		if e.proof.leaves.Has(id) || e.proof.branches.Has(id) {
+	for id := range e.handle.proof.leaves.end {
+		if e.handle.proof.leaves.Has(id) || e.handle.proof.branches.Has(id) {
 			n++
 		}
 	}
@@ -94,7 +94,7 @@ func rollBackHead(machine string) func(tx *bbolt.Tx) error {
 	return func(tx *bbolt.Tx) error {
 		b := tx.Bucket(bucketMachines)
 		key := []byte(machine)
-		h, err := parseHead(b.Get(key), key, 1<<20)
+		h, err := parseHead(b.Get(key), key)
 		h.seq--
 		return errors.Join(err, b.Put(key, h.append(nil, key, new([headPartLen]byte), nil)))
 	}
@@ -145,7 +145,7 @@ func TestDeferred_PagesRead(t *testing.T) {
 			require.Equal(t, killed, rep.Replay.Resumed)
 			require.False(t, rep.Check.Whole)
 			require.Zero(t, rep.Content)
-			require.Less(t, rep.Check.Bytes, (25+int64(e.proof.leaves.end)/30)*e.handle.pageSize())
+			require.Less(t, rep.Check.Bytes, (25+int64(e.handle.proof.leaves.end)/30)*e.handle.pageSize())
 			seq, err := seqOf(t, e, "new")
 			require.NoError(t, err)
 			require.Zero(t, seq)

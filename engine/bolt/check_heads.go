@@ -103,7 +103,7 @@ func (c *headComparison) compare(ctx context.Context, tx *txn) (err error) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if check.upTo, err = eachEntry(e, tx, &tx.machines, check.upTo, see); err != nil {
+		if check.upTo, err = tx.machines.each(walk{bytes: e.opt.readBytes}, check.upTo, see); err != nil {
 			return fmt.Errorf("compare the heads in %s with their checksum: %w", e.path, err)
 		}
 		check.all = check.upTo == nil
@@ -202,8 +202,8 @@ func (c *headComparison) inDoubt(machine string) bool {
 	_ = e.view(func(tx *txn) error { // The caller meets the same error, if it concerns the caller.
 		key := []byte(machine)
 		if b := tx.machines.get(key); b != nil {
-			h, err := parseHead(b, key, e.opt.maxValue())
-			doubt = err == nil && hasItemsAfter(tx, &h, e.opt.maxValue())
+			h, err := parseHead(b, key)
+			doubt = err == nil && hasItemsAfter(tx, &h)
 		}
 		return nil
 	})
@@ -212,7 +212,7 @@ func (c *headComparison) inDoubt(machine string) bool {
 
 // hasItemsAfter reports whether the buckets contain an event or a snapshot of h's machine with a
 // seq greater than h.seq.
-func hasItemsAfter(tx *txn, h *storedHead, limit int) bool {
+func hasItemsAfter(tx *txn, h *storedHead) bool {
 	end := appendValueAfter(nil, h.number, engine.All)
 	latest := func(t *tree) (seq uint64, ok bool) {
 		k, v := t.cursor().before(end)
@@ -226,7 +226,7 @@ func hasItemsAfter(tx *txn, h *storedHead, limit int) bool {
 	if !ok {
 		return false
 	}
-	r := blockReader{limit: limit}
+	r := blockReader{}
 	block, err := r.read(tx, h.number, first)
 	endsAfterHead := err == nil && block.Last > h.seq
 	return first > h.seq || endsAfterHead

@@ -21,7 +21,6 @@ import (
 // write transaction must use bbolt, which also reads the neighbors of a page when it moves a cursor
 // or merges pages, so those are checked first.
 type proof struct {
-	file             *openedFile
 	branches, leaves *validPages
 }
 
@@ -29,14 +28,15 @@ type proof struct {
 // The function proved recovers it and returns err.
 type unproven struct{ err error }
 
-// newProof returns the proof for a file. whole reports whether Open has checked all of its pages.
-func newProof(f *openedFile, whole bool) *proof {
+// checkPages makes all later transactions check the pages that they reach; see proof. whole reports
+// whether Open has checked the content of all pages.
+func (h *handle) checkPages(whole bool) {
 	var pages uint64
 	if !whole {
-		all, _ := f.handle.space()
-		pages = uint64(all / f.handle.pageSize())
+		all, _ := h.space()
+		pages = uint64(all / h.pageSize())
 	}
-	return &proof{file: f, branches: newValidPages(pages), leaves: newValidPages(pages)}
+	h.proof = &proof{branches: newValidPages(pages), leaves: newValidPages(pages)}
 }
 
 // validPages is a pagecheck.PageSet that is safe for concurrent use.
@@ -63,7 +63,7 @@ var allValid = newValidPages(0)
 // check calls fn with a Prover for the pages of tx. It panics with an *unproven if fn fails.
 func (p *proof) check(tx *txn, fn func(*pagecheck.Prover) error) {
 	prover := provers.Get().(*pagecheck.Prover)
-	prover.File = p.file.pages(tx)
+	prover.File = tx.pages()
 	prover.Map = tx.mapped()
 	prover.Branches = p.branches
 	prover.Leaves = p.leaves

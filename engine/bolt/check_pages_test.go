@@ -64,22 +64,17 @@ func (f *leafFile) overflow(id int) int { return int(binary.NativeEndian.Uint32(
 // counts as valid, like one that became corrupt after its check.
 func (f *leafFile) try(t *testing.T, checked bool, fn func(b *tree) error) error {
 	require.NoError(t, os.WriteFile(f.path, f.bytes, 0o600))
-	file, err := os.Open(f.path)
-	require.NoError(t, err)
-	defer file.Close()
-	db, err := openRaw(f.path, bbolt.Options{})
-	require.NoError(t, err)
-	opened := &openedFile{file: file, handle: newHandle(db, 0)}
-	tx, err := opened.handle.begin(true)
+	h, err := openHandle(f.path, handleOptions{})
 	require.NoError(t, err)
 	if checked {
-		tx.proof = newProof(opened, false)
+		h.checkPages(false)
 	}
+	tx, err := h.begin(true)
+	require.NoError(t, err)
 	done := make(chan error, 1)
 	go func() {
 		done <- proved(tx, func(tx *txn) error {
-			b := tx.tree(string(bucketSnapshots))
-			return fn(&b)
+			return fn(&tx.snapshots)
 		})
 	}()
 	select {
@@ -87,7 +82,7 @@ func (f *leafFile) try(t *testing.T, checked bool, fn func(b *tree) error) error
 	case <-long.Hung(t):
 		t.Fatal("the transaction hangs")
 	}
-	require.NoError(t, errors.Join(tx.rollback(), db.Close()))
+	require.NoError(t, errors.Join(tx.rollback(), h.close()))
 	return err
 }
 
@@ -163,10 +158,11 @@ func TestCursor_MisplacedLeaf(t *testing.T) {
 		return errors.New("no progress")
 	}
 	resumed := func(b *tree) error {
-		var c bucketCheck
+		var from []byte
 		for range 101 {
-			c.round(b, 1)
-			if c.all {
+			cur := b.cursor()
+			cur.seek(from)
+			if from, _ = cur.next(); from == nil {
 				return nil
 			}
 		}
@@ -188,7 +184,7 @@ func TestCursor_MisplacedLeaf(t *testing.T) {
 		loop     func(*tree) error
 	}{
 		{"load, latest first", 5, 3, down},
-		{"check in rounds", 1, 3, resumed},
+		{"one key at a time", 1, 3, resumed},
 		{"remove, lower keys", 1, 3, remove},
 		{"remove, higher keys", 5, 3, remove},
 		{"backward", 1, 3, backward},

@@ -41,16 +41,11 @@ func rawFile(t *testing.T, fill ...func(tx *bbolt.Tx) error) *pointers.File {
 // recovered, and returned as corruption, as the engine does.
 func runRaw(t *testing.T, path string, b []byte, whole, write bool, fn func(tx *txn) error) error {
 	require.NoError(t, os.WriteFile(path, b, 0o600))
-	file, err := os.Open(path)
+	h, err := openHandle(path, handleOptions{noSync: true})
 	require.NoError(t, err)
-	defer file.Close()
-	db, err := openRaw(path, bbolt.Options{NoSync: true, NoGrowSync: true})
+	h.checkPages(whole)
+	tx, err := h.begin(write)
 	require.NoError(t, err)
-	opened := &openedFile{file: file, handle: newHandle(db, 0)}
-	proof := newProof(opened, whole)
-	tx, err := opened.handle.begin(write)
-	require.NoError(t, err)
-	tx.proof = proof
 	if err = proved(tx, fn); err == nil && write {
 		if err = guarded(tx.commit); err != nil {
 			err = errors.Join(engine.ErrCorrupt, err)
@@ -59,7 +54,7 @@ func runRaw(t *testing.T, path string, b []byte, whole, write bool, fn func(tx *
 	if err != nil || !write {
 		require.NoError(t, tx.rollback())
 	}
-	require.NoError(t, db.Close())
+	require.NoError(t, h.close())
 	return err
 }
 

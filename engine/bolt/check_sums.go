@@ -75,7 +75,7 @@ func (cc *contentChecks) bucket(ctx context.Context, e *Engine, i int, r *engine
 				c.number = t.number
 				name = string(t.name)
 				want = tx.sums.of[t.number]
-				err := c.liveRound(e, tx, t)
+				err := c.round(t, walk{bytes: e.opt.readBytes})
 				cc.current = &c
 				if c.all {
 					cc.current = nil
@@ -121,9 +121,9 @@ type bucketCheck struct {
 	bytes        int64
 	damaged      int64
 
-	scrub      *scrub // the scrub that is running the check, or nil
-	scrubbed   bool   // a scrub began the check, and has found no corruption so far
-	incomplete bool   // found lacks some entries, so it cannot be compared
+	corrupt    func(bucket int, k, v []byte) // is called for each corrupt entry; may be nil
+	scrubbed   bool                          // a scrub began the check, and has found no corruption so far
+	incomplete bool                          // found lacks some entries, so it cannot be compared
 }
 
 // resumable reports whether a later scrub can continue the check. c may be nil.
@@ -142,54 +142,11 @@ func (c *bucketCheck) committed(change bucketSum) {
 	}
 }
 
-// round reads about limit bytes of entries from t, or all of them if limit is 0.
-func (c *bucketCheck) round(t *tree, limit int) {
-	if !t.there() {
-		c.all = true
-		return
-	}
-	read := 0
-	cur := t.cursor()
-	for k, v := cur.seek(c.upTo); k != nil; k, v = cur.next() {
-		if limit > 0 && read >= limit {
-			c.upTo = append(c.upTo[:0], k...)
-			return
-		}
-		read += len(k) + len(v)
-		c.see(k, v)
-	}
-	c.all = true
-}
-
-// liveRound runs one round of the check while the file is in use. Unlike round, it reads the pages
-// without bbolt; see eachEntry.
-func (c *bucketCheck) liveRound(e *Engine, tx *txn, t *tree) (err error) {
-	if c.scrub != nil {
-		c.upTo, err = c.scrub.eachEntry(tx, t, c.upTo, c.see)
-	} else {
-		c.upTo, err = eachEntry(e, tx, t, c.upTo, c.see)
-	}
+// round reads the next entries of t.
+func (c *bucketCheck) round(t *tree, w walk) (err error) {
+	c.upTo, err = t.each(w, c.upTo, c.see)
 	c.all = c.upTo == nil && err == nil
 	return err
-}
-
-// eachEntry calls see for the entries of a bucket, starting at the key from and covering about
-// readBytes of pages. It returns the key at which to continue, or nil at the end. It reads the
-// pages without bbolt, because a corrupt page can make bbolt crash the process.
-func eachEntry(e *Engine, tx *txn, t *tree, from []byte, see func(k, v []byte)) (next []byte, err error) {
-	if !t.there() {
-		return nil, nil
-	}
-	if t.root() == 0 { // the bucket is inline
-		cur := t.cursor()
-		for k, v := cur.seek(from); k != nil; k, v = cur.next() {
-			see(k, v)
-		}
-		return nil, nil
-	}
-	f := e.pages(tx)
-	next, err = f.Each(t.root(), from, max(1, e.opt.readBytes/int(f.Page)), see)
-	return next, pageError(err)
 }
 
 func (c *bucketCheck) see(k, v []byte) {
@@ -202,8 +159,8 @@ func (c *bucketCheck) see(k, v []byte) {
 		return
 	}
 	c.damaged++
-	if c.scrub != nil {
-		c.scrub.addCorruptValue(c.number, k, v)
+	if c.corrupt != nil {
+		c.corrupt(c.number, k, v)
 	}
 	if len(c.repairedKeys) < maxRepairedKeys {
 		c.repairedKeys = append(c.repairedKeys, written-hash)
@@ -298,7 +255,10 @@ func (p *contentPass) end(tx *txn) (r engine.CheckReport) {
 		c := p.checks[string(t.name)]
 		if c.incomplete {
 			*c = bucketCheck{number: t.number}
-			c.round(t, 0)
+			cur := t.cursor()
+			for k, v := cur.first(); k != nil; k, v = cur.next() {
+				c.see(k, v)
+			}
 		}
 		c.all = true
 		c.addTo(&r, string(t.name), tx.sums.of[t.number])

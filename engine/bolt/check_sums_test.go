@@ -220,7 +220,7 @@ var machinesLost = map[string]func(tx *bbolt.Tx) error{
 	"missing": func(tx *bbolt.Tx) error { return tx.Bucket(bucketMachines).Delete([]byte("m07")) },
 	"older": func(tx *bbolt.Tx) error {
 		b := tx.Bucket(bucketMachines)
-		h, err := parseHead(b.Get([]byte("m07")), []byte("m07"), 1<<20)
+		h, err := parseHead(b.Get([]byte("m07")), []byte("m07"))
 		h.seq--
 		return errorsFirst(err, b.Put([]byte("m07"), h.append(nil, []byte("m07"), new([headPartLen]byte), nil)))
 	},

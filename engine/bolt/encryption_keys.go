@@ -19,8 +19,7 @@ type keyCheck struct {
 }
 
 // The keys are listed in a field of the file's identity, each as a 4-byte ID and an 8-byte check
-// value. The field number is even, so a version without encryption support rejects the file as too
-// new.
+// value.
 const (
 	fieldKeys   = 2
 	keyCheckLen = 12

@@ -1,32 +1,19 @@
 package bolt
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"slices"
 
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/run/progress"
 	"github.com/liap-tui/savepoint/internal/storage/format"
-	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
-// rekeying holds the state of one call of [Engine.Rekey]. The call first switches all new writes to
-// the current key, so one pass over the buckets finds every value that uses another key.
-type rekeying struct {
-	e       *Engine
-	buckets bucketWriter
-	joiner  format.Joiner
-	due     [][]byte // bucket keys of the values that this round must re-encrypt
-}
-
-// run implements [Engine.Rekey].
-func (r *rekeying) run(ctx context.Context) ([]engine.KeyUse, error) {
-	e := r.e
+// rekey implements [Engine.Rekey]. It first switches all new writes to the current key, so one pass
+// over the buckets finds every value that uses another key.
+func rekey(ctx context.Context, e *Engine) ([]engine.KeyUse, error) {
 	keys := e.opt.keys
 	if err := e.writableErr(); err != nil {
 		return nil, err
@@ -44,13 +31,12 @@ func (r *rekeying) run(ctx context.Context) ([]engine.KeyUse, error) {
 			return nil, err
 		}
 	}
+	due := func(v []byte) bool {
+		id, ok := format.KeyID(v)
+		return ok && id != keys.Used()
+	}
 	for _, bucket := range encryptedBuckets {
-		see := func(k, v []byte) {
-			if id, ok := format.KeyID(v); ok && id != keys.Used() {
-				r.due = append(r.due, bytes.Clone(k))
-			}
-		}
-		if err := eachValue(ctx, e, bucket, see, func() error { return r.reencryptDue(bucket) }); err != nil {
+		if err := rewriteValues(ctx, e, bucket, due, reencryptValue); err != nil {
 			return nil, err
 		}
 	}
@@ -109,88 +95,57 @@ func changeIdentity(e *Engine, change func(*fileIdentity) (bool, error)) error {
 	})
 }
 
-// reencryptDue re-encrypts the values in r.due, which belong to bucket, in one transaction.
-func (r *rekeying) reencryptDue(bucket []byte) error {
-	if len(r.due) == 0 {
-		return nil
-	}
-	defer func() { r.due = r.due[:0]; r.buckets.end() }()
-	return withoutWrites(r.e, func() error {
-		return r.e.update(func(tx *txn) error {
-			r.buckets.opt = &r.e.opt
-			r.buckets.tx = tx
-			for _, k := range r.due {
-				if err := r.reencryptValue(bucket, k); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	})
-}
-
-// reencryptValue re-encrypts one value. It skips a value that is corrupt or has been removed since
-// it was found.
-func (r *rekeying) reencryptValue(bucket, k []byte) error {
-	tx := r.buckets.tx
-	limit := r.e.opt.maxValue()
-	switch string(bucket) {
-	case string(bucketMeta), string(bucketCounters):
-		t := &tx.meta
-		if string(bucket) == string(bucketCounters) {
-			t = &tx.counters
-		}
+// reencryptValue encrypts the value under the key k in t with the current key. It skips a value that
+// is corrupt or missing.
+func reencryptValue(w *bucketWriter, t *tree, k []byte) error {
+	switch tx := w.tx; t {
+	case &tx.meta, &tx.counters, &tx.dictionaries, &tx.copies:
 		v, err := reencrypted(tx, t.get(k))
 		if err != nil {
 			return nil
 		}
 		return t.put(k, v)
-	case string(bucketMachines):
-		h, err := openHead(tx.machines.get(k), k, limit, tx.keys)
+	case &tx.machines:
+		h, err := openHead(t.get(k), k, tx.keys)
 		if err != nil {
 			return nil
 		}
-		return r.buckets.putHead(string(k), &h)
-	case string(bucketDictionaries), string(bucketCopies):
-		d, err := r.e.dictionaries.get(tx, k)
-		if err != nil {
-			return nil
-		}
-		return r.e.dictionaries.put(&r.buckets, binary.BigEndian.Uint32(k), binary.BigEndian.Uint32(k[4:]), d)
+		return w.putHead(string(k), &h)
 	}
-	return r.reencryptPieces(bucket, k)
+	return reencryptPieces(w, t, k)
 }
 
-// reencrypted re-encrypts a stored note, or the machine counts, with the transaction's cipher.
+// reencrypted re-encrypts a stored note, a dictionary or the machine counts, with the
+// transaction's cipher.
 func reencrypted(tx *txn, v []byte) ([]byte, error) {
-	h, payload, err := format.ParseSealed(v, maxStep+valueSlack)
+	h, payload, err := format.ParseSealed(v, maxValue)
 	if err == nil {
 		payload, _, err = tx.keys.Open(nil, &h, payload)
 	}
 	if err != nil {
 		return nil, err
 	}
+	if h.Type == format.TypeDictionary {
+		h.Number = 0 // It holds the dictionary's ID, which is a checksum of the plaintext.
+	}
 	return tx.cipher().AppendValue(nil, h, payload, nil), nil
 }
 
 // reencryptPieces re-encrypts a value that may be split into pieces, such as a block or a snapshot.
 // Like reencryptValue, it skips a corrupt or missing value.
-func (r *rekeying) reencryptPieces(bucket, k []byte) error {
-	tx := r.buckets.tx
-	trees := tx.summed()
-	t := trees[slices.IndexFunc(trees, func(t *tree) bool { return bytes.Equal(t.name, bucket) })]
+func reencryptPieces(w *bucketWriter, t *tree, k []byte) error {
 	number, seq, _, ok := splitValueKey(k)
 	if !ok {
 		return nil
 	}
-	h, payload, err := joinPieces(t, &r.joiner, number, seq, r.e.opt.maxValue())
+	h, payload, err := joinPieces(t, new(format.Joiner), number, seq, maxValue)
 	if err != nil || h.Number != number || h.Seq != seq {
 		return nil
 	}
-	if _, err := r.buckets.remove(t, number, seq, seq); err != nil {
+	if _, err := w.remove(t, number, seq, seq); err != nil {
 		return err
 	}
-	return r.buckets.putEncoded(t, h, payload)
+	return w.putEncoded(t, h, payload)
 }
 
 // forgetUnusedKeys removes from the file's identity the encryption keys that, according to use, no
@@ -236,52 +191,4 @@ func keyUse(ctx context.Context, e *Engine) ([]engine.KeyUse, error) {
 	}
 	slices.SortFunc(out, func(a, b engine.KeyUse) int { return cmp.Compare(a.Key, b.Key) })
 	return out, nil
-}
-
-// roundBytes is the number of page bytes that one round of eachValue reads. It is small so that a
-// checkpoint does not wait long for the transaction that re-encrypts them.
-var roundBytes = threshold.New("bolt.roundBytes", 1<<20, 1)
-
-// eachValue calls see for each entry of a bucket; see must not retain its arguments. It works in
-// rounds of one short read transaction each. If the callback named then is not nil, it is called
-// after each round, outside the transaction.
-func eachValue(ctx context.Context, e *Engine, bucket []byte, see func(k, v []byte), then func() error) error {
-	var from []byte
-	for more := true; more; {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		read := int64(0)
-		count := func(k, v []byte) {
-			read += int64(len(k) + len(v))
-			see(k, v)
-		}
-		err := e.view(func(tx *txn) (err error) {
-			t := tree{tx: tx, name: bucket}
-			if !t.there() {
-				more = false
-				return nil
-			}
-			if root := t.root(); root != 0 {
-				f := e.pages(tx)
-				from, err = f.Each(root, from, max(1, roundBytes/int(f.Page)), count)
-				more = from != nil
-				return pageError(err)
-			}
-			cur := t.cursor() // the bucket is smaller than a page
-			for k, v := cur.first(); k != nil; k, v = cur.next() {
-				count(k, v)
-			}
-			more = false
-			return nil
-		})
-		progress.HaveRead(ctx, read)
-		if err == nil && then != nil {
-			err = then()
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -290,9 +290,6 @@ func parseIndexPageKey(k []byte) (s indexPageKey, ok bool) {
 // page whose header does not match its key counts as missing.
 func (tx *txn) indexPageAt(pos, last uint64) (s indexPageKey, there bool) {
 	unindexed := indexPageKey{1, last}
-	if !tx.positions.there() {
-		return unindexed, false
-	}
 	cur := tx.positions.cursor()
 	key := appendValueAfter(nil, pos, engine.All)
 	for k, v := cur.before(key); k != nil; k, v = cur.prev() {
@@ -334,7 +331,7 @@ func (tx *txn) readIndexPage(s indexPageKey, j *format.Joiner, dst []format.Inde
 
 // readSummary reads the summary of a page into c; ok is false if the page has none.
 func (tx *txn) readSummary(s indexPageKey, j *format.Joiner, c *format.PageSummary) (ok bool, err error) {
-	if s.size() < minSummarized || !tx.indexes.there() {
+	if s.size() < minSummarized {
 		return false, nil
 	}
 	payload, err := joinIndexPage(&tx.indexes, format.TypePageSummary, s, j, format.SummaryLimit)

@@ -165,7 +165,7 @@ func (r *indexRepair) update(fn func(tx *txn, b *batch) error) error {
 }
 
 // positionRebuild recovers index entries from the events, for positions that no index page covers
-// because the file predates index pages or a page is lost or corrupt. It reads all blocks in short
+// because a page is missing or corrupt. It reads all blocks in short
 // transactions and keeps a bounded number of entries: those with the lowest positions, or the
 // highest if latest is set.
 type positionRebuild struct {
@@ -182,7 +182,7 @@ type positionRebuild struct {
 // the highest if latest is set. The within field of the result is the range that the kept entries
 // cover.
 func collectPositions(ctx context.Context, e *Engine, within indexPageKey, latest bool) (*positionRebuild, error) {
-	r := &positionRebuild{e: e, within: within, latest: latest, machines: map[uint64]string{}, blocks: blockReader{limit: e.opt.maxValue()}}
+	r := &positionRebuild{e: e, within: within, latest: latest, machines: map[uint64]string{}}
 	err := e.Scan(ctx, "", "", 0, func(machine string, h engine.Head) error {
 		r.machines[h.Number] = machine // a corrupt head has number 0, which no block uses
 		return nil

@@ -21,7 +21,7 @@ import (
 // removals, and at most about a quarter of the entries are obsolete.
 //
 //  1. A round is part of one transaction, and its pages cover the same positions as those that they
-//     replace. Any release can therefore read the index, whenever the process ends.
+//     replace. The index is therefore valid, whenever the process ends.
 //  2. A round never makes a write fail. It skips corrupt pages, and waits while the disk is full.
 //  3. A round judges only what earlier transactions have stored.
 type indexSweep struct {
@@ -127,7 +127,7 @@ func (s *indexSweep) plan(tx *txn, removed uint64, starts logStarts) *sweepRound
 	if s.next > 0 {
 		r.next = min(s.next, counters.pos)
 	}
-	despiteCorruption(tx, func() { r.slowest = slowestReader(tx, s.e.opt.maxValue()) })
+	despiteCorruption(tx, func() { r.slowest = slowestReader(tx) })
 	for left := int(sweptPerRemoval * removed); left > 0 && r.next > 0; {
 		at := r.next
 		read := format.MaxPageEntries
@@ -160,12 +160,12 @@ func despiteCorruption(tx *txn, read func()) {
 
 // slowestReader returns the lowest position that a named reader of the feed has saved, or engine.All
 // if there is none. A position that cannot be read counts as 0.
-func slowestReader(tx *txn, limit int) uint64 {
+func slowestReader(tx *txn) uint64 {
 	slowest := uint64(engine.All)
 	prefix := noteKey(record.NoteFeed)
 	cur := tx.meta.cursor()
 	for k, v := cur.seek(prefix); bytes.HasPrefix(k, prefix); k, v = cur.next() {
-		note, _ := parseNote(tx, v, string(k[len(metaNote):]), limit)
+		note, _ := parseNote(tx, v, string(k[len(metaNote):]))
 		slowest = min(slowest, trimmed.SavedPosition(note))
 	}
 	return slowest

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/windows"
+
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
 func TestWindows_FullDisk(t *testing.T) {
@@ -15,5 +17,5 @@ func TestWindows_FullDisk(t *testing.T) {
 		assert.False(t, fullAtWrite(&fs.PathError{Op: "sync", Err: code}), code)
 		assert.True(t, fullAtMap(fmt.Errorf("truncate: %s", &fs.PathError{Op: "truncate", Err: code})), code)
 	}
-	assert.False(t, fullDisk(windows.ERROR_ACCESS_DENIED))
+	assert.False(t, atomicfile.IsFull(windows.ERROR_ACCESS_DENIED))
 }

@@ -66,9 +66,6 @@ func beginEraWith(tx *txn, last uint64, fields []byte) ([]engine.Era, error) {
 // readEras reads the eras, oldest first. It skips corrupt eras, whose positions are then treated
 // as belonging to another file.
 func readEras(tx *txn) (eras []engine.Era) {
-	if !tx.history.there() {
-		return nil
-	}
 	cur := tx.history.cursor()
 	for k, v := cur.first(); k != nil; k, v = cur.next() {
 		if era, err := parseEra(k, v); err == nil {

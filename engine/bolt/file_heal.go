@@ -5,25 +5,24 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bolt/pagecheck"
 	"github.com/liap-tui/savepoint/internal/bolt/unwritten"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
-// After a failed write, the page cache disagrees with the disk, also for the next process. This
-// file makes them agree again before anything is written.
-
-// healUnwritten ensures that writes to the file reach the disk; package unwritten explains why they
+// healUnwritten ensures that writes to the file reach the disk; the package comment explains why they
 // may not. Every Open for writing needs it, because a write that fails during Open or Close leaves
 // the file marked as closed.
-func healUnwritten(f *os.File, o *config) error {
+func healUnwritten(f *os.File, sync func(*os.File) error, log *slog.Logger) error {
 	r, err := unwritten.Reset(f)
 	if err != nil || r.Rewritten > 0 { // After an error, the sync keeps the next Open from getting it again.
-		err = cmp.Or(err, o.seams.syncFile(f))
+		err = cmp.Or(err, sync(f))
 	}
-	if fullDisk(err) {
+	if atomicfile.IsFull(err) {
 		err = fmt.Errorf("%w: %w", engine.ErrDiskFull, err)
 	}
 	if errors.Is(err, unwritten.ErrDropped) {
@@ -33,7 +32,7 @@ func healUnwritten(f *os.File, o *config) error {
 		return fmt.Errorf("write the file's cached pages to the disk: %w: check the disk and try again; before you unmount it or restart the host, copy the file to another disk, because the page cache may hold the only copy of some data", err)
 	}
 	if r.Rewritten > 0 {
-		o.logger.Warn("an earlier write to the disk failed, and left pages only in the page cache; wrote them again, so they are safe; check the disk", "file", f.Name(), "bytes", r.Rewritten)
+		log.Warn("an earlier write to the disk failed, and left pages only in the page cache; wrote them again, so they are safe; check the disk", "file", f.Name(), "bytes", r.Rewritten)
 	}
 	return nil
 }

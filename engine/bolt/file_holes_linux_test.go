@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -61,7 +62,7 @@ func TestOpen_FillsHoles(t *testing.T) {
 // The disk may fill up between a restore and the first Open.
 func TestMarkRestored_FillsHoles(t *testing.T) {
 	path := sparseFile(t, config{journalBytes: 1 << 20})
-	require.NoError(t, MarkRestored(path, 0, 0))
+	require.NoError(t, markRestored(path, 0, 0, time.Now()))
 	assert.Zero(t, missingBytes(t, path))
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // session is the state that each write transaction saves for the next Open. It is stored as an
-// optional field of the counters, which older releases skip and may drop. The zero value stands for
+// optional field of the counters. The zero value stands for
 // a missing field, and makes Open run a full check on a file that was not closed.
 type session struct {
 	transaction uint64 // ID of the transaction that stored the session
@@ -40,7 +40,7 @@ const (
 	sessionLen       = 58 // without scrubProgress.upTo
 
 	// longestProgressKey is the maximum length of a stored scrubProgress.upTo. It keeps the value
-	// that holds the counters and the session below longestMeta, a limit that all releases enforce.
+	// that holds the counters and the session below longestMeta.
 	longestProgressKey = 900
 )
 

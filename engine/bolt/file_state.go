@@ -62,9 +62,6 @@ func (found *fileState) read(tx *txn) error {
 // lost its own entries, and the checksums that would reveal the loss are missing too.
 func findMisplacedCounters(tx *txn) error {
 	for _, t := range tx.summed() {
-		if !t.there() {
-			continue
-		}
 		if _, err := parseCounters(t.get(countersLast)); err == nil {
 			return fmt.Errorf("%w: the page of the counters has replaced that of bucket %s: %w", engine.ErrCorrupt, t.name, errs.ErrSalvage)
 		}
@@ -94,7 +91,7 @@ func recount(tx *txn) fileCounters {
 	cur := tx.machines.cursor()
 	for k, v := cur.first(); k != nil; k, v = cur.next() {
 		c.machines++
-		if h, err := parseHead(v, k, maxStep+valueSlack); err == nil {
+		if h, err := parseHead(v, k); err == nil {
 			c.number = max(c.number, h.number)
 			c.pos = max(c.pos, h.pos)
 		}

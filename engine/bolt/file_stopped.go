@@ -7,6 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bolt/system"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
 // needsReopen implements the method Stopped of [boltbridge.File].
@@ -52,5 +53,5 @@ func (e *Engine) hasSpace() bool {
 	if free, size := system.DiskSpace(e.file); size > 0 && free < 2*(want-r.end) {
 		return false
 	}
-	return !fullDisk(e.opt.seams.allocate(e.file, r.end, want)) // A quota may not show in the free space.
+	return !atomicfile.IsFull(e.opt.seams.allocate(e.file, r.end, want)) // A quota may not show in the free space.
 }

@@ -64,8 +64,8 @@ func (h *storedHead) append(dst, key []byte, part *[headPartLen]byte, s *format.
 // but its key checksum and both copies of its number agree, h.number is still set, so that the
 // machine's items can be found. For an encrypted head, the token and the caller's part are left
 // unset; see [openHead].
-func parseHead(b, key []byte, limit int) (h storedHead, err error) {
-	header, payload, err := format.ParseSealed(b, limit)
+func parseHead(b, key []byte) (h storedHead, err error) {
+	header, payload, err := format.ParseSealed(b, maxValue)
 	if err != nil {
 		if len(b) >= format.HeaderLen+headPartLen {
 			header, payload = format.PeekHeader(b), b[format.HeaderLen:]
@@ -109,8 +109,8 @@ func parseHead(b, key []byte, limit int) (h storedHead, err error) {
 
 // openHead is like parseHead, but also decrypts the token and the caller's part. Decrypted data
 // does not alias b.
-func openHead(b, key []byte, limit int, keys *format.Keyring) (storedHead, error) {
-	h, err := parseHead(b, key, limit)
+func openHead(b, key []byte, keys *format.Keyring) (storedHead, error) {
+	h, err := parseHead(b, key)
 	if err != nil || h.bytes != nil {
 		return h, err
 	}
@@ -150,10 +150,7 @@ func (h *storedHead) group() engine.Count {
 // machineOf returns the key of the machine with the given number. It returns "" if that machine no
 // longer exists, in which case no events are stored under the number either.
 func (tx *txn) machineOf(number uint64) (string, error) {
-	var b []byte
-	if tx.numbers.there() {
-		b = tx.numbers.get(appendNumberKey(nil, number))
-	}
+	b := tx.numbers.get(appendNumberKey(nil, number))
 	if b == nil {
 		k, _ := tx.events.cursor().seek(appendValueKey(nil, number, 0))
 		if n, _, _, ok := splitValueKey(k); ok && n == number {

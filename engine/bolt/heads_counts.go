@@ -207,7 +207,7 @@ func recountHeads(tx *txn) headCounts {
 	names := phaseNames{}
 	cur := tx.machines.cursor()
 	for k, v := cur.first(); k != nil; k, v = cur.next() {
-		h, err := openHead(v, k, maxStep+valueSlack, tx.keys)
+		h, err := openHead(v, k, tx.keys)
 		if err != nil {
 			h = storedHead{}
 		}
@@ -285,7 +285,7 @@ func countChanges(e *Engine, mt *memtable.Table, follows followCheck) (headCount
 			var before storedHead
 			if b := tx.machines.get(w.Machine); b != nil {
 				var err error
-				if before, err = openHead(b, w.Machine, e.opt.maxValue(), e.opt.keys); err != nil {
+				if before, err = openHead(b, w.Machine, e.opt.keys); err != nil {
 					before = storedHead{}
 				}
 				names.set(&before, before.bytes)

@@ -178,7 +178,7 @@ func (f *fileHeads) take(o *config) (machine string, head engine.Head) {
 	stored := f.heads[f.at]
 	f.at++
 	machine = string(stored.key)
-	h, err := openHead(stored.value, stored.key, o.maxValue(), o.keys)
+	h, err := openHead(stored.value, stored.key, o.keys)
 	head = h.public()
 	if err != nil {
 		head.Err = &engine.Damage{Machine: machine, Part: "head", Why: err}

@@ -42,8 +42,7 @@ func canResume(o *opening) bool {
 	checkDeferred := !r.Check.Whole && r.Content.Entries == 0
 	contentOK := r.Content.OK() || checkDeferred
 	damaged := r.MetaDamaged || r.DamagedHeads != 0 || o.found.lostCounters != nil
-	needsUpgrade := o.found.identity.format != fileFormat
-	if !contentOK || damaged || needsUpgrade {
+	if !contentOK || damaged || needsUpgrade(&o.found.identity) {
 		return false
 	}
 	if e.unjournaled || e.handle.pageSize() < journal.Align {

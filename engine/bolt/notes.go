@@ -23,7 +23,7 @@ func (e *Engine) Note(ctx context.Context, name string) ([]byte, error) {
 		if b == nil {
 			return nil
 		}
-		payload, err := parseNote(tx, b, name, e.opt.maxValue())
+		payload, err := parseNote(tx, b, name)
 		value = append([]byte{}, payload...)
 		return err
 	})
@@ -51,7 +51,7 @@ func (e *Engine) SwapNote(ctx context.Context, name string, old, value []byte) (
 		if b == nil || old == nil {
 			return errOther
 		}
-		have, err := parseNote(tx, b, name, e.opt.maxValue())
+		have, err := parseNote(tx, b, name)
 		if err == nil && !bytes.Equal(have, old) {
 			err = errOther
 		}
@@ -71,8 +71,8 @@ func (e *Engine) storeNote(ctx context.Context, name string, value []byte, allow
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("%w: %w", engine.ErrNothingStored, err)
 	}
-	if len(name) > maxKey || len(value) > e.opt.maxStep {
-		return fmt.Errorf("%w: %w: a note of %d bytes with a name of %d bytes exceeds the size limits, which are %d bytes for a note and %d for its name", engine.ErrNothingStored, engine.ErrTooLarge, len(value), len(name), e.opt.maxStep, maxKey)
+	if len(name) > maxKey || len(value) > maxStep {
+		return fmt.Errorf("%w: %w: a note of %d bytes with a name of %d bytes exceeds the size limits, which are %d bytes for a note and %d for its name", engine.ErrNothingStored, engine.ErrTooLarge, len(value), len(name), maxStep, maxKey)
 	}
 	return exclusively(e, func() error {
 		var stored []byte
@@ -102,9 +102,9 @@ func putNote(tx *txn, name string, value []byte) error {
 	return tx.meta.put(noteKey(name), tx.cipher().AppendValue(nil, h, part, value))
 }
 
-// parseNote decodes the note in b, which may be at most limit bytes long. The result may alias b.
-func parseNote(tx *txn, b []byte, name string, limit int) ([]byte, error) {
-	h, payload, err := format.ParseSealed(b, limit)
+// parseNote decodes the note in b. The result may alias b.
+func parseNote(tx *txn, b []byte, name string) ([]byte, error) {
+	h, payload, err := format.ParseSealed(b, maxValue)
 	if err == nil {
 		payload, _, err = tx.keys.Open(nil, &h, payload)
 	}

@@ -105,7 +105,7 @@ func (m *salvagedMachine) put(values []foundValue) error {
 			m.setKey(b[format.HeaderLen:])
 		case v.part == foundHead && v.complete:
 			m.heads = append(m.heads, v)
-		case v.part == foundSnapshot && v.complete:
+		case v.part == foundSnapshot && v.complete && !m.lacksDictionary(&v):
 			m.snapshots = append(m.snapshots, v)
 		case v.part == foundDrop:
 			m.drops = append(m.drops, v.foundValue)
@@ -142,6 +142,16 @@ func (m *salvagedMachine) put(values []foundValue) error {
 	return nil
 }
 
+// lacksDictionary reports whether v is a snapshot whose compression dictionary is lost. Such a
+// snapshot is as good as lost itself. Without the encryption keys, that cannot be told.
+func (m *salvagedMachine) lacksDictionary(v *foundVersion) bool {
+	if v.flags&isShared == 0 || v.flags&isEncrypted != 0 {
+		return false
+	}
+	_, err := m.payload(v)
+	return err != nil
+}
+
 // findKey recovers the machine's key from its heads and snapshots, if it was lost from the numbers
 // bucket.
 func (m *salvagedMachine) findKey() error {
@@ -172,7 +182,7 @@ func (m *salvagedMachine) payload(v *foundVersion) ([]byte, error) {
 	for i := range v.pieces {
 		b, err := m.s.read(&v.pieces[i])
 		if err == nil {
-			err = j.Add(v.pieces[i].piece, b, maxStep+valueSlack)
+			err = j.Add(v.pieces[i].piece, b, maxValue)
 		}
 		if err != nil {
 			return nil, err
@@ -182,10 +192,7 @@ func (m *salvagedMachine) payload(v *foundVersion) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.Codec == format.Shared {
-		return m.s.decodeShared(payload, h.Raw)
-	}
-	b, _, err := format.Decode(nil, h.Codec, payload, h.Raw)
+	b, _, err := m.s.dictionaries.decode(nil, &h, payload)
 	return b, err
 }
 
@@ -218,7 +225,7 @@ func (m *salvagedMachine) chooseHead() error {
 		if err != nil {
 			return err
 		}
-		h, err := openHead(b, m.key, maxStep+valueSlack, m.s.opt.keys)
+		h, err := openHead(b, m.key, m.s.opt.keys)
 		if err != nil {
 			continue
 		}
@@ -390,7 +397,7 @@ func (m *salvagedMachine) copyUnchanged() error {
 	m.head.seq = format.PeekHeader(b).Seq
 	m.headLost = !m.heads[0].live && !s.rootMayBeStale
 	m.keep = kept[foundSnapshot]
-	if h, err := parseHead(b, m.key, len(b)); err == nil { // The position is never encrypted.
+	if h, err := parseHead(b, m.key); err == nil { // The position is never encrypted.
 		m.head.pos = h.pos
 	}
 	m.lost = m.lostRecordsOfLocked(kept[foundBlock], m.head.seq)

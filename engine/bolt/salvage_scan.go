@@ -160,7 +160,7 @@ func keyBefore(value, before []byte) []byte {
 // addIntact records an intact value.
 func (scan *salvageScan) addIntact(page uint64, at int64, key, value []byte) {
 	s := scan.s
-	h, payload, err := format.ParseSealed(value, maxStep+valueSlack)
+	h, payload, err := format.ParseSealed(value, maxValue)
 	f := foundValue{number: h.Number, seq: h.Seq, last: h.Seq, sum: binary.BigEndian.Uint32(value[format.HeaderLen-4:]), count: 1, page: page, at: at, size: uint32(len(value))}
 	if id, ok := format.KeyID(value); err == nil && ok && id > 0 {
 		_, err = s.opt.keys.Key(id)
@@ -169,7 +169,7 @@ func (scan *salvageScan) addIntact(page uint64, at int64, key, value []byte) {
 		f.flags |= isEncrypted
 		payload = value[format.HeaderLen:]
 	}
-	if h.Codec == format.Shared {
+	if needsDictionary(value) {
 		f.flags |= isShared
 	}
 	if piece, count, sum, ok := format.PieceOf(payload); ok && h.Flags&format.FlagPiece != 0 {
@@ -256,7 +256,7 @@ func (scan *salvageScan) addOther(f *foundValue, h *format.Header, key, payload,
 	case format.TypeMark:
 		scan.addNamed(metaMark, f)
 	case format.TypeDictionary:
-		scan.addNamed(append([]byte(nameDictionary), dictionaryKey(h.Kind, uint32(h.Seq))...), f)
+		scan.addNamed(append([]byte(nameDictionary), dictionaryKey(h)...), f)
 	case format.TypeEra:
 		scan.addNamed(binary.BigEndian.AppendUint64([]byte(nameEra), h.Number), f)
 	case format.TypeCounters:

@@ -28,7 +28,7 @@ func (s *salvage) loadIDCipher() error {
 		if err != nil {
 			return err
 		}
-		if secret, err := parseNote(&txn{keys: s.opt.keys}, b, noteIDs, maxStep+valueSlack); err == nil {
+		if secret, err := parseNote(&txn{keys: s.opt.keys}, b, noteIDs); err == nil {
 			if c, err := siv.New(secret); err == nil {
 				s.ids = &HiddenIDs{cipher: c}
 			}

@@ -15,7 +15,6 @@ import (
 // used until all of it has been synced.
 type bulkWriter struct {
 	h     *handle
-	keys  *format.Keyring
 	tx    *txn
 	bytes int
 	arena []byte
@@ -23,12 +22,6 @@ type bulkWriter struct {
 
 // bulkBytes is the number of bytes after which a bulkWriter commits its transaction.
 var bulkBytes = threshold.New("bolt.bulkBytes", 16<<20, 256)
-
-func (w *bulkWriter) begin(h *handle, keys *format.Keyring) {
-	w.h = h
-	w.keys = keys
-	h.db.NoSync = true
-}
 
 // put stores copies of key and value in the bucket of(tx), where tx is the open transaction. If
 // that transaction has exceeded bulkBytes, put first commits it and begins another.
@@ -58,7 +51,6 @@ func (w *bulkWriter) ensureTransaction() (err error) {
 	if w.tx, err = w.h.begin(true); err != nil {
 		return err
 	}
-	w.tx.keys = w.keys
 	for _, t := range w.tx.summed() {
 		t.expectAscendingKeys()
 	}
@@ -189,6 +181,9 @@ func (s *salvage) putNamed() error {
 			return s.out.put(inHistory, number, b)
 		}
 		if key, ok := bytes.CutPrefix(name, []byte(nameDictionary)); ok {
+			if s.report.Encrypted == 0 { // Only the snapshots that were copied unchanged may need it.
+				return nil
+			}
 			return errors.Join(s.out.put(inDictionaries, key, b), s.out.put(inCopies, key, b))
 		}
 		return s.out.put(inMeta, name, b)
@@ -231,14 +226,14 @@ func (s *salvage) putCounters() error {
 	id := s.nextIdentity()
 	s.encrypted = len(id.keys) > 0
 	_, err := id.addCurrentKey(s.opt.keys)
-	return errors.Join(err, id.put(tx), markEmpty(tx, &s.opt), tx.counters.put(countersLast, s.counters.append(nil)), putCounts(tx, recountHeads(tx)))
+	return errors.Join(err, id.put(tx), putFileMark(tx, markClosed, "", nil), tx.counters.put(countersLast, s.counters.append(nil)), putCounts(tx, recountHeads(tx)))
 }
 
 // nextIdentity returns the identity of the new file. It keeps the corrupt file's ID, so that the
 // existing backups still count as backups of this database. It has a new creation time, which
 // shows that those backups predate the salvage.
 func (s *salvage) nextIdentity() fileIdentity {
-	id := newIdentity(s.opt.version)
+	id := newIdentity("")
 	if old := s.identity; old != nil {
 		id.id = old.id
 		id.keys = old.keys
@@ -278,36 +273,21 @@ func (s *salvage) putPayload(of func(tx *txn) *tree, h format.Header, payload []
 	}
 }
 
-// decodeShared decodes a snapshot that was compressed with a dictionary.
-func (s *salvage) decodeShared(payload []byte, raw uint32) ([]byte, error) {
-	if !s.dictionariesLoaded {
-		s.dictionariesLoaded = true
-		err := s.named.Each(func(rec []byte) error {
-			name, rest := cutSorted(rec)
-			key, ok := bytes.CutPrefix(name, []byte(nameDictionary))
-			if !ok {
-				return nil
-			}
-			var f foundValue
-			f.parse(rest)
-			b, err := s.read(&f)
-			_, _ = s.dictionaries.parse(key, b) // there may be another copy
-			return err
-		})
-		if err != nil {
-			return nil, err
+// loadDictionaries sets s.dictionaries to all intact compression dictionaries that were found.
+func (s *salvage) loadDictionaries() error {
+	s.dictionaries = dictionaries{}
+	return s.named.Each(func(rec []byte) error {
+		name, rest := cutSorted(rec)
+		key, ok := bytes.CutPrefix(name, []byte(nameDictionary))
+		if !ok {
+			return nil
 		}
-	}
-	id, err := format.DictionaryID(payload)
-	if err != nil {
-		return nil, err
-	}
-	d, ok := s.dictionaries.known.Load(id)
-	if !ok {
-		return nil, errors.New("the snapshot's compression dictionary is lost")
-	}
-	b, _, err := d.(*format.Dictionary).Decode(nil, payload, raw)
-	return b, err
+		var f foundValue
+		f.parse(rest)
+		b, err := s.read(&f)
+		s.dictionaries.add(s.opt.keys, key, b)
+		return err
+	})
 }
 
 // appendSorted appends key to b as the start of a sorter record. The key is escaped and terminated,

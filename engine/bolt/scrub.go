@@ -65,7 +65,7 @@ func (s *scrub) run(ctx context.Context) (engine.CheckReport, error) {
 // an earlier scrub stopped, and this scrub resumes there.
 func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 	t := newTxn(nil).summed()[i]
-	c := &bucketCheck{number: t.number, scrub: s, scrubbed: true}
+	c := &bucketCheck{number: t.number, corrupt: s.addCorruptValue, scrubbed: true}
 	name := string(t.name)
 	var want bucketSum
 	checks := &s.e.checks
@@ -88,7 +88,7 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 					c.incomplete = true // the file has no checksums yet
 				}
 				want = tx.sums.of[c.number]
-				err := c.liveRound(s.e, tx, tx.summed()[i])
+				err := c.round(tx.summed()[i], s.walk(tx))
 				s.describeDamage(tx)
 				return err
 			})
@@ -152,21 +152,15 @@ func placeAfter(i int, name string, c *bucketCheck) string {
 	return string(all[i+1].name) + "/"
 }
 
-// eachEntry is like the package-level function eachEntry, but bypasses the page cache. It records
-// a corrupt page in s.found and continues after it.
-func (s *scrub) eachEntry(tx *txn, t *tree, from []byte, see func(k, v []byte)) (next []byte, err error) {
-	if !t.there() || t.root() == 0 {
-		return eachEntry(s.e, tx, t, from, see)
-	}
-	if s.of != s.e.file { // on the first call, and after a vacuum
-		s.reader = newScrubReader(s.e)
-		s.of = s.e.file
+// walk returns the walk for a round in tx. It bypasses the page cache, and records corrupt pages in
+// s.found.
+func (s *scrub) walk(tx *txn) walk {
+	if e := s.e; s.of != e.file { // on the first call, and after a vacuum
+		s.reader = newScrubReader(e.file, e.disk, scrubBytes, e.opt.seams.readPage)
+		s.of = e.file
 	}
 	s.reader.begin(tx.id())
-	f := s.e.pages(tx)
-	f.R = s.reader
-	next, err = f.EachSound(t.root(), from, max(1, scrubBytes/int(f.Page)), see, s.addCorruptPage)
-	return next, pageError(err)
+	return walk{bytes: scrubBytes, from: s.reader, corrupt: s.addCorruptPage}
 }
 
 // addCorruptValue records a corrupt value.

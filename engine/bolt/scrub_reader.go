@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"syscall"
 
 	"github.com/liap-tui/savepoint/internal/bolt/journal"
@@ -15,16 +16,19 @@ import (
 // The reader therefore keeps the blocks of the previous round, unless a transaction has been
 // committed since.
 type scrubReader struct {
-	disk *journal.DirectReader
-	read func(r io.ReaderAt, b []byte, at int64) (int, error)
+	disk    *journal.DirectReader
+	longest int
+	read    func(r io.ReaderAt, b []byte, at int64) (int, error)
 
 	transaction       uint64
 	current, previous map[int64][]byte // blocks by offset
 	spare             [][]byte
 }
 
-func newScrubReader(e *Engine) *scrubReader {
-	return &scrubReader{disk: journal.NewScatteredReader(e.file, e.disk), read: e.opt.seams.readPage,
+// newScrubReader returns a reader of f. direct is the same file, opened to bypass the page cache, or
+// nil. Reads of more than longest bytes are not cached. All reads from the disk go through read.
+func newScrubReader(f, direct *os.File, longest int, read func(r io.ReaderAt, b []byte, at int64) (int, error)) *scrubReader {
+	return &scrubReader{disk: journal.NewScatteredReader(f, direct), read: read, longest: longest,
 		current: map[int64][]byte{}, previous: map[int64][]byte{}}
 }
 
@@ -50,7 +54,7 @@ func (r *scrubReader) rotate() {
 
 // ReadAt implements io.ReaderAt. An I/O error matches pagecheck.ErrDamaged.
 func (r *scrubReader) ReadAt(p []byte, at int64) (n int, err error) {
-	if len(p) > scrubBytes { // a long value, which is read only once
+	if len(p) > r.longest { // a long value, which is read only once
 		return r.readDisk(p, at)
 	}
 	for n < len(p) {

@@ -33,7 +33,7 @@ func scrubbedFile(t *testing.T, c config) (*Engine, string) {
 func firstBlock(t *testing.T, e *Engine, machine string) (text []byte) {
 	t.Helper()
 	require.NoError(t, e.view(func(tx *txn) error {
-		h, err := parseHead(tx.machines.get([]byte(machine)), []byte(machine), maxStep)
+		h, err := parseHead(tx.machines.get([]byte(machine)), []byte(machine))
 		text = append(appendValueKey(nil, h.number, 1), "SvPt"...)
 		return err
 	}))

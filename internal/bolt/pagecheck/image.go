@@ -1,11 +1,31 @@
 package pagecheck
 
 import (
+	"io"
 	"iter"
 	"math/bits"
 )
 
 // This file supports a backup that reads the pages of an open file in place.
+
+// Pages describes the used and free pages of a file after a transaction.
+type Pages struct {
+	End  uint64 // number of pages in the file
+	free bitmap
+}
+
+// ReadPages reads the free list of a file of size bytes. No transaction may be writing to it.
+func ReadPages(r io.ReaderAt, size int64) (Pages, error) {
+	metas := ReadMetas(r)
+	c, err := New(r, size, &metas)
+	if err != nil {
+		return Pages{}, err
+	}
+	return Pages{c.pages, c.free}, nil
+}
+
+// Free reports whether page id is in the free list or beyond the end of the file.
+func (p Pages) Free(id uint64) bool { return id >= p.End || p.free.has(id) }
 
 // FreedSince returns the pages that are free in p but were in use in the given earlier state. They
 // are in ascending order.

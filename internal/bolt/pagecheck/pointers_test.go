@@ -113,7 +113,7 @@ func (g *tangle) walk(t testing.TB, b []byte) (noticed []string) {
 	note("Measure", err)
 	for _, most := range []int{1, 1 << 30} {
 		note("EachSound", inParts(func(from []byte) ([]byte, error) {
-			return open().EachSound(g.root, from, most, func(_, _ []byte) {}, func(_ []byte, err error) { note("EachSound", err) })
+			return open().Each(g.root, from, most, func(_, _ []byte) {}, func(_ []byte, err error) { note("EachSound", err) })
 		}))
 	}
 

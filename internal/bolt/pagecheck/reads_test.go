@@ -54,7 +54,7 @@ func TestEach_OneReadForEachLeaf(t *testing.T) {
 	reads := &countedReads{r: f.R}
 	f.R = reads
 
-	_, err := f.Each(root, []byte("00001"), 1<<20, func(_, _ []byte) {})
+	_, err := f.Each(root, []byte("00001"), 1<<20, func(_, _ []byte) {}, nil)
 	require.NoError(t, err)
 	assert.Equal(t, want, reads.n, "Each")
 
@@ -70,7 +70,7 @@ func TestEachSound_ValuesOfAllSizes(t *testing.T) {
 	f, root, stats := builtFile(t, func(b *bbolt.Bucket) { putRepeated(t, b, 1000, repeats) })
 	require.Positive(t, stats.LeafOverflowN)
 	i := 0
-	_, err := f.EachSound(root, nil, 1<<20, func(key, value []byte) {
+	_, err := f.Each(root, nil, 1<<20, func(key, value []byte) {
 		require.Equal(t, fmt.Sprintf("%05d", i), string(key))
 		require.Equal(t, string(bytes.Repeat(key, repeats(i))), string(value))
 		i++
@@ -105,7 +105,7 @@ func TestEach_TruncatedLeaf(t *testing.T) {
 			for length := range used + 10 {
 				f.R = io.NewSectionReader(whole, 0, int64(root)*f.Page+length)
 				seen := 0
-				_, err := f.Each(root, nil, 1, func(_, _ []byte) { seen++ })
+				_, err := f.Each(root, nil, 1, func(_, _ []byte) { seen++ }, nil)
 				if length < used {
 					require.ErrorIs(t, err, ErrDamaged, "%d bytes", length)
 					require.Zero(t, seen)

@@ -66,14 +66,11 @@ func (f File) Measure(root uint64, from []byte, most int, u *Usage) (next []byte
 
 // Each calls see, in key order, for the entries that Measure would count. see must not retain key
 // or value.
-func (f File) Each(root uint64, from []byte, most int, see func(key, value []byte)) (next []byte, err error) {
-	return f.EachSound(root, from, most, see, nil)
-}
-
-// EachSound is like Each, but also checks the order of the keys, and continues after a corrupt page
+//
+// If bad is not nil, Each also checks the order of the keys, and continues after a corrupt page
 // below the root. For each such page, it calls bad with the lower bound of the page's key range and
 // with the error.
-func (f File) EachSound(root uint64, from []byte, most int, see func(key, value []byte), bad func(lo []byte, err error)) (next []byte, err error) {
+func (f File) Each(root uint64, from []byte, most int, see func(key, value []byte), bad func(lo []byte, err error)) (next []byte, err error) {
 	m := measurement{File: f, from: from, left: most, u: new(Usage), seen: map[uint64]bool{}, see: see, bad: bad}
 	next, err = m.visit(root, nil, nil, 0)
 	return bytes.Clone(next), err
@@ -116,7 +113,7 @@ func (f File) parseHeader(id uint64, b []byte) (header, error) {
 	return h, nil
 }
 
-// measurement is the state of one call to Measure, Each or EachSound. A call visits no page twice,
+// measurement is the state of one call to Measure or Each. A call visits no page twice,
 // and returns a key that is greater than the one it started at. So every sequence of calls ends.
 type measurement struct {
 	File

@@ -129,7 +129,7 @@ func TestEach_Parts(t *testing.T) {
 				require.Equal(t, string(keys[i]), string(k))
 				require.Len(t, v, values[i])
 				i++
-			})
+			}, nil)
 			require.NoError(t, err)
 			more = next != nil
 		}

@@ -66,7 +66,7 @@ type Codec uint8
 const (
 	Raw    Codec = 0
 	Snappy Codec = 1
-	Shared Codec = 2 // with a [Dictionary]
+	Shared Codec = 2 // with a dictionary, which package dictionary reads; never written
 )
 
 // The bits of Header.Flags. flagMasked is reserved: no release writes it yet.

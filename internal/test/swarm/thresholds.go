@@ -50,9 +50,6 @@ func drawThresholds(seed uint64, on featureSet) threshold.Values {
 			lowered[t.Name] = min(t.Normal, t.Lowest+1+rng.Int64N(4*t.Lowest+1))
 		}
 	}
-	if sourceFor(seed, "dictionaries").IntN(2) == 0 { // A run has too few games unless both are low.
-		lowered["bolt.fewestMachines"], lowered["bolt.firstDue"] = 2, 1
-	}
 	if on["backupshare"] {
 		lowered["budget.largestShare"] = 64 << 10
 	}

@@ -1,0 +1,19 @@
+package bolt
+
+import "errors"
+
+// absent reports whether t is one of the buckets that format 2 added, and the file lacks it. That is
+// so in a file of format 1 until it is opened for writing. Such a bucket reads as an empty one.
+func (t *tree) absent() bool { return t.number >= sumPositions && !t.there() }
+
+// emptyCursor is the cursor of an absent bucket.
+type emptyCursor struct{}
+
+func (emptyCursor) Seek([]byte) (k, v []byte) { return nil, nil }
+func (emptyCursor) Next() (k, v []byte)       { return nil, nil }
+func (emptyCursor) Prev() (k, v []byte)       { return nil, nil }
+func (emptyCursor) Last() (k, v []byte)       { return nil, nil }
+
+// errNoSums is returned for a file whose checksums are missing, as they are in format 1. Opening a
+// file for writing creates them.
+var errNoSums = errors.New("the bucket checksums are missing")
