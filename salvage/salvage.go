@@ -41,13 +41,20 @@
 package salvage
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/engine/bolt"
+	"github.com/liap-tui/savepoint/internal/bolt/diskspace"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
+	"github.com/liap-tui/savepoint/internal/feature/erasure/shredding"
+	"github.com/liap-tui/savepoint/internal/storage/format"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/keystore"
 )
 
@@ -144,9 +151,21 @@ func File(ctx context.Context, from, to string, o *Options) (*Report, error) {
 	if o == nil {
 		o = &Options{}
 	}
-	r, err := bolt.Salvage(ctx, from, to, bolt.SalvageOptions{Keys: o.Encryption, KeyStore: o.KeyStore, Logger: o.Logger, Progress: o.Progress})
-	if err != nil {
-		return r, err
+	began := time.Now()
+	s := &salvage{from: from, to: to, keyring: format.NewKeyring(o.Encryption), progress: o.Progress}
+	s.logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	if o.KeyStore != nil {
+		find := shredding.Finder(o.KeyStore)
+		s.secret = func(machine string, id record.SecretID) (*record.Secret, error) { return find(ctx, machine, id) }
 	}
-	return r, nil
+	err := layout.UseCurrentKey(s.keyring)
+	if err == nil {
+		err = s.run(ctx)
+	}
+	s.report.Took = time.Since(began)
+	if err != nil {
+		return &s.report, fmt.Errorf("salvage %s: %w", from, diskspace.WithErrDiskFull(err))
+	}
+	s.logger.Info("salvaged the readable data into a new file; the report counts the records that are known to be lost", "file", from, "to", to, "report", s.report)
+	return &s.report, nil
 }

@@ -1,17 +1,19 @@
 package bolt
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/batch"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
 	"github.com/liap-tui/savepoint/internal/bolt/memtable"
+	"github.com/liap-tui/savepoint/internal/bolt/publish"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -47,7 +49,7 @@ func Apply(ctx context.Context, path string, opts *Options, changes iter.Seq2[en
 	if err != nil {
 		return a.report, err
 	}
-	a.e.batch.until = until
+	a.e.batch.Until = until
 	if err = errors.Join(a.applyAll(ctx, changes), a.e.Close()); err == nil {
 		err = a.check()
 	}
@@ -62,7 +64,7 @@ func Apply(ctx context.Context, path string, opts *Options, changes iter.Seq2[en
 type applier struct {
 	e       *Engine
 	entries []memtable.Entry
-	values  []storedValue
+	values  []publish.ValueChange
 	bytes   int
 	ended   bool // until has been reached
 	report  engine.BackupReport
@@ -89,8 +91,8 @@ func (a *applier) applyAll(ctx context.Context, changes iter.Seq2[engine.Change,
 		}
 	}
 	err := a.flush()
-	a.report.Pos = a.e.counters.pos
-	a.report.Machines = int64(a.e.counters.machines)
+	a.report.Pos = a.e.counters.Pos
+	a.report.Machines = int64(a.e.counters.Machines)
 	return err
 }
 
@@ -101,31 +103,16 @@ var applyBatchBytes = threshold.New("bolt.applyBatchBytes", 32<<20, 256)
 func (a *applier) add(c *engine.Change) error {
 	a.report.Change = c.Number
 	a.report.Time = c.Time
-	if len(c.Bytes) == 0 {
-		return fmt.Errorf("%w: the change has no data because the engine could not encode it, so it cannot be applied to a copy", engine.ErrUnsupported)
+	group, values, err := publish.ParseChange(a.e.opt.keys, c.Bytes)
+	if err != nil {
+		return err
 	}
-	a.bytes += len(c.Bytes)
-	switch rest := c.Bytes[1:]; c.Bytes[0] {
-	case changeGroup:
-		payload, err := a.e.opt.keys.UnpackGroup(rest, maxChange)
-		if err != nil {
-			return err
-		}
-		a.bytes += len(payload)
-		a.entries = append(a.entries, memtable.Entry{LSN: c.Number, Payload: payload})
-		return nil
-	case changeValues:
-		for len(rest) > 0 {
-			v, after, err := cutStoredValue(rest)
-			if err != nil {
-				return err
-			}
-			a.values = append(a.values, v)
-			rest = after
-		}
-		return nil
+	a.bytes += len(c.Bytes) + len(group)
+	if group != nil {
+		a.entries = append(a.entries, memtable.Entry{LSN: c.Number, Payload: group})
 	}
-	return fmt.Errorf("%w: unknown change type %q", engine.ErrNewer, c.Bytes[0])
+	a.values = append(a.values, values...)
+	return nil
 }
 
 // flush applies the queued changes.
@@ -137,21 +124,21 @@ func (a *applier) flush() error {
 	}
 	e.writing.Lock()
 	defer e.writing.Unlock()
-	defer b.end()
-	err := e.update(func(tx *txn) error {
-		b.begin(tx, e.counters)
-		err := b.replay(a.entries)
-		a.ended = errors.Is(err, errUntil)
+	defer b.End()
+	err := e.update(func(tx *buckets.Tx) error {
+		b.Begin(tx, e.counters)
+		err := b.Replay(a.entries, layout.Ahead{})
+		a.ended = errors.Is(err, batch.ErrUntil)
 		if err != nil && !a.ended {
 			return err
 		}
-		if b.ledger.dirty {
-			if err := b.store(); err != nil {
+		if b.Ledger.Dirty {
+			if err := b.Store(); err != nil {
 				return err
 			}
 		}
 		for i := range a.values {
-			if err := a.values[i].apply(tx); err != nil {
+			if err := a.values[i].Apply(tx); err != nil {
 				return err
 			}
 		}
@@ -160,7 +147,7 @@ func (a *applier) flush() error {
 	if err != nil {
 		return err
 	}
-	e.counters = b.ledger.counters
+	e.counters = b.Ledger.Counters
 	a.entries = nil
 	a.values = nil
 	a.bytes = 0
@@ -181,53 +168,11 @@ func (a *applier) check() error {
 	return err
 }
 
-// apply performs the update that v describes, on a note or on the history bucket, in tx.
-func (v *storedValue) apply(tx *txn) error {
-	var t *tree
-	var prefix []byte // of the keys that opClear removes
-	concernsNotes := v.op == opClear || bytes.HasPrefix(v.key, []byte(metaNote))
-	switch {
-	case v.bucket == sumHistory:
-		t = &tx.history
-	case v.bucket == sumMeta && concernsNotes:
-		t = &tx.meta
-		prefix = []byte(metaNote)
-	default:
-		return fmt.Errorf("%w: cannot apply an unknown change to bucket %d, key %q", engine.ErrNewer, v.bucket, v.key)
-	}
-	switch v.op {
-	case opPut:
-		if id, _ := format.KeyID(v.value); id > 0 { // the copy's list of keys may not include this one
-			value, err := reencrypted(tx, v.value)
-			if err != nil {
-				return err
-			}
-			return t.put(v.key, value)
-		}
-		return t.put(v.key, v.value)
-	case opRemove:
-		return t.remove(v.key)
-	case opClear:
-		var keys [][]byte
-		cur := t.cursor()
-		for k, _ := cur.seek(prefix); k != nil && bytes.HasPrefix(k, prefix); k, _ = cur.next() {
-			keys = append(keys, slices.Clone(k))
-		}
-		for _, k := range keys {
-			if err := t.remove(k); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	return fmt.Errorf("%w: unknown change type %d", engine.ErrNewer, v.op)
-}
-
 // markCopied starts a new era and marks the file as a backup. It is the last write that [Apply]
 // makes to the copy.
-func markCopied(e *Engine, tx *txn) error {
-	if _, err := beginEra(tx, e.counters.pos); err != nil {
+func markCopied(e *Engine, tx *buckets.Tx) error {
+	if _, err := layout.BeginEra(tx, e.counters.Pos); err != nil {
 		return err
 	}
-	return putFileMark(tx, markBackup, e.opt.version, e.file)
+	return layout.PutMark(tx, layout.MarkBackup, e.opt.version, e.file)
 }

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/bolt/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/ring"
 	"github.com/liap-tui/savepoint/internal/bolt/system"
 	"github.com/liap-tui/savepoint/internal/pace"
 )
@@ -52,8 +54,8 @@ type holdLimits struct {
 // A heldTree is one version of the file's B+tree. Its open read transaction keeps bbolt from
 // reusing its pages.
 type heldTree struct {
-	tx      *txn
-	guard   *treeGuard // ends tx, which must not be used once guard is set
+	tx      *buckets.Tx
+	guard   *buckets.Guard // ends tx, which must not be used once guard is set
 	id      uint64
 	wanted  time.Time        // when the file was last opened by a program that may be copying this tree
 	journal *journal.Journal // contains the data that is not in the tree; nil if there is no journal
@@ -108,7 +110,7 @@ func (h *copyHold) changed(opened, closed int) {
 		e.open.RLock()
 		defer e.open.RUnlock()
 		if h.e() == e && e.usable() == nil { // moveTo may have been called in the meantime
-			_ = e.translateBboltError("read", guarded(h.holdLatest)) // after an error, the copy may not be intact
+			_ = e.translateBboltError("read", buckets.Guarded(h.holdLatest)) // after an error, the copy may not be intact
 		}
 		return
 	}
@@ -140,10 +142,10 @@ func (h *copyHold) recount() {
 // function that guarded runs, with Engine.open held.
 func (h *copyHold) holdLatest() error {
 	e := h.e()
-	if err := e.latest.check(e.file); err != nil { // the other program is overwriting the file, so bbolt would panic
+	if err := e.latest.Check(e.file); err != nil { // the other program is overwriting the file, so bbolt would panic
 		return err
 	}
-	if e.handle.nearlyFull(e.name.size.Load()) { // so that a remap rarely has to wait for a guard
+	if e.handle.NearlyFull(e.name.Size.Load()) { // so that a remap rarely has to wait for a guard
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if len(h.trees) == 0 && h.open > 0 { // Otherwise beforeWrite reports it.
@@ -162,12 +164,12 @@ func (h *copyHold) holdLatest() error {
 			t.after = s.Before // the meta page may have been copied before the last transaction
 		}
 	}
-	tx, err := h.e().handle.begin(false)
+	tx, err := h.e().handle.Begin(false)
 	if err != nil {
 		return err
 	}
 	t.tx = tx
-	t.id = tx.id()
+	t.id = tx.ID()
 	h.addTree(t, last)
 	return nil
 }
@@ -175,12 +177,12 @@ func (h *copyHold) holdLatest() error {
 // addTree adds t to the held trees, or ends its transaction if that tree is already held. last is
 // the LSN of the latest record in the tree's journal.
 func (h *copyHold) addTree(t heldTree, last uint64) {
-	_ = guarded(func() error { // an error will fail the next read
-		return proved(t.tx, func(tx *txn) error { t.root, _ = tx.journalRoot(); return nil })
+	_ = buckets.Guarded(func() error { // an error will fail the next read
+		return buckets.Proved(t.tx, func(tx *buckets.Tx) error { t.root, _ = tx.JournalRoot(); return nil })
 	})
 
 	// Start the guard before waiting for mu, whose holder may be waiting for a remap.
-	t.guard = guardTree(t.tx, h.remapped)
+	t.guard = buckets.NewGuard(t.tx, h.remapped)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.findJournal(&t)
@@ -191,8 +193,8 @@ func (h *copyHold) addTree(t heldTree, last uint64) {
 		if n > 0 {
 			h.trees[n-1].wanted = t.wanted
 		}
-		t.guard.end()
-	case t.guard.remapped.Load(): // h.remapped may have run already.
+		t.guard.End()
+	case t.guard.Remapped.Load(): // h.remapped may have run already.
 		h.reportNotPreserved(1, mustRemap)
 	default:
 		h.trees = append(h.trees, t)
@@ -273,7 +275,7 @@ func (h *copyHold) follow() {
 		}
 	}
 	holdNewTree := now.Sub(h.opened) < copyStartTime && young < copyStartTrees
-	h.counts.Bytes = int64(h.e().handle.db.Stats().PendingPageN) * h.e().handle.pageSize()
+	h.counts.Bytes = int64(h.e().handle.DB.Stats().PendingPageN) * h.e().handle.PageSize()
 	if h.counts.Bytes > h.e().opt.hold.bytes {
 		h.abandon(1, "the retained pages use too much space")
 	}
@@ -285,10 +287,10 @@ func (h *copyHold) follow() {
 
 // journalReplaced records that the last transaction has installed the new journal j, so that j
 // preserves the records that held trees need.
-func (h *copyHold) journalReplaced(j *journal.Journal, s *journalState) {
+func (h *copyHold) journalReplaced(j *journal.Journal, s *ring.Ring) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.latest = heldTree{journal: j, root: s.root, after: s.checkpointed}
+	h.latest = heldTree{journal: j, root: s.Root, after: s.Checkpointed}
 	if n := len(h.trees); n > 0 {
 		h.findJournal(&h.trees[n-1])
 	}
@@ -297,13 +299,13 @@ func (h *copyHold) journalReplaced(j *journal.Journal, s *journalState) {
 
 // beforeWrite releases everything if the next transaction might have to remap the file.
 func (h *copyHold) beforeWrite() {
-	if h.held.Load() > 0 && h.e().handle.nearlyFull(h.e().name.size.Load()) {
+	if h.held.Load() > 0 && h.e().handle.NearlyFull(h.e().name.Size.Load()) {
 		h.abandonAll(mustRemap)
 	}
 }
 
 // remapped gives up the tree whose transaction g has ended for a remap, and all older trees.
-func (h *copyHold) remapped(g *treeGuard) {
+func (h *copyHold) remapped(g *buckets.Guard) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	i := slices.IndexFunc(h.trees, func(t heldTree) bool { return t.guard == g }) // -1 if it is not held
@@ -355,7 +357,7 @@ func (h *copyHold) reportNotPreserved(n int, why string) {
 // release releases the n oldest trees. The caller holds mu.
 func (h *copyHold) release(n int) {
 	for _, t := range h.trees[:n] {
-		t.guard.end()
+		t.guard.End()
 	}
 	h.trees = append([]heldTree(nil), h.trees[n:]...)
 	h.held.Store(int32(len(h.trees)))

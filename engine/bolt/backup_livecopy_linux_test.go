@@ -5,6 +5,7 @@ package bolt
 import (
 	"context"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -17,6 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/ring"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -82,10 +85,10 @@ func TestCopyHold(t *testing.T) {
 			first := uint64(0)
 			copySlowly(t, e, copied, func() {
 				if first == 0 {
-					first = e.handle.lastCommit(t)
+					first = lastCommit(t, e.handle)
 				}
 				at := w.acked[7].Load()
-				waitFor(t, func() bool { return w.acked[7].Load() > at+10 && e.handle.lastCommit(t) > first+1 })
+				waitFor(t, func() bool { return w.acked[7].Load() > at+10 && lastCommit(t, e.handle) > first+1 })
 			})
 			waitFor(t, func() bool { return e.copies.state().Now == 0 })
 			stop()
@@ -108,11 +111,11 @@ func TestCopyHold(t *testing.T) {
 }
 
 // lastCommit returns the ID of the latest transaction.
-func (h *handle) lastCommit(t *testing.T) uint64 {
-	tx, err := h.begin(false)
+func lastCommit(t *testing.T, h *buckets.Handle) uint64 {
+	tx, err := h.Begin(false)
 	require.NoError(t, err)
-	defer func() { require.NoError(t, tx.rollback()) }()
-	return tx.id()
+	defer func() { require.NoError(t, tx.Rollback()) }()
+	return tx.ID()
 }
 
 // TestCopyHold_Caps checks that a file that another program keeps open does not grow without bound
@@ -160,12 +163,12 @@ func TestCopyHold_JournalReplaced(t *testing.T) {
 			h.latest = heldTree{}
 		}
 		var err error
-		tree.tx, err = e.handle.begin(false)
+		tree.tx, err = e.handle.Begin(false)
 		require.NoError(t, err)
-		tree.id = tree.tx.id()
+		tree.id = tree.tx.ID()
 		h.addTree(tree, now.State().Last)
 		if treeFirst {
-			h.journalReplaced(now, &journalState{root: replaced.root, checkpointed: replaced.after})
+			h.journalReplaced(now, &ring.Ring{Root: replaced.root, Checkpointed: replaced.after})
 		}
 		for seq := uint64(3); seq < 15 && now.State().Kept == 0; seq++ {
 			commitBolt(t, e, writeOf("a", seq, 1))
@@ -186,7 +189,7 @@ func TestCopyHold_Remap(t *testing.T) {
 	require.NoError(t, err)
 	defer f.Close()
 	waitFor(t, func() bool { return e.copies.state().Now == 1 })
-	e.handle.mapped = e.handle.margin
+	e.handle.Margin = math.MaxInt64
 	require.NoError(t, e.SetNote(t.Context(), "n", []byte("x")))
 	assert.EqualValues(t, 1, e.copies.state().GivenUp)
 	assert.Zero(t, e.copies.held.Load())
@@ -224,7 +227,7 @@ func TestPause(t *testing.T) {
 		c, err := openWith(path+".copy", config{})
 		require.NoError(t, err)
 		require.Zero(t, c.report.Replay.Groups)
-		last := c.counters.pos
+		last := c.counters.Pos
 		require.NoError(t, c.Close())
 		copied := requireBackup(t, path+".copy", engine.BackupReport{Pos: last})
 		for pair := range have {
@@ -275,11 +278,11 @@ func TestCopyHold_PagesAreUsedAgain(t *testing.T) {
 	require.NoError(t, err)
 	defer f.Close()
 	waitFor(t, func() bool { return e.copies.held.Load() > 0 })
-	before := e.name.size.Load()
+	before := e.name.Size.Load()
 	const transactions = 400
 	for seq := range uint64(transactions) {
 		commitBolt(t, e, writeOf("a", seq+1, 1))
 	}
-	assert.Less(t, e.name.size.Load()-before, transactions*e.handle.pageSize()/2)
+	assert.Less(t, e.name.Size.Load()-before, transactions*e.handle.PageSize()/2)
 	assert.Zero(t, e.copies.state().GivenUp)
 }

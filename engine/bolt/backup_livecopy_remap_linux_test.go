@@ -5,6 +5,7 @@ package bolt
 import (
 	"bytes"
 	"log/slog"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/bolt/system"
 )
 
@@ -32,8 +34,8 @@ func TestCopyHold_RemapWhileBeginning(t *testing.T) {
 	func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		go func() { begun <- guarded(h.holdLatest) }()
-		waitFor(t, func() bool { return e.handle.db.Stats().OpenTxN == 1 })
+		go func() { begun <- buckets.Guarded(h.holdLatest) }()
+		waitFor(t, func() bool { return e.handle.DB.Stats().OpenTxN == 1 })
 		go func() {
 			w := writeOf("a", 0, 1)
 			w.Events[0].Bytes = make([]byte, 3<<20)
@@ -102,7 +104,7 @@ func TestCopyHold_CannotBegin(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
 	e := openAt(t, path, config{logger: slog.New(slog.NewTextHandler(&log, nil))})
 	e.open.Lock()
-	e.handle.margin = e.handle.mapped
+	e.handle.Margin = math.MaxInt64
 	e.open.Unlock()
 	f, err := os.Open(path)
 	require.NoError(t, err)
@@ -124,7 +126,7 @@ func TestCopyHold_UnforeseenRemap(t *testing.T) {
 	defer f.Close()
 	waitFor(t, func() bool { return e.copies.state().Now == 1 })
 	commitBolt(t, e, writeOf("a", 0, 1))
-	require.NoError(t, guarded(e.copies.holdLatest))
+	require.NoError(t, buckets.Guarded(e.copies.holdLatest))
 	require.EqualValues(t, 2, e.copies.held.Load())
 
 	written := make(chan error, 1)
@@ -134,7 +136,7 @@ func TestCopyHold_UnforeseenRemap(t *testing.T) {
 		written <- commitSteps(e, stepOf(w))
 	}()
 	for len(written) == 0 {
-		require.NoError(t, e.view(func(*txn) error { return nil }))
+		require.NoError(t, e.view(func(*buckets.Tx) error { return nil }))
 	}
 	require.NoError(t, <-written)
 	waitFor(t, func() bool { return e.copies.state().GivenUp == 2 })

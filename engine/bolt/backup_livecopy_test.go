@@ -187,7 +187,7 @@ func TestOpen_CopyEndsInShiftedRing(t *testing.T) {
 	require.NoError(t, err)
 	busy(t, e, 0, 10)
 	killBolt(e)
-	ring := int(journalIn(t, path).place.Offset)
+	ring := int(journalIn(t, path).Place.Offset)
 	file, err := os.ReadFile(path)
 	require.NoError(t, err)
 	var records [][]byte
@@ -219,7 +219,7 @@ func fileWithGap(t *testing.T) string {
 	killBolt(e)
 	file, err := os.ReadFile(path)
 	require.NoError(t, err)
-	ring := int(journalIn(t, path).place.Offset)
+	ring := int(journalIn(t, path).Place.Offset)
 	firstRecord := ring + bytes.Index(file[ring:], []byte("svpr"))
 	clear(file[firstRecord/journal.Align*journal.Align+journal.Align:][:journal.Align])
 	return write(t, file)
@@ -241,7 +241,7 @@ func TestAdoptCopy_SkipsLSNs(t *testing.T) {
 	require.Equal(t, s.received.Load(), report.Change)
 
 	salvaged := filepath.Join(t.TempDir(), "salvaged.db")
-	_, err = Salvage(t.Context(), copyFile(t, e), salvaged, SalvageOptions{})
+	_, err = SalvageFile(t.Context(), copyFile(t, e), salvaged, SalvageOptions{})
 	require.NoError(t, err)
 	require.Equal(t, want, holds(t, openAt(t, salvaged, config{})))
 }
@@ -299,7 +299,7 @@ func TestAdoptCopy_KeyAddedMeanwhile(t *testing.T) {
 	secrets = append(secrets, 2)
 	require.NoError(t, changeKey(e))
 	latest := commitAndRead(2)
-	for _, part := range e.journal.place.records() {
+	for _, part := range e.journal.place.Records() {
 		for at := part[0]; at < part[1]; at += journal.Align {
 			block := latest[at:][:journal.Align]
 			if !bytes.HasPrefix(missed[at:], block) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bolt/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/ring"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 )
 
@@ -41,18 +42,18 @@ func (b *backup) recover(ctx context.Context) error {
 	} else {
 		err = b.fillJournal(ctx, c, c.file, zeros{})
 	}
-	b.report.Pos = c.counters.pos
-	b.report.Machines = int64(c.counters.machines)
+	b.report.Pos = c.counters.Pos
+	b.report.Machines = int64(c.counters.Machines)
 	return errors.Join(err, c.Close())
 }
 
 // fillJournal copies the byte ranges in which e keeps journal records from src to dst.
 func (b *backup) fillJournal(ctx context.Context, e *Engine, dst *os.File, src io.ReaderAt) error {
-	var s journalState
-	if err := s.find(e); err != nil {
+	var s ring.Ring
+	if err := e.findRing(&s); err != nil {
 		return err
 	}
-	for _, part := range s.records() {
+	for _, part := range s.Records() {
 		for at, end := part[0], part[1]; at < end; at += int64(len(b.buf)) {
 			chunk := b.buf[:min(int64(len(b.buf)), end-at)]
 			_, err := src.ReadAt(chunk, at)

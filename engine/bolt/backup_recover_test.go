@@ -42,7 +42,7 @@ func backUpKilled(t *testing.T, path, want string) {
 
 	copied, err := os.ReadFile(path + ".copy")
 	require.NoError(t, err)
-	for _, part := range journalIn(t, path+".copy").records() {
+	for _, part := range journalIn(t, path+".copy").Records() {
 		assert.Zero(t, len(bytes.Trim(copied[part[0]:part[1]], "\x00")), "the copy's journal is empty")
 	}
 	c := openAt(t, path+".copy", journalConfigs["Small"])

@@ -50,7 +50,7 @@ func TestBackup_LosesNothing(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "game.db")
 	target := filepath.Join(dir, "backup.db")
-	kept := target + keptSuffix
+	kept := target + ".kept"
 	record := uint64(0)
 	play := func(records int) {
 		e, err := openWith(path, config{readOnly: records < 0})
@@ -138,7 +138,7 @@ func TestBackup_DestinationTaken(t *testing.T) {
 			}
 			_, err = e.Backup(t.Context(), target, engine.BackupOptions{})
 			if c.stops {
-				assert.ErrorIs(t, err, errNoBackup)
+				assert.ErrorContains(t, err, "is not a backup of this database")
 			} else {
 				assert.ErrorIs(t, err, engine.ErrLocked)
 				assert.NoError(t, server.Close())

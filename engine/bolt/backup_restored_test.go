@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/restored"
 )
 
 // TestMarkRestored checks that only the first read-write Open reports the mark.
@@ -24,16 +25,16 @@ func TestMarkRestored(t *testing.T) {
 	_, err = e.Backup(t.Context(), path, engine.BackupOptions{})
 	require.NoError(t, err)
 	require.NoError(t, e.Close())
-	require.ErrorContains(t, markRestored(original, 7, 9, time.Now()), "not a backup")
+	require.ErrorContains(t, restored.Mark(original, 7, 9, time.Now()), "not a backup")
 
-	require.NoError(t, markRestored(path, 7, 9, time.Now()))
+	require.NoError(t, restored.Mark(path, 7, 9, time.Now()))
 	checkBolt(t, path)
 	open := func() engine.Origin {
 		f := &follower{t: t}
 		e, err := openWith(path, config{subscriber: f})
 		require.NoError(t, err)
 		assert.True(t, e.report.Content.OK())
-		require.ErrorIs(t, markRestored(path, 7, 9, time.Now()), engine.ErrLocked)
+		require.ErrorIs(t, restored.Mark(path, 7, 9, time.Now()), engine.ErrLocked)
 		require.NoError(t, e.Close())
 		return f.origin
 	}

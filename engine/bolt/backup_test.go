@@ -291,7 +291,7 @@ func TestBackup_Killed(t *testing.T) {
 		path := filepath.Join(dir, "backup.db")
 		c, err := openWith(path, config{readOnly: true})
 		require.NoError(t, err)
-		rep := engine.BackupReport{Pos: c.counters.pos}
+		rep := engine.BackupReport{Pos: c.counters.Pos}
 		require.NoError(t, c.Close())
 		requireBackup(t, path, rep)
 	}

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
@@ -23,11 +24,11 @@ type storedBlock struct {
 	size, raw   int
 }
 
-// blocksIn returns the blocks of a closed file. A key longer than valueKeyLen belongs to a piece.
+// blocksIn returns the blocks of a closed file. A key longer than buckets.ValueKeyLen belongs to a piece.
 func blocksIn(t *testing.T, path string) (blocks []storedBlock) {
 	t.Helper()
 	change(t, path, func(tx *bbolt.Tx) error {
-		return tx.Bucket(bucketEvents).ForEach(func(k, v []byte) error {
+		return tx.Bucket(buckets.Events).ForEach(func(k, v []byte) error {
 			h, payload, err := format.ParseValue(v, 1<<20)
 			require.NoError(t, err)
 			s := storedBlock{key: string(k), first: h.Seq, size: len(v), raw: int(h.Raw)}
@@ -66,7 +67,7 @@ func TestBlocks_AreExtended(t *testing.T) {
 			next := uint64(1)
 			for _, b := range blocks {
 				assert.LessOrEqual(t, b.size, format.LongestValue)
-				assert.LessOrEqual(t, b.raw, longestBlock+64)
+				assert.LessOrEqual(t, b.raw, 16<<10+64)
 				if b.first == 1 {
 					next = 1
 				}
@@ -137,7 +138,7 @@ func TestBlocks_AreNotExtended(t *testing.T) {
 		"gap":    {change: func(w *engine.Write) { w.Seq += 3 }},
 		"damage": {harm: func(t *testing.T, path string) {
 			change(t, path, func(tx *bbolt.Tx) error {
-				b := tx.Bucket(bucketEvents)
+				b := tx.Bucket(buckets.Events)
 				k, v := b.Cursor().First()
 				v = append([]byte(nil), v...)
 				v[len(v)-1] ^= 1
@@ -151,7 +152,7 @@ func TestBlocks_AreNotExtended(t *testing.T) {
 			third.Schema++
 			require.NoError(t, commitSteps(e, stepOf(third)))
 			require.NoError(t, e.Close())
-			change(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(bucketEvents).Delete(appendValueKey(nil, 1, 3)) })
+			change(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(buckets.Events).Delete(buckets.AppendValueKey(nil, 1, 3)) })
 		}, change: func(w *engine.Write) { w.Expect, w.Seq = 3, 4 }},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -178,7 +179,7 @@ func TestBlocks_AreNotExtended(t *testing.T) {
 			assert.Equal(t, fmt.Sprintf("2:%d:%d event 3 of a", w.Seq, w.Seq), items[len(items)-2])
 			require.NoError(t, e.Close())
 			change(t, path, func(tx *bbolt.Tx) error {
-				assert.Equal(t, 2, tx.Bucket(bucketEvents).Stats().KeyN)
+				assert.Equal(t, 2, tx.Bucket(buckets.Events).Stats().KeyN)
 				return nil
 			})
 		})

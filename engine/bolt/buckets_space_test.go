@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/diskspace"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -71,7 +72,7 @@ func TestSpace_SmallMachines(t *testing.T) {
 	releaseIdleResources(e.journal)
 	u, values, pages := usageOf(t, e)
 	require.Less(t, pages, values*3/2, "rule 2")
-	require.Less(t, u.Reserved(), int64(2*maxReserve), "rule 3")
+	require.Less(t, u.Reserved(), int64(2*diskspace.MaxReserve), "rule 3")
 	want := holds(t, e)
 	require.NoError(t, e.Close())
 	info, err := os.Stat(path)

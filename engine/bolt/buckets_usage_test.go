@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -249,12 +250,12 @@ func TestBuckets_Damage(t *testing.T) {
 	path := fixedFile(t, 4096, usageWrites(4, 1500))
 	e := openAt(t, path, config{readOnly: true})
 	var root, list uint64
-	require.NoError(t, e.view(func(tx *txn) error {
-		root = tx.events.root()
-		list = tx.listRoot()
+	require.NoError(t, e.view(func(tx *buckets.Tx) error {
+		root = tx.Events.Root()
+		list = tx.ListRoot()
 		return nil
 	}))
-	good := make([]byte, e.handle.pageSize())
+	good := make([]byte, e.handle.PageSize())
 	at := int64(root) * int64(len(good))
 	_, err := e.file.ReadAt(good, at)
 	require.NoError(t, err)

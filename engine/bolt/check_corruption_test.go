@@ -14,6 +14,8 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
 )
 
 var everything = engine.LoadRange{Snapshot: engine.EverySnapshot, SnapshotTo: engine.All, Events: true, To: engine.All}
@@ -69,12 +71,12 @@ func readAll(e *Engine, machine string) (items []string, err error) {
 func change(t testing.TB, path string, fn func(tx *bbolt.Tx) error) {
 	t.Helper()
 	changeSummed(t, path, func(tx *bbolt.Tx) error {
-		if err := fn(tx); err != nil || tx.Bucket(bucketCounters) == nil {
+		if err := fn(tx); err != nil || tx.Bucket(buckets.Counters) == nil {
 			return err
 		}
-		mine := newTxn(tx)
-		mine.recount()
-		return mine.seal()
+		mine := buckets.NewTx(tx)
+		mine.Recount()
+		return mine.Seal()
 	})
 }
 
@@ -142,7 +144,7 @@ func TestDamage_EachByte(t *testing.T) {
 	}
 	var places []place
 	change(t, path, func(tx *bbolt.Tx) error {
-		for _, b := range [][]byte{bucketMachines, bucketEvents, bucketSnapshots} {
+		for _, b := range [][]byte{buckets.Machines, buckets.Events, buckets.Snapshots} {
 			require.NoError(t, tx.Bucket(b).ForEach(func(k, v []byte) error {
 				if string(k) == "a" || bytes.HasPrefix(k, []byte{0, 0, 0, 0, 0, 0, 0, 1}) {
 					places = append(places, place{string(b), string(k), len(v)})
@@ -153,9 +155,9 @@ func TestDamage_EachByte(t *testing.T) {
 		return nil
 	})
 	require.Len(t, places, 1+3+2+4)
-	h, err := openHandle(path, handleOptions{})
+	h, err := buckets.Open(path, buckets.Options{})
 	require.NoError(t, err)
-	db := h.db
+	db := h.DB
 	for _, p := range places {
 		step := max(1, p.size/97)
 		if p.size < 300 {
@@ -174,8 +176,8 @@ func TestDamage_EachByte(t *testing.T) {
 				return b.Put([]byte(p.key), bad)
 			}
 			require.NoError(t, db.Update(flip))
-			e := &Engine{path: path, openedFile: &openedFile{handle: h}, opt: config{}.withDefaults()}
-			e.loaders.New = func() any { return new(loader) }
+			e := newEngine(path, config{})
+			e.handle = h
 			got, err := readAll(e, "a")
 			damaged := err != nil
 			if err != nil {
@@ -202,43 +204,43 @@ func TestDamage_EachByte(t *testing.T) {
 
 // TestDamage_Moved moves, copies and removes entire values.
 func TestDamage_Moved(t *testing.T) {
-	key := func(number, seq uint64) []byte { return appendValueKey(nil, number, seq) }
+	key := func(number, seq uint64) []byte { return buckets.AppendValueKey(nil, number, seq) }
 	for name, c := range map[string]struct {
 		change  func(tx *bbolt.Tx) error
 		machine string
 		want    string
 	}{
 		"block to another seq": {func(tx *bbolt.Tx) error {
-			b := tx.Bucket(bucketEvents)
+			b := tx.Bucket(buckets.Events)
 			return errors.Join(b.Put(key(1, 4), bytes.Clone(b.Get(key(1, 6)))), b.Delete(key(1, 6)))
 		}, "a", "damaged 2:4-7"},
 		"block to another machine": {func(tx *bbolt.Tx) error {
-			b := tx.Bucket(bucketEvents)
+			b := tx.Bucket(buckets.Events)
 			return b.Put(key(2, 1), bytes.Clone(b.Get(key(1, 1))))
 		}, "b", "damaged 2:1-3"},
 		"snapshot as block": {func(tx *bbolt.Tx) error {
-			return tx.Bucket(bucketEvents).Put(key(1, 8), bytes.Clone(tx.Bucket(bucketSnapshots).Get(key(1, 5))))
+			return tx.Bucket(buckets.Events).Put(key(1, 8), bytes.Clone(tx.Bucket(buckets.Snapshots).Get(key(1, 5))))
 		}, "a", "damaged 2:8-8"},
 		"snapshot to another seq": {func(tx *bbolt.Tx) error {
-			b := tx.Bucket(bucketSnapshots)
+			b := tx.Bucket(buckets.Snapshots)
 			return b.Put(key(1, 5), bytes.Clone(b.Get(key(1, 0))))
 		}, "a", "damaged 1:5-5"},
 		"missing piece": {func(tx *bbolt.Tx) error {
-			return tx.Bucket(bucketSnapshots).Delete(appendPieceKey(nil, 1, 8, 2))
+			return tx.Bucket(buckets.Snapshots).Delete(buckets.AppendPieceKey(nil, 1, 8, 2))
 		}, "a", "damaged 1:8-8"},
 		"missing first piece": {func(tx *bbolt.Tx) error {
-			return tx.Bucket(bucketSnapshots).Delete(key(1, 8))
+			return tx.Bucket(buckets.Snapshots).Delete(key(1, 8))
 		}, "a", "damaged 1:8-8"},
 		"missing last piece": {func(tx *bbolt.Tx) error {
-			return tx.Bucket(bucketSnapshots).Delete(appendPieceKey(nil, 1, 8, 3))
+			return tx.Bucket(buckets.Snapshots).Delete(buckets.AppendPieceKey(nil, 1, 8, 3))
 		}, "a", "damaged 1:8-8"},
 		"swapped pieces": {func(tx *bbolt.Tx) error {
-			b := tx.Bucket(bucketSnapshots)
-			one, two := bytes.Clone(b.Get(appendPieceKey(nil, 1, 8, 1))), bytes.Clone(b.Get(appendPieceKey(nil, 1, 8, 2)))
-			return errors.Join(b.Put(appendPieceKey(nil, 1, 8, 1), two), b.Put(appendPieceKey(nil, 1, 8, 2), one))
+			b := tx.Bucket(buckets.Snapshots)
+			one, two := bytes.Clone(b.Get(buckets.AppendPieceKey(nil, 1, 8, 1))), bytes.Clone(b.Get(buckets.AppendPieceKey(nil, 1, 8, 2)))
+			return errors.Join(b.Put(buckets.AppendPieceKey(nil, 1, 8, 1), two), b.Put(buckets.AppendPieceKey(nil, 1, 8, 2), one))
 		}, "a", "damaged 1:8-8"},
 		"head to another machine": {func(tx *bbolt.Tx) error {
-			b := tx.Bucket(bucketMachines)
+			b := tx.Bucket(buckets.Machines)
 			return b.Put([]byte("b"), bytes.Clone(b.Get([]byte("a"))))
 		}, "b", "damaged head"},
 	} {
@@ -263,7 +265,7 @@ func TestDamage_Moved(t *testing.T) {
 func TestDamage_HeadIsRebuilt(t *testing.T) {
 	path := sampleFile(t)
 	change(t, path, func(tx *bbolt.Tx) error {
-		b := tx.Bucket(bucketMachines)
+		b := tx.Bucket(buckets.Machines)
 		v := bytes.Clone(b.Get([]byte("a")))
 		v[len(v)-1] ^= 1
 		return b.Put([]byte("a"), v)
@@ -296,14 +298,14 @@ func TestDamage_HeadIsRebuilt(t *testing.T) {
 
 func TestDamage_CountersAreRebuilt(t *testing.T) {
 	for name, bad := range map[string]func(tx *bbolt.Tx) error{
-		"missing": func(tx *bbolt.Tx) error { return tx.Bucket(bucketCounters).Delete(countersLast) },
+		"missing": func(tx *bbolt.Tx) error { return tx.Bucket(buckets.Counters).Delete(buckets.CountersKey) },
 		"flipped": func(tx *bbolt.Tx) error {
-			v := bytes.Clone(tx.Bucket(bucketCounters).Get(countersLast))
+			v := bytes.Clone(tx.Bucket(buckets.Counters).Get(buckets.CountersKey))
 			v[len(v)-1]++
-			return tx.Bucket(bucketCounters).Put(countersLast, v)
+			return tx.Bucket(buckets.Counters).Put(buckets.CountersKey, v)
 		},
 		"gone back": func(tx *bbolt.Tx) error {
-			return tx.Bucket(bucketCounters).Put(countersLast, (&fileCounters{number: 1, pos: 1}).append(nil))
+			return tx.Bucket(buckets.Counters).Put(buckets.CountersKey, (&layout.Counters{Number: 1, Pos: 1}).Append(nil))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -312,9 +314,9 @@ func TestDamage_CountersAreRebuilt(t *testing.T) {
 			for range 2 { // the second Open finds them stored
 				e, err := openWith(path, config{})
 				require.NoError(t, err)
-				assert.Greater(t, e.counters.number, uint64(2))
-				assert.Greater(t, e.counters.pos, uint64(11))
-				assert.Equal(t, uint64(2), e.counters.machines)
+				assert.Greater(t, e.counters.Number, uint64(2))
+				assert.Greater(t, e.counters.Pos, uint64(11))
+				assert.Equal(t, uint64(2), e.counters.Machines)
 				require.NoError(t, e.Close())
 			}
 		})
@@ -323,10 +325,10 @@ func TestDamage_CountersAreRebuilt(t *testing.T) {
 
 func TestDamage_Note(t *testing.T) {
 	path := sampleFile(t)
-	key := []byte(metaNote + "n")
+	key := []byte(buckets.NotePrefix + "n")
 	change(t, path, func(tx *bbolt.Tx) error {
-		v := bytes.Clone(tx.Bucket(bucketMeta).Get(key))
-		return tx.Bucket(bucketMeta).Put([]byte(metaNote+"other"), v)
+		v := bytes.Clone(tx.Bucket(buckets.Meta).Get(key))
+		return tx.Bucket(buckets.Meta).Put([]byte(buckets.NotePrefix+"other"), v)
 	})
 	e := openAt(t, path, config{})
 	note, err := e.Note(context.Background(), "n")

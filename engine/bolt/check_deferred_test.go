@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/bits"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -14,7 +15,10 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
 	"github.com/liap-tui/savepoint/internal/bolt/pagecheck"
+	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -81,9 +85,10 @@ func scrubAll(t *testing.T, e *Engine, from string) engine.CheckReport {
 
 // pagesProven returns how many pages have been checked on first use.
 func pagesProven(e *Engine) (n int) {
-	for id := range e.handle.proof.leaves.end {
-		if e.handle.proof.leaves.Has(id) || e.handle.proof.branches.Has(id) {
-			n++
+	for _, set := range []string{"leaves", "branches"} {
+		words := fieldOf(e.handle, "proof", set, "bits")
+		for i := range words.Len() {
+			n += bits.OnesCount64(words.Index(i).FieldByName("v").Uint())
 		}
 	}
 	return n
@@ -92,16 +97,16 @@ func pagesProven(e *Engine) (n int) {
 // rollBackHead makes the head of a machine one event older, as a lost write of its page would.
 func rollBackHead(machine string) func(tx *bbolt.Tx) error {
 	return func(tx *bbolt.Tx) error {
-		b := tx.Bucket(bucketMachines)
+		b := tx.Bucket(buckets.Machines)
 		key := []byte(machine)
-		h, err := parseHead(b.Get(key), key)
-		h.seq--
-		return errors.Join(err, b.Put(key, h.append(nil, key, new([headPartLen]byte), nil)))
+		h, err := layout.ParseHead(b.Get(key), key)
+		h.Seq--
+		return errors.Join(err, b.Put(key, h.Append(nil, key, new([format.HeadPartLen]byte), nil)))
 	}
 }
 
 func dropHead(machine string) func(tx *bbolt.Tx) error {
-	return func(tx *bbolt.Tx) error { return tx.Bucket(bucketMachines).Delete([]byte(machine)) }
+	return func(tx *bbolt.Tx) error { return tx.Bucket(buckets.Machines).Delete([]byte(machine)) }
 }
 
 // openCorrupt is like openAt, but does not check the file when the test ends.
@@ -145,7 +150,7 @@ func TestDeferred_PagesRead(t *testing.T) {
 			require.Equal(t, killed, rep.Replay.Resumed)
 			require.False(t, rep.Check.Whole)
 			require.Zero(t, rep.Content)
-			require.Less(t, rep.Check.Bytes, (25+int64(e.handle.proof.leaves.end)/30)*e.handle.pageSize())
+			require.Less(t, rep.Check.Bytes, (25+int64(fieldOf(e.handle, "proof", "leaves", "end").Uint())/30)*e.handle.PageSize())
 			seq, err := seqOf(t, e, "new")
 			require.NoError(t, err)
 			require.Zero(t, seq)
@@ -201,13 +206,13 @@ func TestDeferred_AfterCrash(t *testing.T) {
 func TestSession_ChangedLast(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), deferred(64<<10))
 	changed := time.Now()
-	old := session{time: changed.Add(-5 * time.Hour).UnixMicro()}
+	old := layout.Session{Time: changed.Add(-5 * time.Hour).UnixMicro()}
 	for seq, age := range []time.Duration{3 * time.Hour, 0} {
 		w := writeOf("a", uint64(seq), 1)
 		w.Events[0].Terms.Time = changed.Add(-age).UnixMicro()
 		require.NoError(t, commitSteps(e, stepOf(w)))
 		require.NoError(t, commitSteps(e, stepOf(writeOf("a", w.Seq, 0, w.Seq))))
-		require.Equal(t, age == 0, old.changedLast(changed, e.memtable.Entries(), time.Hour))
+		require.Equal(t, age == 0, changedLast(&old, changed, e.memtable.Entries(), time.Hour))
 	}
 }
 
@@ -239,17 +244,17 @@ func TestDeferred_ScrubRequestsFullCheck(t *testing.T) {
 	}
 	inKey := func(offset int64) func(t *testing.T, path string) {
 		return func(t *testing.T, path string) {
-			require.Positive(t, damageAt(t, path, append(appendValueKey(nil, 2000, 1), "SvPt"...), func(at int64) int64 { return at + offset }))
+			require.Positive(t, damageAt(t, path, append(buckets.AppendValueKey(nil, 2000, 1), "SvPt"...), func(at int64) int64 { return at + offset }))
 		}
 	}
 	for name, test := range map[string]struct {
 		damage func(t *testing.T, path string)
 		next   string
 	}{
-		"lost events":      {dropFirst(bucketEvents), "rejected"},
-		"lost index page":  {dropFirst(bucketPositions), "repaired"},
+		"lost events":      {dropFirst(buckets.Events), "rejected"},
+		"lost index page":  {dropFirst(buckets.Positions), "repaired"},
 		"key out of order": {inKey(0), "rejected"},
-		"corrupt event":    {inKey(valueKeyLen + 60), "deferred"},
+		"corrupt event":    {inKey(buckets.ValueKeyLen + 60), "deferred"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			long.Sample(t, name == "lost index page")
@@ -282,7 +287,9 @@ func TestScrub_ComparesAcrossRestarts(t *testing.T) {
 			t.Run(fmt.Sprint(mode, "/", lost, " lost"), func(t *testing.T) {
 				path := crowdedFile(t, machines, c)
 				if lost > 0 {
-					changeSummed(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(bucketSnapshots).Delete(appendValueKey(nil, 9, 0)) })
+					changeSummed(t, path, func(tx *bbolt.Tx) error {
+						return tx.Bucket(buckets.Snapshots).Delete(buckets.AppendValueKey(nil, 9, 0))
+					})
 				}
 				enough := errors.New("enough")
 				var total engine.CheckReport
@@ -331,7 +338,7 @@ func TestDeferred_CorruptLeaf(t *testing.T) {
 			path := crowdedFile(t, 1500, c)
 			page := pageSizeAt(t, path)
 			keyLength := func(at int64) int64 { return at/page*page + 16 + 8 }
-			require.Positive(t, damageAt(t, path, append(appendValueKey(nil, 701, 1), "SvPt"...), keyLength))
+			require.Positive(t, damageAt(t, path, append(buckets.AppendValueKey(nil, 701, 1), "SvPt"...), keyLength))
 			e := openCorrupt(t, path, c)
 			_, err := readAll(e, machineName(700))
 			require.ErrorIs(t, err, pagecheck.ErrDamaged)
@@ -383,7 +390,7 @@ func TestScrub_ReadsEachPageOnce(t *testing.T) {
 	}
 	e := openAt(t, path, c)
 	require.True(t, scrubAll(t, e, "").OK())
-	used := e.reserve.content() / size
+	used := e.reserve.Content() / size
 	const outsideTrees = 3 // the meta pages and the free list
 	require.InDelta(t, used, len(pages), outsideTrees+0.02*float64(used), "pages that were read")
 	require.InEpsilon(t, len(blocks)*block, read, 0.02, "bytes that were read")

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/test/pointers"
 )
@@ -40,10 +41,10 @@ func TestProveEnds_AcceptedWritesCheckpoint(t *testing.T) {
 	}
 	require.NoError(t, commitSteps(e, steps...))
 	roots := map[string]uint64{}
-	require.NoError(t, makeCheckpoint(e, func(*txn) error { return nil }))
-	require.NoError(t, e.view(func(tx *txn) error {
-		for _, b := range []*tree{&tx.events, &tx.snapshots} {
-			roots[string(b.name)] = b.root()
+	require.NoError(t, makeCheckpoint(e, func(*buckets.Tx) error { return nil }))
+	require.NoError(t, e.view(func(tx *buckets.Tx) error {
+		for _, b := range []*buckets.Tree{&tx.Events, &tx.Snapshots} {
+			roots[string(b.Name)] = b.Root()
 		}
 		return nil
 	}))
@@ -77,9 +78,9 @@ func TestProveEnds_EventsNeedNoBases(t *testing.T) {
 		steps = append(steps, stepOf(w))
 	}
 	require.NoError(t, commitSteps(e, steps...))
-	require.NoError(t, makeCheckpoint(e, func(*txn) error { return nil }))
+	require.NoError(t, makeCheckpoint(e, func(*buckets.Tx) error { return nil }))
 	var root uint64
-	require.NoError(t, e.view(func(tx *txn) error { root = tx.bases.root(); return nil }))
+	require.NoError(t, e.view(func(tx *buckets.Tx) error { root = tx.Bases.Root(); return nil }))
 	require.NoError(t, e.Close())
 	healthy, err := os.ReadFile(e.path)
 	require.NoError(t, err)
@@ -94,7 +95,7 @@ func TestProveEnds_EventsNeedNoBases(t *testing.T) {
 // value of the machine with the given number is corrupt.
 func withCorruptLeaf(t *testing.T, healthy []byte, root, number uint64) []byte {
 	file := bytes.Clone(healthy)
-	value := append(appendValueKey(nil, number, 1), "SvPt"...)
+	value := append(buckets.AppendValueKey(nil, number, 1), "SvPt"...)
 	for _, p := range pointers.Find(healthy).Pointers {
 		page := file[int(p.To)*recordedPage:][:recordedPage]
 		if slices.Contains(p.Above, root) && binary.NativeEndian.Uint16(page[8:]) == 2 && bytes.Contains(page, value) {
@@ -117,7 +118,7 @@ func tryEachMachine(t *testing.T, file []byte, c config, machines int, step func
 			assert.ErrorIs(t, err, engine.ErrCorrupt)
 			assert.ErrorIs(t, err, engine.ErrNothingStored)
 			rejected = append(rejected, i)
-		} else if makeCheckpoint(e, func(*txn) error { return nil }) != nil {
+		} else if makeCheckpoint(e, func(*buckets.Tx) error { return nil }) != nil {
 			stuck = append(stuck, i)
 		}
 		_ = e.Close() // It fails if the checkpoint has.

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -72,7 +74,7 @@ func (c *headComparison) stop() {
 func (c *headComparison) run(ctx context.Context) {
 	defer close(c.ended)
 	e := c.e
-	c.err = e.view(func(tx *txn) error { return c.compare(ctx, tx) })
+	c.err = e.view(func(tx *buckets.Tx) error { return c.compare(ctx, tx) })
 	if errors.Is(c.err, engine.ErrCorrupt) {
 		e.checks.recheck.Store(true)
 	}
@@ -84,37 +86,37 @@ func (c *headComparison) run(ctx context.Context) {
 }
 
 // compare reads all heads in tx. It judges a mismatch as Open does.
-func (c *headComparison) compare(ctx context.Context, tx *txn) (err error) {
+func (c *headComparison) compare(ctx context.Context, tx *buckets.Tx) (err error) {
 	e := c.e
-	if tx.sums.read(&tx.counters) != nil { // Only a file that cannot be written can lack checksums.
+	if tx.ReadSums() != nil { // Only a file that cannot be written can lack checksums.
 		return nil
 	}
-	check := bucketCheck{number: sumMachines}
+	check := buckets.Check{Number: buckets.MachinesNumber}
 	var trueKeys [][]byte // of intact heads whose stored keys are corrupt
 	see := func(k, v []byte) {
-		damaged := check.damaged
-		check.see(k, v)
-		if check.damaged > damaged && intact(v) {
-			trueKeys = append(trueKeys, bytes.Clone(keyFromValue(sumMachines, k, v)))
+		damaged := check.Damaged
+		check.See(k, v)
+		if check.Damaged > damaged && buckets.Intact(v) {
+			trueKeys = append(trueKeys, bytes.Clone(buckets.KeyFromValue(buckets.MachinesNumber, k, v)))
 		}
 	}
-	for !check.all {
+	for !check.All {
 		e.opt.seams.compareHeads(ctx)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if check.upTo, err = tx.machines.each(walk{bytes: e.opt.readBytes}, check.upTo, see); err != nil {
+		if check.UpTo, err = tx.Machines.Each(buckets.Walk{Bytes: e.opt.readBytes}, check.UpTo, see); err != nil {
 			return fmt.Errorf("compare the heads in %s with their checksum: %w", e.path, err)
 		}
-		check.all = check.upTo == nil
+		check.All = check.UpTo == nil
 	}
 	var r engine.CheckReport
-	check.addTo(&r, string(bucketMachines), tx.sums.of[sumMachines])
+	check.AddTo(&r, string(buckets.Machines), tx.Sums.Of[buckets.MachinesNumber])
 	if _, err := judgeContent(e, &r); err != nil {
 		return err
 	}
 	for _, key := range trueKeys {
-		if tx.machines.get(key) == nil {
+		if tx.Machines.Get(key) == nil {
 			return fmt.Errorf("%w: the key of machine %q in %s is corrupt: open the file again, which repairs it", engine.ErrCorrupt, key, e.path)
 		}
 	}
@@ -199,35 +201,13 @@ func (c *headComparison) inDoubt(machine string) bool {
 		}
 	}
 	doubt := true
-	_ = e.view(func(tx *txn) error { // The caller meets the same error, if it concerns the caller.
+	_ = e.view(func(tx *buckets.Tx) error { // The caller meets the same error, if it concerns the caller.
 		key := []byte(machine)
-		if b := tx.machines.get(key); b != nil {
-			h, err := parseHead(b, key)
-			doubt = err == nil && hasItemsAfter(tx, &h)
+		if b := tx.Machines.Get(key); b != nil {
+			h, err := layout.ParseHead(b, key)
+			doubt = err == nil && layout.HasItemsAfter(tx, &h)
 		}
 		return nil
 	})
 	return doubt
-}
-
-// hasItemsAfter reports whether the buckets contain an event or a snapshot of h's machine with a
-// seq greater than h.seq.
-func hasItemsAfter(tx *txn, h *storedHead) bool {
-	end := appendValueAfter(nil, h.number, engine.All)
-	latest := func(t *tree) (seq uint64, ok bool) {
-		k, v := t.cursor().before(end)
-		number, seq, _, _ := splitValueKey(k)
-		return seq, number == h.number && headerMatchesKey(k, v)
-	}
-	if seq, ok := latest(&tx.snapshots); ok && seq > h.seq {
-		return true
-	}
-	first, ok := latest(&tx.events)
-	if !ok {
-		return false
-	}
-	r := blockReader{}
-	block, err := r.read(tx, h.number, first)
-	endsAfterHead := err == nil && block.Last > h.seq
-	return first > h.seq || endsAfterHead
 }

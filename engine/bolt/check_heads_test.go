@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 )
 
 // openComparing opens a file, and holds the comparison of its heads in the middle until proceed is
@@ -92,7 +93,7 @@ func TestHeadComparison_Intact(t *testing.T) {
 					require.Equal(t, seq, got)
 					require.NoError(t, commitSteps(e, stepOf(writeOf(machine, seq, 1))))
 				}
-				require.NoError(t, makeCheckpoint(e, func(*txn) error { return nil }))
+				require.NoError(t, makeCheckpoint(e, func(*buckets.Tx) error { return nil }))
 			}
 			require.Empty(t, result)
 			proceed()
@@ -108,7 +109,7 @@ func TestHeadComparison_DuringCheckpoint(t *testing.T) {
 		path := crowdedFile(t, 500, c)
 		between := func() {}
 		c.partMachines = 1
-		c.seams.commit = func(tx *txn) error { defer between(); return tx.commit() }
+		c.seams.commit = func(tx *buckets.Tx) error { defer between(); return tx.Commit() }
 		e, _ := openComparing(t, path, c)
 		for i := range 3 {
 			require.NoError(t, commitSteps(e, stepOf(writeOf(machineName(i), 3, 1))))
@@ -201,7 +202,7 @@ func TestHeadComparison_CorruptKey(t *testing.T) {
 		path := crowdedFile(t, 500, c)
 		machine := machineName(499)
 		changeSummed(t, path, func(tx *bbolt.Tx) error {
-			b := tx.Bucket(bucketMachines)
+			b := tx.Bucket(buckets.Machines)
 			flipped := []byte(machine)
 			flipped[len(flipped)-1] |= 0x40
 			return errors.Join(b.Put(flipped, bytes.Clone(b.Get([]byte(machine)))), b.Delete([]byte(machine)))

@@ -14,13 +14,14 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/liap-tui/savepoint/internal/test/long"
-
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
 	"github.com/liap-tui/savepoint/internal/storage/format"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // grownFile returns a closed file as it was, and as it is after more writes, of the same length.
@@ -117,7 +118,7 @@ func TestContent_OneDamagedValue(t *testing.T) {
 	raw, err := os.ReadFile(sample)
 	require.NoError(t, err)
 	path := filepath.Join(t.TempDir(), "bad.db")
-	for _, bucket := range [][]byte{bucketEvents, bucketSnapshots, bucketNumbers, bucketPositions} {
+	for _, bucket := range [][]byte{buckets.Events, buckets.Snapshots, buckets.Numbers, buckets.Positions} {
 		for _, at := range []int{44, 47, 60} {
 			require.NoError(t, os.WriteFile(path, raw, 0o600))
 			changeSummed(t, path, func(tx *bbolt.Tx) error {
@@ -196,8 +197,8 @@ func TestContent_CheckWhileWriting(t *testing.T) {
 	}
 	path := sampleFile(t)
 	changeSummed(t, path, func(tx *bbolt.Tx) error {
-		k, _ := tx.Bucket(bucketEvents).Cursor().First()
-		return tx.Bucket(bucketEvents).Delete(k)
+		k, _ := tx.Bucket(buckets.Events).Cursor().First()
+		return tx.Bucket(buckets.Events).Delete(k)
 	})
 	e, err := openWith(path, config{readOnly: true})
 	require.NoError(t, err)
@@ -217,12 +218,12 @@ var partlyChecked = config{fullCheckBytes: 1}
 // machinesLost lists ways to lose machines, or writes to them, that leave no trace in any value or
 // page.
 var machinesLost = map[string]func(tx *bbolt.Tx) error{
-	"missing": func(tx *bbolt.Tx) error { return tx.Bucket(bucketMachines).Delete([]byte("m07")) },
+	"missing": func(tx *bbolt.Tx) error { return tx.Bucket(buckets.Machines).Delete([]byte("m07")) },
 	"older": func(tx *bbolt.Tx) error {
-		b := tx.Bucket(bucketMachines)
-		h, err := parseHead(b.Get([]byte("m07")), []byte("m07"))
-		h.seq--
-		return errorsFirst(err, b.Put([]byte("m07"), h.append(nil, []byte("m07"), new([headPartLen]byte), nil)))
+		b := tx.Bucket(buckets.Machines)
+		h, err := layout.ParseHead(b.Get([]byte("m07")), []byte("m07"))
+		h.Seq--
+		return errorsFirst(err, b.Put([]byte("m07"), h.Append(nil, []byte("m07"), new([format.HeadPartLen]byte), nil)))
 	},
 }
 
@@ -281,7 +282,7 @@ func TestMachinesCheck_DamagedPage(t *testing.T) {
 	}
 	require.NoError(t, commitSteps(e, steps...))
 	var root uint64
-	require.NoError(t, e.view(func(tx *txn) error { root = tx.machines.root(); return nil }))
+	require.NoError(t, e.view(func(tx *buckets.Tx) error { root = tx.Machines.Root(); return nil }))
 	require.NoError(t, e.Close())
 	raw, err := os.ReadFile(path)
 	require.NoError(t, err)
@@ -300,7 +301,7 @@ func TestMachinesCheck_DamagedPage(t *testing.T) {
 // TestContent_ChecksumsLostWhileOpen hides or corrupts the stored checksums of an open file. No write
 // can succeed without them, so writing must stop.
 func TestContent_ChecksumsLostWhileOpen(t *testing.T) {
-	for name, offset := range map[string]int{"missing": len(countersSums) - 1, "corrupt": len(countersSums) + format.HeaderLen} {
+	for name, offset := range map[string]int{"missing": len(buckets.SumsKey) - 1, "corrupt": len(buckets.SumsKey) + format.HeaderLen} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "test.db")
 			c := withFixedLayout(config{logger: slog.New(slog.DiscardHandler)})
@@ -309,8 +310,8 @@ func TestContent_ChecksumsLostWhileOpen(t *testing.T) {
 			commitBolt(t, e, writeOf("a", 0, 3))
 
 			var entry []byte
-			require.NoError(t, e.view(func(tx *txn) error {
-				entry = slices.Concat(countersSums, tx.counters.get(countersSums))
+			require.NoError(t, e.view(func(tx *buckets.Tx) error {
+				entry = slices.Concat(buckets.SumsKey, tx.Counters.Get(buckets.SumsKey))
 				return nil
 			}))
 			b, err := os.ReadFile(path)
@@ -330,7 +331,7 @@ func TestContent_ChecksumsLostWhileOpen(t *testing.T) {
 			require.ErrorIs(t, commitSteps(e, stepOf(writeOf("a", 3, 1))), engine.ErrStopped)
 			_ = e.Close() // It may report that writing has stopped.
 
-			_, err = Salvage(t.Context(), path, path+".salvaged", SalvageOptions{Logger: c.logger})
+			_, err = SalvageFile(t.Context(), path, path+".salvaged", SalvageOptions{Logger: c.logger})
 			require.NoError(t, err)
 			e, err = openWith(path+".salvaged", c)
 			require.NoError(t, err)
@@ -349,7 +350,7 @@ func TestOpen_LargeFileWithoutSums(t *testing.T) {
 	require.NoError(t, commitSteps(e, stepOf(writeOf("a", 0, 1))))
 	want := holds(t, e)
 	require.NoError(t, e.Close())
-	changeSummed(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(bucketCounters).Delete(countersSums) })
+	changeSummed(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(buckets.Counters).Delete(buckets.SumsKey) })
 	changeSummed(t, path, func(*bbolt.Tx) error { return nil }) // The other meta page must lack them too.
 
 	e = openAt(t, path, o)

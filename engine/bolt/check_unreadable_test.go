@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
 	"github.com/liap-tui/savepoint/internal/bolt/pagecheck"
 )
 
@@ -30,7 +31,7 @@ func (f unreadableAt) ReadAt(b []byte, at int64) (int, error) {
 
 func TestKnownMeta_FailedRead(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{})
-	page := e.handle.pageSize()
+	page := e.handle.PageSize()
 	require.NoError(t, e.Close())
 	content, err := os.ReadFile(e.path)
 	require.NoError(t, err)
@@ -38,7 +39,7 @@ func TestKnownMeta_FailedRead(t *testing.T) {
 	clear(firstCorrupt[:page])
 	for _, f := range []unreadableAt{{bytes.NewReader(content), 0}, {bytes.NewReader(content), page}, {bytes.NewReader(firstCorrupt), page}} {
 		metas := pagecheck.ReadMetas(f)
-		err := checkMetaPages(f, int64(len(content)), &metas)
+		err := layout.CheckMetaPages(f, int64(len(content)), &metas)
 		assert.ErrorIs(t, err, syscall.EIO)
 		assert.NotErrorIs(t, err, engine.ErrCorrupt)
 	}

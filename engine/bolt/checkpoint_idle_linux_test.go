@@ -11,7 +11,9 @@ import (
 	"go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
 
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/bolt/system"
+	"github.com/liap-tui/savepoint/internal/bolt/watch"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
@@ -79,14 +81,14 @@ func TestRest_KeepsTheFile(t *testing.T) {
 	}
 
 	require.NoError(t, withoutWrites(e, func() error {
-		return e.handle.db.Update(func(tx *bbolt.Tx) error {
-			b := tx.Bucket(bucketMachines)
+		return e.handle.DB.Update(func(tx *bbolt.Tx) error {
+			b := tx.Bucket(buckets.Machines)
 			key := []byte("machine 1")
 			v := bytes.Clone(b.Get(key))
 			v[format.HeaderLen] ^= 1
 			return b.Put(key, v)
 		})
 	}))
-	e.latest.meta = nil
+	e.latest = watch.MetaPage{Path: e.path}
 	require.ErrorIs(t, s.vacuumIfDue(e, next), errKeepFreePages)
 }

@@ -9,6 +9,8 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/watch"
 )
 
 // changeHeads edits the stored heads of an open engine without its knowledge, as a faulty disk
@@ -16,9 +18,9 @@ import (
 func changeHeads(t *testing.T, e *Engine, fn func(heads *bbolt.Bucket) error) {
 	t.Helper()
 	require.NoError(t, withoutWrites(e, func() error {
-		return e.handle.db.Update(func(tx *bbolt.Tx) error { return fn(tx.Bucket(bucketMachines)) })
+		return e.handle.DB.Update(func(tx *bbolt.Tx) error { return fn(tx.Bucket(buckets.Machines)) })
 	}))
-	e.latest.meta = nil
+	e.latest = watch.MetaPage{Path: e.path}
 }
 
 // TestCheckpoint_JournalFailsMeanwhile checks that a running checkpoint is not committed once the
@@ -30,7 +32,7 @@ func TestCheckpoint_JournalFailsMeanwhile(t *testing.T) {
 	require.NoError(t, err)
 	e.journal.checkpointer.stop()
 	commitBolt(t, e, writeOf("a", 0, 1))
-	err = makeCheckpoint(e, func(*txn) error {
+	err = makeCheckpoint(e, func(*buckets.Tx) error {
 		e.halt(errJournalDisk) // as a failed append does
 		return nil
 	})
@@ -38,7 +40,7 @@ func TestCheckpoint_JournalFailsMeanwhile(t *testing.T) {
 	require.NoError(t, e.Close())
 
 	found := journalIn(t, path)
-	assert.Zero(t, found.checkpointed)
+	assert.Zero(t, found.Checkpointed)
 	commitBolt(t, openAt(t, path, journalConfigs["Small"]), writeOf("a", 1, 1))
 }
 

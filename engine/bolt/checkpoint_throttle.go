@@ -34,7 +34,7 @@ func (t *throttle) setLeft(share float64) { t.left.Store(math.Float64bits(share)
 func (t *throttle) lag(j *journalWriter) float64 {
 	s := j.journal.Load().State()
 	_, all := j.memtableFill()
-	due := float64(j.place.size()) * 3 / 8 // free space when a checkpoint starts
+	due := float64(j.place.Size()) * 3 / 8 // free space when a checkpoint starts
 	space := min(1, float64(s.Room)/due, 2-all)
 	partsLeft := math.Float64frombits(t.left.Load())
 	needed := throttleLast + (1-throttleSlack-throttleLast)*partsLeft

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 )
 
 // TestThrottle: groups are committed during all of a slow checkpoint. They do not fill the journal
@@ -23,7 +24,7 @@ func TestThrottle(t *testing.T) {
 		var seen []int64 // groups at the end of each part
 		begun := make(chan struct{})
 		o := config{journalBytes: 1 << 20, partMachines: 8}
-		o.seams.commit = func(tx *txn) error {
+		o.seams.commit = func(tx *buckets.Tx) error {
 			if slow.Load() {
 				if seen == nil {
 					close(begun)
@@ -31,7 +32,7 @@ func TestThrottle(t *testing.T) {
 				time.Sleep(10 * time.Millisecond)
 				seen = append(seen, groups.Load())
 			}
-			return tx.commit()
+			return tx.Commit()
 		}
 		e := openAt(t, filepath.Join(t.TempDir(), "test.db"), o)
 		e.journal.checkpointer.stop() // It would wait for a mutex, which stops the fake clock.

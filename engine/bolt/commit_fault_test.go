@@ -18,19 +18,20 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // failing returns a commit that fails with err, before or after the real commit.
-func failing(err error, after bool) func(*txn) error {
-	return func(tx *txn) error {
+func failing(err error, after bool) func(*buckets.Tx) error {
+	return func(tx *buckets.Tx) error {
 		if after {
-			if real := tx.commit(); real != nil {
+			if real := tx.Commit(); real != nil {
 				return real
 			}
 			return err
 		}
-		return errors.Join(tx.rollback(), err)
+		return errors.Join(tx.Rollback(), err)
 	}
 }
 
@@ -59,11 +60,11 @@ func TestFault_Commit(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "test.db")
 			var fail atomic.Bool
 			bad := failing(c.err, c.after)
-			e := openAt(t, path, config{seams: seams{commit: func(tx *txn) error {
+			e := openAt(t, path, config{seams: seams{commit: func(tx *buckets.Tx) error {
 				if fail.Load() {
 					return bad(tx)
 				}
-				return tx.commit()
+				return tx.Commit()
 			}}})
 			require.NoError(t, commitSteps(e, stepOf(writeOf("a", 0, 1))))
 			fail.Store(true)
@@ -118,7 +119,7 @@ func TestFault_Panic(t *testing.T) {
 			}
 			e, err := openWith(path, config{seams: seams{
 				read: func() { boom("read") }, write: func() { boom("write") },
-				commit: func(tx *txn) error { boom("commit"); return tx.commit() },
+				commit: func(tx *buckets.Tx) error { boom("commit"); return tx.Commit() },
 			}})
 			require.NoError(t, err)
 			require.NoError(t, commitSteps(e, stepOf(writeOf("a", 0, 1))))
@@ -169,7 +170,7 @@ func TestFault_Sigbus(t *testing.T) {
 	e, err := openWith(path, config{})
 	require.NoError(t, err)
 	require.NoError(t, commitSteps(e, stepOf(writeOf("a", 0, 200))))
-	require.NoError(t, os.Truncate(path, 2*e.handle.pageSize()))
+	require.NoError(t, os.Truncate(path, 2*e.handle.PageSize()))
 	_, err = readAll(e, "a")
 	require.ErrorIs(t, err, engine.ErrCorrupt)
 	require.ErrorIs(t, commitSteps(e, stepOf(writeOf("a", 200, 1))), engine.ErrCorrupt)
@@ -253,11 +254,11 @@ func TestEngine_OpenSystemError(t *testing.T) {
 func TestFault_FullAtRemap(t *testing.T) {
 	full := false
 	var o config
-	o.seams.commit = func(tx *txn) error {
+	o.seams.commit = func(tx *buckets.Tx) error {
 		if !full {
-			return tx.commit()
+			return tx.Commit()
 		}
-		assert.NoError(t, tx.rollback())
+		assert.NoError(t, tx.Rollback())
 		return fmt.Errorf("mmap allocate error: truncate: truncate game.db: %v", syscall.ENOSPC)
 	}
 	e, err := openWith(filepath.Join(t.TempDir(), "game.db"), o)

@@ -7,9 +7,10 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/bolt/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
 	"github.com/liap-tui/savepoint/internal/bolt/memtable"
-	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
 // commit implements [Engine.Commit] with a journal: the group becomes one journal record. A group
@@ -29,25 +30,30 @@ func (j *journalWriter) commit(steps []engine.Step, out []engine.Result) error {
 	if ok, larger := j.journalable(steps); !ok {
 		return j.commitDirect(steps, out, larger)
 	}
-	l := &j.ledger
-	defer l.end()
-	damaged, err := j.prepare(steps)
+	g := j.group
+	defer g.End()
+	foundAll, err := g.Begin(e.counters, steps)
 	if err != nil {
 		return err
 	}
-	if damaged {
+	if !foundAll {
+		if err := e.view(g.ReadHeads); err != nil {
+			return fmt.Errorf("%w: %w", engine.ErrNothingStored, err)
+		}
+	}
+	if g.Ledger.Damaged {
 		return j.commitDirect(steps, out, false)
 	}
-	j.record.build(l, steps, out)
-	if !l.dirty {
+	g.Build(steps, out)
+	if !g.Ledger.Dirty {
 		return nil
 	}
-	j.record.pack(&e.opt, j.place.head.Segment)
+	g.Record.Pack(j.place.Head.Segment)
 	j.throttle.delay(j)
 	if j.overBudget() {
 		j.awaitCheckpoint()
 	}
-	place, err := j.journal.Load().Append(&j.record.group)
+	place, err := j.journal.Load().Append(&g.Record.Group)
 	for _, makeSpace := range []func(){j.awaitCheckpoint, j.awaitLarger} {
 		if !errors.Is(err, journal.ErrFull) {
 			break
@@ -56,7 +62,7 @@ func (j *journalWriter) commit(steps []engine.Step, out []engine.Result) error {
 		if err := e.writableErr(); err != nil {
 			return err
 		}
-		place, err = j.journal.Load().Append(&j.record.group)
+		place, err = j.journal.Load().Append(&g.Record.Group)
 	}
 	if errors.Is(err, journal.ErrFull) || errors.Is(err, journal.ErrTooLarge) {
 		larger := errors.Is(err, journal.ErrTooLarge) || j.blocked()
@@ -86,14 +92,16 @@ func (j *journalWriter) commit(steps []engine.Step, out []engine.Result) error {
 // expose passes the current group, which is durable, to readers, checkpoints and the subscriber.
 func (j *journalWriter) expose(lsn uint64) {
 	e := j.e
-	l := &j.ledger
-	e.changes.publishing.Lock()
-	defer e.changes.publishing.Unlock()
-	e.counts.willReach(l.counters.pos)
-	e.memtable.Add(memtable.Entry{LSN: lsn, Payload: j.record.payload}, j.record.spans)
-	j.cacheHeadsAndCounters(l)
-	e.counts.add(l.countChanges())
-	e.changes.group(&j.record, lsn, l.counters.pos, l.edit)
+	g := j.group
+	l := &g.Ledger
+	e.changes.Publishing.Lock()
+	defer e.changes.Publishing.Unlock()
+	e.counts.willReach(l.Counters.Pos)
+	e.memtable.Add(memtable.Entry{LSN: lsn, Payload: g.Record.Payload}, g.Record.Spans)
+	g.CacheHeads()
+	e.setCounters(l.Counters)
+	e.counts.add(l.CountChanges())
+	e.changes.Group(g.Record, lsn, l.Counters.Pos, l.Edit)
 }
 
 // journalable reports whether the steps can be expressed as a journal record that fits in a
@@ -108,129 +116,8 @@ func (j *journalWriter) journalable(steps []engine.Step) (ok, larger bool) {
 	}
 	var u memtable.Unstored
 	u.Add(steps)
-	ok = u.Bytes < j.place.head.Segment
+	ok = u.Bytes < j.place.Head.Segment
 	return ok, !ok
-}
-
-// prepare starts a group in the ledger and loads the heads of its machines. It looks in the cache
-// first, then in the memtable, then in the file.
-func (j *journalWriter) prepare(steps []engine.Step) (damaged bool, err error) {
-	l := &j.ledger
-	l.begin(j.e.counters)
-	u := j.e.memtable.Unstored()
-	u.Add(steps)
-	l.full = j.e.reserve.full(u)
-	j.heads.group++
-	var missing []*machineState
-	for i := range steps {
-		for k := range steps[i].Writes {
-			m, found, err := j.machineOf(&steps[i].Writes[k])
-			if err != nil {
-				return false, err
-			}
-			l.prepared = append(l.prepared, m)
-			if !found {
-				missing = append(missing, m)
-			}
-		}
-	}
-	if len(missing) == 0 {
-		return false, nil
-	}
-	err = j.e.view(func(tx *txn) error {
-		l.tx = tx
-		for _, m := range missing {
-			l.read(m)
-			proveEnds(tx, m.head.number)
-			m.head.bytes = nil
-			m.before.bytes = nil
-			damaged = damaged || m.lost
-		}
-		l.tx = nil
-		return nil
-	})
-	if err != nil {
-		return false, fmt.Errorf("%w: %w", engine.ErrNothingStored, err)
-	}
-	return damaged, nil
-}
-
-// machineOf returns the machineState in which the current group tracks the machine that w writes
-// to. It returns nil if the machine key is invalid. If found is false, the head is not in memory,
-// and the caller must read it from the file.
-func (j *journalWriter) machineOf(w *engine.Write) (m *machineState, found bool, err error) {
-	l := &j.ledger
-	key := w.Machine
-	mem := j.heads.known(w.Memo)
-	if mem == nil {
-		if m := l.machines[key]; m != nil {
-			return m, true, nil
-		}
-		if key == "" || len(key) > maxKey {
-			return nil, true, nil
-		}
-		mem = j.heads.get(key)
-	}
-	if mem != nil && mem.group == j.heads.group {
-		return mem.state, true, nil
-	}
-	m = l.newMachine(key)
-	found = mem != nil
-	if !found {
-		l.machines[key] = m
-		mem = &memtableMachine{cache: &j.heads}
-		if mem.head, found, err = j.memtableHead(key); err != nil {
-			return nil, false, err
-		}
-	}
-	mem.group = j.heads.group
-	mem.state = m
-	m.mem = mem
-	if w.Memo != nil {
-		w.Memo.Known = mem
-	}
-	if found {
-		m.head = mem.head
-		m.before = mem.head
-		m.exists = true
-		m.stored = true
-	}
-	return m, found, nil
-}
-
-// memtableHead returns the head of a machine if the memtable has one. The result omits the opaque
-// bytes of Write.Head.
-func (j *journalWriter) memtableHead(key string) (h storedHead, ok bool, err error) {
-	ref, ok := j.e.memtable.Latest(key)
-	if !ok {
-		return storedHead{}, false, nil
-	}
-	var w format.StepWrite
-	if err := w.Parse(ref.Bytes); err != nil {
-		return storedHead{}, false, fmt.Errorf("%w: %w", engine.ErrNothingStored, err)
-	}
-	h = headOfWrite(&w)
-	j.ledger.phases.set(&h, h.bytes)
-	h.bytes = nil
-	return h, true, nil
-}
-
-// cacheHeadsAndCounters is called once a group is durable. It copies the group's heads and counters
-// from the ledger to the head cache and the engine, where the next group finds them.
-func (j *journalWriter) cacheHeadsAndCounters(l *ledger) {
-	for _, m := range l.touched {
-		if m.changed && m.exists {
-			if m.mem == nil {
-				m.mem = &memtableMachine{cache: &j.heads}
-			}
-			m.mem.head = m.head
-			m.mem.head.bytes = nil
-			j.heads.put(m.key, m.mem)
-		}
-	}
-	clear(j.record.spans)
-	j.e.counters = l.counters
-	j.e.counts.setCounters(&l.counters)
 }
 
 // commitDirect commits steps directly to the buckets, bypassing the journal. One transaction
@@ -285,7 +172,7 @@ func (j *journalWriter) storeDirect(steps []engine.Step, out []engine.Result) er
 // trim would encounter events that the heads do not cover yet.
 func (j *journalWriter) checkpointBeforeDirect() error {
 	u := j.e.memtable.Unstored()
-	unfinished := j.ahead.lsn != 0
+	unfinished := j.ahead.LSN != 0
 	fitsOnePart := u.Bytes <= partBytes && u.Machines <= int64(j.e.opt.partMachines)<<mostDoublings
 	if !unfinished && fitsOnePart {
 		return nil
@@ -302,32 +189,32 @@ func (j *journalWriter) checkpointBeforeDirect() error {
 func (j *journalWriter) transactDirect(steps []engine.Step, out []engine.Result) error {
 	e := j.e
 	b := &e.batch
-	defer b.end()
+	defer b.End()
 	clear(out)
 	entries := e.memtable.Freeze().Entries()
 	lsn := j.journal.Load().Next()
-	var counts headCounts
-	err := e.update(func(tx *txn) error {
+	var counts layout.Counts
+	err := e.update(func(tx *buckets.Tx) error {
 		if err := j.replay(tx, entries); err != nil {
 			return err
 		}
-		if b.ledger.counters != e.counters {
-			err := fmt.Errorf("%w: after replaying the journal, the file's counters are %+v, expected %+v", errJournalDiffers, b.ledger.counters, e.counters)
+		if b.Ledger.Counters != e.counters {
+			err := fmt.Errorf("%w: after replaying the journal, the file's counters are %+v, expected %+v", layout.ErrJournalDiffers, b.Ledger.Counters, e.counters)
 			e.halt(err)
 			return err
 		}
-		if !b.takeAll(steps, out) {
+		if !b.TakeAll(steps, out) {
 			return errNoStep
 		}
-		e.counts.willReach(b.ledger.counters.pos)
-		err := b.store()
+		e.counts.willReach(b.Ledger.Counters.Pos)
+		err := b.Store()
 		if err == nil {
-			counts, err = readCounts(tx)
+			counts, err = layout.ReadCounts(tx)
 		}
 		if err != nil {
 			return err
 		}
-		return putJournalState(tx, lsn, j.place.salt)
+		return layout.PutJournalState(tx, lsn, j.place.Salt)
 	})
 	if errors.Is(err, errNoStep) {
 		return nil
@@ -341,10 +228,10 @@ func (j *journalWriter) transactDirect(steps []engine.Step, out []engine.Result)
 	}
 	e.memtable.Reset()
 	j.updateClaim()
-	j.heads.clear()
-	j.cacheHeadsAndCounters(&b.ledger)
+	j.group.Bypassed(b)
+	e.setCounters(b.Ledger.Counters)
 	e.counts.set(counts)
-	e.changes.direct(b, lsn)
+	e.changes.Direct(b, lsn)
 	if err := j.journal.Load().Bypass(lsn); err != nil { // the journal is no longer writable, but these steps are durable
 		e.halt(err)
 	}

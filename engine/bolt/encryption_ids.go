@@ -2,12 +2,10 @@ package bolt
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
-	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/bolt/siv"
+	"github.com/liap-tui/savepoint/internal/bolt/idcipher"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/text/plural"
@@ -23,7 +21,7 @@ import (
 // prefix fails with an error that matches engine.ErrUnsupported.
 type HiddenIDs struct {
 	*Engine
-	cipher *siv.Cipher
+	cipher *idcipher.Cipher
 
 	// These fields are used by Commit, which is never called concurrently.
 	stored map[string]string // the stored keys of recently written machines
@@ -39,7 +37,7 @@ type HiddenIDs struct {
 // IDs, no data is changed and the error matches engine.ErrUnsupported.
 func HideIDs(e *Engine, want bool) (engine.Engine, error) {
 	ctx := context.Background()
-	secret, err := e.Note(ctx, noteIDs)
+	secret, err := e.Note(ctx, record.NoteIDs)
 	if err == nil && secret == nil && want {
 		secret, err = newIDSecret(ctx, e)
 	}
@@ -49,17 +47,13 @@ func HideIDs(e *Engine, want bool) (engine.Engine, error) {
 	if secret == nil {
 		return e, nil
 	}
-	c, err := siv.New(secret)
+	c, err := idcipher.New(secret)
 	if err != nil {
 		return nil, fmt.Errorf("%w: the secret that encrypts the machine IDs in %s is invalid: %w", engine.ErrCorrupt, e.path, err)
 	}
 	e.hidden.Store(true)
 	return &HiddenIDs{Engine: e, cipher: c, stored: map[string]string{}}, nil
 }
-
-// noteIDs is the name of the note that contains the secret with which machine IDs are encrypted.
-// The engine's callers never use this name.
-const noteIDs = record.NoteIDs
 
 func newIDSecret(ctx context.Context, e *Engine) ([]byte, error) {
 	if e.opt.keys == nil {
@@ -72,9 +66,8 @@ func newIDSecret(ctx context.Context, e *Engine) ([]byte, error) {
 	if size.Machines > 0 {
 		return nil, fmt.Errorf("%w: the file already has %s with %s: set HideIDs on a new file", engine.ErrUnsupported, plural.Count(size.Machines, "machine"), plural.Pick(size.Machines, "a readable ID", "readable IDs"))
 	}
-	secret := make([]byte, siv.KeyLen)
-	rand.Read(secret)
-	return secret, e.SetNote(ctx, noteIDs, secret)
+	secret := idcipher.NewSecret()
+	return secret, e.SetNote(ctx, record.NoteIDs, secret)
 }
 
 // Commit implements [engine.Engine]. It stores the steps as [Engine.Commit] does, with the machine
@@ -109,7 +102,7 @@ func (h *HiddenIDs) Commit(ctx context.Context, steps []engine.Step, out []engin
 // Load implements [engine.Engine]. It reads one machine as [Engine.Load] does, and returns the
 // machine's head. The argument machine is the machine's key, with the ID in plaintext.
 func (h *HiddenIDs) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
-	head, err := h.Engine.Load(ctx, h.hide(machine), want, func(it engine.Item) error {
+	head, err := h.Engine.Load(ctx, h.cipher.Hide(machine), want, func(it engine.Item) error {
 		it.Err = h.showError(it.Err)
 		return fn(it)
 	})
@@ -121,21 +114,13 @@ func (h *HiddenIDs) Load(ctx context.Context, machine string, want engine.LoadRa
 // must be empty, or be the part of a key that encodes the kind; it cannot include any part of an
 // ID.
 func (h *HiddenIDs) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
-	prefixKind, prefixID := splitKindAndID(prefix)
-	onlyKind := prefixKind == prefix && prefixID == ""
-	if prefix != "" && !onlyKind {
-		return fmt.Errorf("%w: listing by prefix does not work with HideIDs, which encrypts the IDs: list without a prefix", engine.ErrUnsupported)
-	}
-	switch kind, id := splitKindAndID(after); {
-	case after == "" || id == "":
-	case id == strings.Repeat("\xff", len(id)): // after all IDs of the kind
-		after = kind + strings.Repeat("\xff", len(id)+siv.Overhead)
-	default:
-		after = h.hide(after)
+	after, err := h.cipher.HideRange(prefix, after)
+	if err != nil {
+		return err
 	}
 	return h.Engine.Scan(ctx, prefix, after, limit, func(stored string, head engine.Head) error {
 		head.Err = h.showError(head.Err)
-		return fn(h.show(stored), head)
+		return fn(h.cipher.Show(stored), head)
 	})
 }
 
@@ -146,7 +131,7 @@ func (h *HiddenIDs) Heads(ctx context.Context, machines []string, fn func(machin
 
 // Written implements [engine.Engine]. The argument machine has the ID in plaintext.
 func (h *HiddenIDs) Written(ctx context.Context, machine string) (kind uint32, schema uint64, err error) {
-	kind, schema, err = h.Engine.Written(ctx, h.hide(machine))
+	kind, schema, err = h.Engine.Written(ctx, h.cipher.Hide(machine))
 	return kind, schema, h.showError(err)
 }
 
@@ -169,14 +154,14 @@ func (h *HiddenIDs) Scrub(ctx context.Context, p engine.Pass) (engine.CheckRepor
 	if found := p.Found; found != nil {
 		p.Found = func(d *engine.Damage, stored []byte) {
 			shown := *d
-			shown.Machine = h.show(d.Machine)
+			shown.Machine = h.cipher.Show(d.Machine)
 			found(&shown, stored)
 		}
 	}
 	return h.Engine.Scrub(ctx, p)
 }
 
-// hideCached is like hide, but caches its results. It is used for writes, because most machines
+// hideCached is like idcipher.Cipher.Hide, but caches its results. It is used for writes, because most machines
 // that are written to are soon written to again.
 func (h *HiddenIDs) hideCached(key string) string {
 	stored, ok := h.stored[key]
@@ -184,7 +169,7 @@ func (h *HiddenIDs) hideCached(key string) string {
 		if len(h.stored) >= maxStoredKeys {
 			clear(h.stored)
 		}
-		stored = h.hide(key)
+		stored = h.cipher.Hide(key)
 		h.stored[key] = stored
 	}
 	return stored
@@ -193,21 +178,6 @@ func (h *HiddenIDs) hideCached(key string) string {
 // maxStoredKeys bounds HiddenIDs.stored.
 var maxStoredKeys = threshold.New("bolt.maxStoredKeys", 1<<15, 1)
 
-// hide encrypts the ID in a machine key, and returns the key under which the machine is stored.
-func (h *HiddenIDs) hide(key string) string {
-	kind, id := splitKindAndID(key)
-	return string(h.cipher.Seal([]byte(kind), []byte(id), []byte(kind)))
-}
-
-// splitKindAndID splits a machine key into its encoded kind and its ID. If the key has no kind, the
-// entire key is the ID, and kind is the encoding of an empty name.
-func splitKindAndID(key string) (kind, id string) {
-	if name, id, ok := record.SplitMachineKey(key); ok && name != "" {
-		return key[:len(key)-len(id)], id
-	}
-	return "\x00", key
-}
-
 // showRecords wraps fn so that it receives records with decrypted keys. It remembers the last key,
 // because consecutive records often belong to the same machine.
 func (h *HiddenIDs) showRecords(fn func(engine.Record) error) func(engine.Record) error {
@@ -215,30 +185,12 @@ func (h *HiddenIDs) showRecords(fn func(engine.Record) error) func(engine.Record
 	return func(r engine.Record) error {
 		if r.Machine != stored {
 			stored = r.Machine
-			machine = h.show(stored)
+			machine = h.cipher.Show(stored)
 		}
 		r.Machine = machine
 		r.Err = h.showError(r.Err)
 		return fn(r)
 	}
-}
-
-// show reverses hide: it decrypts the ID in a stored machine key. A corrupt key is returned
-// unchanged.
-func (h *HiddenIDs) show(stored string) string {
-	kind, id, ok := record.SplitMachineKey(stored)
-	if !ok {
-		return stored
-	}
-	prefix := stored[:1+len(kind)]
-	text, err := h.cipher.Open(nil, []byte(id), []byte(prefix))
-	if err != nil {
-		return stored
-	}
-	if kind == "" {
-		return string(text)
-	}
-	return prefix + string(text)
 }
 
 // showError returns a copy of an *engine.Damage or an *engine.Conflict in which the machine key is
@@ -247,11 +199,11 @@ func (h *HiddenIDs) showError(err error) error {
 	switch e := err.(type) {
 	case *engine.Damage:
 		shown := *e
-		shown.Machine = h.show(e.Machine)
+		shown.Machine = h.cipher.Show(e.Machine)
 		return &shown
 	case *engine.Conflict:
 		shown := *e
-		shown.Machine = h.show(e.Machine)
+		shown.Machine = h.cipher.Show(e.Machine)
 		return &shown
 	}
 	return err

@@ -1,10 +1,12 @@
 package bolt
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"os"
 	"path/filepath"
@@ -15,6 +17,8 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/feedindex"
 	"github.com/liap-tui/savepoint/internal/bolt/filter"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/test/long"
@@ -93,15 +97,15 @@ func TestPageSummary_LossIsHarmless(t *testing.T) {
 		{Origin: 2, Kind: 2}, {MinTime: 100, MaxTime: 110}, {Name: "name3", Actor: "actor90"}, {Name: "never"}}
 	for name, lose := range map[string]func(tx *bbolt.Tx) error{
 		"nothing":  func(*bbolt.Tx) error { return nil },
-		"no index": func(tx *bbolt.Tx) error { return tx.DeleteBucket(bucketIndexes) },
-		"no feed":  func(tx *bbolt.Tx) error { return tx.DeleteBucket(bucketPositions) },
+		"no index": func(tx *bbolt.Tx) error { return tx.DeleteBucket(buckets.Indexes) },
+		"no feed":  func(tx *bbolt.Tx) error { return tx.DeleteBucket(buckets.Positions) },
 		"entry lost": func(tx *bbolt.Tx) error {
-			k, _ := tx.Bucket(bucketIndexes).Cursor().First()
-			return tx.Bucket(bucketIndexes).Delete(k)
+			k, _ := tx.Bucket(buckets.Indexes).Cursor().First()
+			return tx.Bucket(buckets.Indexes).Delete(k)
 		},
-		"changed places": func(tx *bbolt.Tx) error { return swapLast(tx.Bucket(bucketIndexes)) },
+		"changed places": func(tx *bbolt.Tx) error { return swapLast(tx.Bucket(buckets.Indexes)) },
 		"damaged": func(tx *bbolt.Tx) (err error) {
-			b := tx.Bucket(bucketIndexes)
+			b := tx.Bucket(buckets.Indexes)
 			c := b.Cursor()
 			for k, v := c.First(); k != nil; k, v = c.Next() {
 				v = append([]byte(nil), v...)
@@ -125,12 +129,12 @@ func TestPageSummary_LossIsHarmless(t *testing.T) {
 				}
 				change(t, path, func(tx *bbolt.Tx) error {
 					n := 0
-					for _, s := range indexPagesIn(t, tx, bucketPositions) {
-						if s.size() >= minSummarized {
+					for _, s := range indexPagesIn(t, tx, buckets.Positions) {
+						if s.Size() >= feedindex.MinSummarized {
 							n++
 						}
 					}
-					require.Len(t, indexPagesIn(t, tx, bucketIndexes), n, "each index page that is large enough has a summary")
+					require.Len(t, indexPagesIn(t, tx, buckets.Indexes), n, "each index page that is large enough has a summary")
 					require.Positive(t, n)
 					return nil
 				})
@@ -153,32 +157,26 @@ func TestQuery_SkipsIndexPages(t *testing.T) {
 			require.NoError(t, os.WriteFile(path, whole, 0o600))
 			change(t, path, func(tx *bbolt.Tx) (err error) {
 				damaged := 0
-				for _, s := range indexPagesIn(t, tx, bucketPositions) {
-					has := func(pos uint64) bool { return pos >= s.first && pos <= s.last }
-					if s.size() >= minSummarized && !slices.ContainsFunc(want, has) {
+				for _, s := range indexPagesIn(t, tx, buckets.Positions) {
+					has := func(pos uint64) bool { return pos >= s.First && pos <= s.Last }
+					if s.Size() >= feedindex.MinSummarized && !slices.ContainsFunc(want, has) {
 						damaged++
-						err = errors.Join(err, tx.Bucket(bucketPositions).Put(appendValueKey(nil, s.first, s.last), []byte("rubbish")))
+						err = errors.Join(err, tx.Bucket(buckets.Positions).Put(buckets.AppendValueKey(nil, s.First, s.Last), []byte("rubbish")))
 					}
 				}
 				require.Positive(t, damaged)
 				return err
 			})
-			e := openAt(t, path, config{readOnly: true})
+			var log bytes.Buffer
+			e := openAt(t, path, config{readOnly: true, logger: slog.New(slog.NewTextHandler(&log, nil))})
 			for _, latest := range []bool{false, true} {
-				cursor := positionCursor{e: e, end: engine.All, page: feedPage{limit: firstQueryPage}, filter: filter.New(q)}
-				if latest {
-					cursor.latest = true
-					cursor.at = engine.All
-					cursor.end = 1
-				}
+				q.Newest = latest
 				var found []uint64
-				for !cursor.done {
-					require.NoError(t, cursor.next(t.Context()))
-					require.False(t, cursor.index.collect, "no index page without a match is read")
-					for i := range cursor.page.records {
-						found = append(found, cursor.page.records[i].entry.Pos)
-					}
-				}
+				require.NoError(t, e.Query(t.Context(), q, func(r engine.Record) error {
+					found = append(found, r.Pos)
+					return nil
+				}))
+				require.NotContains(t, log.String(), "an index page is corrupt", "no index page without a match is read")
 				if latest {
 					slices.Reverse(found)
 				}
@@ -193,7 +191,7 @@ func TestPageSummary_Bounds(t *testing.T) {
 	path, _ := searchFile(t, config{})
 	e := openAt(t, path, config{readOnly: true})
 	for _, s := range indexPages(t, path) {
-		for _, pos := range []uint64{max(s.first, 2), s.last} {
+		for _, pos := range []uint64{max(s.First, 2), s.Last} {
 			require.Equal(t, []uint64{pos}, queried(t, e, engine.Query{MinTime: int64(pos - 1), MaxTime: int64(pos - 1)}))
 		}
 	}
@@ -209,7 +207,7 @@ func TestPageSummary_SmallPagesHaveNone(t *testing.T) {
 		commitBolt(t, e, writeOf("m", 0, n))
 		require.NoError(t, e.Close())
 		change(t, path, func(tx *bbolt.Tx) error {
-			require.Len(t, indexPagesIn(t, tx, bucketIndexes), want, "%d positions", n)
+			require.Len(t, indexPagesIn(t, tx, buckets.Indexes), want, "%d positions", n)
 			return nil
 		})
 	}
@@ -221,7 +219,7 @@ func TestQuery_UnknownTerms(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "unknown.db")
 	o := config{journalBytes: 1 << 20}
 	e := openAt(t, path, o)
-	w := writeOf("m", 0, 2*int(minSummarized))
+	w := writeOf("m", 0, 2*int(feedindex.MinSummarized))
 	for i := range w.Events {
 		w.Events[i].Terms = engine.Terms{Name: "known", From: "known", To: "known", Actor: "known", Origin: 1}
 		w.Events[i] = enveloped(w.Events[i])

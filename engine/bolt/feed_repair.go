@@ -1,12 +1,13 @@
 package bolt
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/feedindex"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
@@ -20,14 +21,14 @@ import (
 // full check, which a scrub requests if it finds a lost page.
 func (o *opening) repairIndex() error {
 	r := indexRepair{e: o.e}
-	last := r.e.counters.pos
+	last := r.e.counters.Pos
 	if o.resumed != nil { // later positions are in the journal
-		last = o.found.counters.pos
+		last = o.found.counters.Pos
 	}
 	if !r.e.report.Check.Whole && !o.last.repaired {
 		there := false
-		err := r.e.view(func(tx *txn) error {
-			_, there = tx.indexPageAt(last, last)
+		err := r.e.view(func(tx *buckets.Tx) error {
+			_, there = feedindex.PageAt(tx, last, last)
 			return nil
 		})
 		if err != nil || there {
@@ -44,10 +45,10 @@ func (o *opening) repairIndex() error {
 		if err != nil {
 			return err
 		}
-		if covered.last == engine.All {
+		if covered.Last == engine.All {
 			return nil
 		}
-		at = covered.last + 1
+		at = covered.Last + 1
 	}
 	return nil
 }
@@ -60,14 +61,14 @@ type indexRepair struct {
 
 // repairAt ensures that an index page covers the position at, and that the page has a summary if it
 // is large enough. It returns the range of positions that are now covered.
-func (r *indexRepair) repairAt(at, last uint64) (covered indexPageKey, err error) {
+func (r *indexRepair) repairAt(at, last uint64) (covered feedindex.PageKey, err error) {
 	var there bool
 	summarized := true
-	err = r.e.view(func(tx *txn) error {
-		covered, there = tx.indexPageAt(at, last)
-		if there && covered.size() >= minSummarized {
-			k, _ := tx.indexes.cursor().seek(appendValueKey(nil, covered.first, covered.last))
-			have, ok := parseIndexPageKey(k)
+	err = r.e.view(func(tx *buckets.Tx) error {
+		covered, there = feedindex.PageAt(tx, at, last)
+		if there && covered.Size() >= feedindex.MinSummarized {
+			k, _ := tx.Indexes.Cursor().Seek(buckets.AppendValueKey(nil, covered.First, covered.Last))
+			have, ok := feedindex.ParsePageKey(k)
 			summarized = ok && have == covered
 		}
 		return nil
@@ -85,37 +86,37 @@ func (r *indexRepair) repairAt(at, last uint64) (covered indexPageKey, err error
 
 // storePage rebuilds the index pages for a range of unindexed positions from the stored events. It
 // returns the positions that it has covered, which may be only the start of the range.
-func (r *indexRepair) storePage(unindexed indexPageKey) (indexPageKey, error) {
+func (r *indexRepair) storePage(unindexed feedindex.PageKey) (feedindex.PageKey, error) {
 	if !r.numbers {
-		r.e.opt.logger.Info("an index page is missing; rebuilding the position index, which the feed and queries use, from the stored records; the feed will not report the compacted records in this range", "file", r.e.path, "from", unindexed.first, "to", unindexed.last)
+		r.e.opt.logger.Info("an index page is missing; rebuilding the position index, which the feed and queries use, from the stored records; the feed will not report the compacted records in this range", "file", r.e.path, "from", unindexed.First, "to", unindexed.Last)
 		if err := r.storeNumbers(); err != nil {
 			return unindexed, err
 		}
 		r.numbers = true
 	}
-	found, err := collectPositions(context.Background(), r.e, unindexed, false)
+	found, err := r.e.reader.RebuildIndex(context.Background(), unindexed, false)
 	if err != nil {
 		return unindexed, err
 	}
-	covered := found.within
-	return covered, r.update(func(tx *txn, b *batch) error {
-		for _, t := range []*tree{&tx.positions, &tx.indexes} { // remove pages with corrupt keys, and summaries of lost pages
-			if err := b.index.removePages(t, covered); err != nil {
+	covered := found.Within
+	return covered, r.update(func(w *layout.Writer, index *feedindex.Writer) error {
+		for _, t := range []*buckets.Tree{&w.Tx.Positions, &w.Tx.Indexes} { // remove pages with corrupt keys, and summaries of lost pages
+			if err := index.RemovePages(t, covered); err != nil {
 				return err
 			}
 		}
-		return b.index.putPages(covered.first, covered.last, found.entries)
+		return index.PutPages(covered.First, covered.Last, found.Entries)
 	})
 }
 
 // storeSummary rewrites a page together with its summary. It skips a corrupt page.
-func (r *indexRepair) storeSummary(s indexPageKey) error {
-	return r.update(func(tx *txn, b *batch) error {
-		entries, err := tx.readIndexPage(s, &b.index.joiner, nil)
+func (r *indexRepair) storeSummary(s feedindex.PageKey) error {
+	return r.update(func(w *layout.Writer, index *feedindex.Writer) error {
+		entries, err := feedindex.ReadPage(w.Tx, s, new(format.Joiner), nil)
 		if err != nil {
 			return nil
 		}
-		return errors.Join(b.index.removePage(s), b.index.putPages(s.first, s.last, entries))
+		return errors.Join(index.RemovePage(s), index.PutPages(s.First, s.Last, entries))
 	})
 }
 
@@ -135,12 +136,12 @@ func (r *indexRepair) storeNumbers() error {
 		if err != nil || len(keys) == 0 {
 			return err
 		}
-		err = r.update(func(_ *txn, b *batch) error {
+		err = r.update(func(w *layout.Writer, index *feedindex.Writer) error {
 			for i, key := range keys {
 				if numbers[i] == 0 { // the machine's head is corrupt
 					continue
 				}
-				if err := b.buckets.putNumber(numbers[i], key); err != nil {
+				if err := w.PutNumber(numbers[i], key); err != nil {
 					return err
 				}
 			}
@@ -153,107 +154,10 @@ func (r *indexRepair) storeNumbers() error {
 	}
 }
 
-// update runs fn in a write transaction, and passes it the engine's batch. fn uses the batch only
-// to write to the buckets, not to add steps.
-func (r *indexRepair) update(fn func(tx *txn, b *batch) error) error {
-	b := &r.e.batch
-	defer b.end()
-	return r.e.update(func(tx *txn) error {
-		b.begin(tx, r.e.counters)
-		return fn(tx, b)
+// update runs fn in a write transaction, and passes it writers for that transaction.
+func (r *indexRepair) update(fn func(w *layout.Writer, index *feedindex.Writer) error) error {
+	return r.e.update(func(tx *buckets.Tx) error {
+		w := &layout.Writer{NoCompression: r.e.opt.noCompression, Tx: tx}
+		return fn(w, feedindex.NewWriter(w))
 	})
-}
-
-// positionRebuild recovers index entries from the events, for positions that no index page covers
-// because a page is missing or corrupt. It reads all blocks in short
-// transactions and keeps a bounded number of entries: those with the lowest positions, or the
-// highest if latest is set.
-type positionRebuild struct {
-	e        *Engine
-	within   indexPageKey // the positions that entries cover
-	latest   bool
-	machines map[uint64]string // keys by machine number
-	entries  []format.IndexEntry
-	blocks   blockReader
-}
-
-// collectPositions builds the index entries for the positions in within by reading all stored
-// events. If there are more than config.gathered entries, it keeps only the lowest positions, or
-// the highest if latest is set. The within field of the result is the range that the kept entries
-// cover.
-func collectPositions(ctx context.Context, e *Engine, within indexPageKey, latest bool) (*positionRebuild, error) {
-	r := &positionRebuild{e: e, within: within, latest: latest, machines: map[uint64]string{}}
-	err := e.Scan(ctx, "", "", 0, func(machine string, h engine.Head) error {
-		r.machines[h.Number] = machine // a corrupt head has number 0, which no block uses
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	from := []byte{0}
-	for from != nil {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		err := e.view(func(tx *txn) error {
-			from = r.readRound(tx, from)
-			return nil
-		})
-		if err != nil {
-			return nil, err
-		}
-	}
-	r.sortAndLimit()
-	return r, nil
-}
-
-// readRound reads up to config.readBytes of blocks, and returns the key at which to continue, or
-// nil at the end. It skips corrupt blocks, which Load reports.
-func (r *positionRebuild) readRound(tx *txn, from []byte) []byte {
-	read := 0
-	cur := tx.events.cursor()
-	for k, v := cur.seek(from); k != nil; k, v = cur.next() {
-		number, seq, piece, ok := splitValueKey(k)
-		if !ok || piece > 0 {
-			continue
-		}
-		if read >= r.e.opt.readBytes {
-			return append([]byte(nil), k...)
-		}
-		read += len(v)
-		r.addBlock(tx, number, seq)
-	}
-	return nil
-}
-
-// addBlock adds the entries for those events of a block whose positions are in r.within.
-func (r *positionRebuild) addBlock(tx *txn, number, seq uint64) {
-	b, err := r.blocks.read(tx, number, seq)
-	if err != nil || b.LastPos < r.within.first || b.FirstPos > r.within.last {
-		return
-	}
-	for ev, ok := b.Next(); ok; ev, ok = b.Next() {
-		if ev.Pos >= r.within.first && ev.Pos <= r.within.last {
-			r.entries = append(r.entries, format.IndexEntry{Pos: ev.Pos, Number: number, Seq: ev.Seq, Time: ev.Time, Terms: hashesOf(b.header.Kind, ev.Bytes)})
-		}
-	}
-	if len(r.entries) > 2*r.e.opt.gathered {
-		r.sortAndLimit()
-	}
-}
-
-// sortAndLimit sorts the entries, and drops those that exceed the limit config.gathered.
-func (r *positionRebuild) sortAndLimit() {
-	slices.SortFunc(r.entries, func(a, b format.IndexEntry) int { return cmp.Compare(a.Pos, b.Pos) })
-	limit := r.e.opt.gathered
-	over := len(r.entries) - limit
-	switch {
-	case over <= 0:
-	case r.latest:
-		r.entries = slices.Delete(r.entries, 0, over)
-		r.within.first = r.entries[0].Pos
-	default:
-		r.entries = r.entries[:limit]
-		r.within.last = r.entries[limit-1].Pos
-	}
 }

@@ -19,6 +19,9 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/feedindex"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/test/long"
@@ -28,19 +31,19 @@ import (
 // position once.
 func indexSize(t *testing.T, e *Engine) (entries, pages int) {
 	t.Helper()
-	require.NoError(t, e.view(func(tx *txn) error {
+	require.NoError(t, e.view(func(tx *buckets.Tx) error {
 		next := uint64(1)
-		for _, key := range indexPagesIn(t, tx.tx, bucketPositions) {
-			require.Equal(t, next, key.first)
-			next = key.last + 1
-			some, err := tx.readIndexPage(key, new(format.Joiner), nil)
+		for _, key := range indexPagesIn(t, tx.Bolt, buckets.Positions) {
+			require.Equal(t, next, key.First)
+			next = key.Last + 1
+			some, err := feedindex.ReadPage(tx, key, new(format.Joiner), nil)
 			require.NoError(t, err)
 			entries += len(some)
 			pages++
 		}
-		require.LessOrEqual(t, len(indexPagesIn(t, tx.tx, bucketIndexes)), pages)
-		counters, err := parseCounters(tx.counters.get(countersLast))
-		require.Equal(t, counters.pos+1, next)
+		require.LessOrEqual(t, len(indexPagesIn(t, tx.Bolt, buckets.Indexes)), pages)
+		counters, err := layout.ParseCounters(tx.Counters.Get(buckets.CountersKey))
+		require.Equal(t, counters.Pos+1, next)
 		return err
 	}))
 	return entries, pages
@@ -111,9 +114,9 @@ func TestSweep_Rounds(t *testing.T) {
 	e := openAt(t, path, config{})
 	commitBolt(t, e, writeOf("kept", 0, 2*page), writeOf("old", 0, page), writeOf("later", 0, 2*page))
 	commitBolt(t, e, engine.Write{Machine: "old", Expect: page, Purge: true})
-	for _, want := range []sweepProgress{{4 * page, 3072}, {3 * page, 2048}, {2 * page, 1024}, {page, 0}, {page, 0}} {
+	for _, want := range []layout.SweepProgress{{Next: 4 * page, Removed: 3072}, {Next: 3 * page, Removed: 2048}, {Next: 2 * page, Removed: 1024}, {Next: page, Removed: 0}, {Next: page, Removed: 0}} {
 		commitBolt(t, e, writeOf("kept", 2*page, 0))
-		require.Equal(t, want, e.batch.sweep.sweepProgress)
+		require.Equal(t, want, e.batch.Sweep.Progress)
 		require.NoError(t, e.Close())
 		e = openAt(t, path, config{})
 	}
@@ -127,7 +130,7 @@ func TestSweep_Vacuum(t *testing.T) {
 	const days = 12
 	for day := range uint64(days) {
 		playDay(t, e, day)
-		e.batch.sweep.removed = 0 // like a release that does not sweep
+		e.batch.Sweep.Progress.Removed = 0 // like a release that does not sweep
 	}
 	entries, _ := indexSize(t, e)
 	require.Equal(t, days*4010, entries)
@@ -198,7 +201,7 @@ func TestSweep_DiskFull(t *testing.T) {
 	commitBolt(t, e, writeOf("a", 0, events))
 	commitBolt(t, e, trimOf("a", events, events-3))
 	full = true
-	e.reserve.have = 0
+	e.reserve.Allocated = 0
 	commitBolt(t, e, trimOf("a", events, events-2))
 	entries, _ := indexSize(t, e)
 	require.Equal(t, events, entries)
@@ -217,21 +220,21 @@ func TestSweep_Corruption(t *testing.T) {
 	commitBolt(t, e, writeOf("b", 0, 20))
 	commitBolt(t, e, writeOf("c", 0, 20))
 	commitBolt(t, e, trimOf("a", 20, 19), trimOf("c", 20, 19))
-	corrupt := indexPageKey{1, 20}
-	require.NoError(t, e.update(func(tx *txn) error {
-		key := appendValueKey(nil, corrupt.first, corrupt.last)
-		page := bytes.Clone(tx.positions.get(key))
+	corrupt := feedindex.PageKey{First: 1, Last: 20}
+	require.NoError(t, e.update(func(tx *buckets.Tx) error {
+		key := buckets.AppendValueKey(nil, corrupt.First, corrupt.Last)
+		page := bytes.Clone(tx.Positions.Get(key))
 		page[len(page)-1]++
-		return tx.positions.put(key, page)
+		return tx.Positions.Put(key, page)
 	}))
 	moveBlock := func(from, to []byte) {
-		require.NoError(t, e.update(func(tx *txn) error {
-			block := bytes.Clone(tx.events.get(from))
-			return errors.Join(tx.events.remove(from), tx.events.put(to, block))
+		require.NoError(t, e.update(func(tx *buckets.Tx) error {
+			block := bytes.Clone(tx.Events.Get(from))
+			return errors.Join(tx.Events.Remove(from), tx.Events.Put(to, block))
 		}))
 	}
-	key := appendValueKey(nil, 2, 1)
-	for _, wrong := range [][]byte{appendValueKey(nil, 2, 17), appendValueKey(nil, 1, 33)} {
+	key := buckets.AppendValueKey(nil, 2, 1)
+	for _, wrong := range [][]byte{buckets.AppendValueKey(nil, 2, 17), buckets.AppendValueKey(nil, 1, 33)} {
 		moveBlock(key, wrong)
 		require.NoError(t, sweepIndex(t.Context(), e))
 		moveBlock(wrong, key)
@@ -240,7 +243,7 @@ func TestSweep_Corruption(t *testing.T) {
 	require.NoError(t, sweepIndex(t.Context(), e))
 	require.Equal(t, []uint64{1, 19}, markers(t, e)["c"])
 	require.NoError(t, e.Close())
-	require.Equal(t, []indexPageKey{corrupt, {21, 60}}, covered(t, path))
+	require.Equal(t, []feedindex.PageKey{corrupt, {First: 21, Last: 60}}, covered(t, path))
 }
 
 // A corrupt bbolt page that only the sweep reads does not stop writing.
@@ -313,7 +316,7 @@ func TestSweep_Model(t *testing.T) {
 			h = new(history)
 			model[name] = h
 		}
-		require.NoError(t, withoutWrites(e, func() error { e.batch.sweep.removed = sweepAfter; return nil }))
+		require.NoError(t, withoutWrites(e, func() error { e.batch.Sweep.Progress.Removed = uint64(thresholdOf("sweepAfter")); return nil }))
 		switch choice := rng.IntN(20); {
 		case choice < 11 || h.seq == 0:
 			w := writeOf(name, h.seq, 1+rng.IntN(40))
@@ -321,7 +324,7 @@ func TestSweep_Model(t *testing.T) {
 			commitBolt(t, e, w)
 			for n, ev := range w.Events {
 				back := uint64(len(w.Events) - 1 - n)
-				h.events = append(h.events, engine.StoredEvent{Event: ev, Seq: w.Seq - back, Pos: e.counters.pos - back})
+				h.events = append(h.events, engine.StoredEvent{Event: ev, Seq: w.Seq - back, Pos: e.counters.Pos - back})
 			}
 			h.seq = w.Seq
 		case choice < 17:
@@ -359,7 +362,7 @@ func TestSweep_Restore(t *testing.T) {
 	require.Equal(t, want, fed(t, e, 0))
 	require.NoError(t, e.Close())
 	change(t, path, func(tx *bbolt.Tx) error {
-		require.Equal(t, indexPagesIn(t, tx, bucketPositions)[:2], indexPagesIn(t, tx, bucketIndexes))
+		require.Equal(t, indexPagesIn(t, tx, buckets.Positions)[:2], indexPagesIn(t, tx, buckets.Indexes))
 		return nil
 	})
 }
@@ -375,8 +378,8 @@ func TestSweep_SalvageAfterRestore(t *testing.T) {
 	commitBolt(t, e, trimOf("a", events, events))
 	require.NoError(t, sweepIndex(t.Context(), e))
 	swept := make([]byte, os.Getpagesize())
-	require.NoError(t, e.view(func(tx *txn) error {
-		_, value := tx.positions.cursor().last()
+	require.NoError(t, e.view(func(tx *buckets.Tx) error {
+		_, value := tx.Positions.Cursor().Last()
 		copy(swept, value)
 		return nil
 	}))
@@ -388,7 +391,7 @@ func TestSweep_SalvageAfterRestore(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(path, append(file, swept...), 0o600))
 	to := filepath.Join(t.TempDir(), "new.db")
-	_, err = Salvage(t.Context(), path, to, SalvageOptions{})
+	_, err = SalvageFile(t.Context(), path, to, SalvageOptions{})
 	require.NoError(t, err)
 	got := fed(t, openAt(t, to, config{}), 0)
 	require.Equal(t, len(want), len(got))
@@ -408,8 +411,8 @@ func TestSweep_SalvageWithoutMetas(t *testing.T) {
 		require.NotEmpty(t, wantMarkers)
 		if lacksEvents { // like the index from before a restore
 			r := indexRepair{e: e}
-			require.NoError(t, r.update(func(tx *txn, b *batch) error {
-				return errors.Join(b.index.removePages(&tx.positions, indexPageKey{first: 1, last: 10}), b.index.putPages(1, 10, nil))
+			require.NoError(t, r.update(func(w *layout.Writer, index *feedindex.Writer) error {
+				return errors.Join(index.RemovePages(&w.Tx.Positions, feedindex.PageKey{First: 1, Last: 10}), index.PutPages(1, 10, nil))
 			}))
 			clear(wantMarkers)
 		}
@@ -422,7 +425,7 @@ func TestSweep_SalvageWithoutMetas(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, file, 0o600))
 		to := filepath.Join(t.TempDir(), "new.db")
 		var log bytes.Buffer
-		rep, err := Salvage(t.Context(), path, to, SalvageOptions{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		rep, err := SalvageFile(t.Context(), path, to, SalvageOptions{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		require.NoError(t, err)
 		require.False(t, rep.Tree)
 

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -190,7 +191,7 @@ func TestReserve_LargeGroup(t *testing.T) {
 			}
 			full := 0
 			commit := e.opt.seams.commit
-			e.opt.seams.commit = func(tx *txn) error {
+			e.opt.seams.commit = func(tx *buckets.Tx) error {
 				err := commit(tx)
 				if err != nil {
 					full++

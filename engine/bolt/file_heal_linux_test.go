@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
 	"github.com/liap-tui/savepoint/internal/bolt/system"
 )
 
@@ -76,7 +77,7 @@ func TestOpen_RefusedKeyKeepsTimes(t *testing.T) {
 	const far, length = 64 << 20, 2 << 20
 	path := filepath.Join(dirOnExt4(t), "test.db")
 	var ids []uint32
-	for id := range uint32(maxKeys) {
+	for id := range uint32(layout.MaxKeys) {
 		ids = append(ids, id+1)
 		e, err := openWith(path, keyed(t, 0, ids...))
 		require.NoError(t, err)
@@ -96,7 +97,7 @@ func TestOpen_RefusedKeyKeepsTimes(t *testing.T) {
 		"a wrong key":   wrong,
 		"no keys":       {},
 		"a missing key": keyed(t, 0, ids[1:]...),
-		"too many keys": keyed(t, 0, append(ids, maxKeys+1)...),
+		"too many keys": keyed(t, 0, append(ids, layout.MaxKeys+1)...),
 	} {
 		_, err := f.ReadAt(make([]byte, length), far) // This gives the repair pages to drop.
 		require.NoError(t, err)

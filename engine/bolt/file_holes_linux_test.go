@@ -14,6 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/diskspace"
+	"github.com/liap-tui/savepoint/internal/bolt/restored"
 	"github.com/liap-tui/savepoint/internal/bolt/system"
 	"github.com/liap-tui/savepoint/internal/test/sparse"
 )
@@ -29,7 +31,7 @@ func sparseFile(t *testing.T, o config) string {
 }
 
 func sparseBackup(t *testing.T, e *Engine, path string) {
-	if e.reserve.none {
+	if fieldOf(&e.reserve, "none").Bool() {
 		t.Skip("it needs a file system that preallocates")
 	}
 	whole := filepath.Join(t.TempDir(), "backup.db")
@@ -49,10 +51,10 @@ func missingBytes(t *testing.T, path string) int64 {
 }
 
 func TestOpen_FillsHoles(t *testing.T) {
-	o := config{journalBytes: maxReserve + 1<<20}
+	o := config{journalBytes: diskspace.MaxReserve + 1<<20}
 	path := sparseFile(t, o)
 	o.seams.allocate = func(f *os.File, from, to int64) error {
-		assert.LessOrEqual(t, to-from, int64(maxReserve), "xfs would need that much free space")
+		assert.LessOrEqual(t, to-from, int64(diskspace.MaxReserve), "xfs would need that much free space")
 		return system.Allocate(f, from, to)
 	}
 	assert.NotNil(t, openAt(t, path, o).journal)
@@ -62,7 +64,7 @@ func TestOpen_FillsHoles(t *testing.T) {
 // The disk may fill up between a restore and the first Open.
 func TestMarkRestored_FillsHoles(t *testing.T) {
 	path := sparseFile(t, config{journalBytes: 1 << 20})
-	require.NoError(t, markRestored(path, 0, 0, time.Now()))
+	require.NoError(t, restored.Mark(path, 0, 0, time.Now()))
 	assert.Zero(t, missingBytes(t, path))
 }
 

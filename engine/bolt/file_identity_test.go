@@ -12,14 +12,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/liap-tui/savepoint/internal/test/long"
-
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/sys/fileid"
+	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
 // TestHistory_Eras opens a file many times, mostly without a write, and sometimes after its last
@@ -32,16 +33,16 @@ func TestHistory_Eras(t *testing.T) {
 		e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{})
 		var gave []uint64 // the ID of the era that assigned each position
 		var latest engine.Era
-		open := func(tx *txn) (eras []engine.Era, err error) {
-			if eras, err = beginEra(tx, uint64(len(gave))); err == nil {
+		open := func(tx *buckets.Tx) (eras []engine.Era, err error) {
+			if eras, err = layout.BeginEra(tx, uint64(len(gave))); err == nil {
 				latest = eras[len(eras)-1]
 			}
 			return eras, err
 		}
 		// A test must not stop inside of the transaction: closing the file would wait for it.
-		require.NoError(t, e.update(func(tx *txn) error {
+		require.NoError(t, e.update(func(tx *buckets.Tx) error {
 			seen := map[uint64]bool{}
-			for range 3 * maxEras {
+			for range 3 * layout.MaxEras {
 				eras, err := open(tx)
 				switch {
 				case err != nil:
@@ -50,7 +51,7 @@ func TestHistory_Eras(t *testing.T) {
 					return errors.New("two openings of copies must differ")
 				case latest.After != uint64(len(gave)):
 					return fmt.Errorf("the era begins after %d, the last position is %d", latest.After, len(gave))
-				case len(eras) > maxEras:
+				case len(eras) > layout.MaxEras:
 					return fmt.Errorf("%d eras are kept", len(eras))
 				}
 				seen[latest.ID] = true
@@ -66,14 +67,14 @@ func TestHistory_Eras(t *testing.T) {
 			return nil
 		}))
 		var eras []engine.Era
-		require.NoError(t, e.update(func(tx *txn) (err error) {
+		require.NoError(t, e.update(func(tx *buckets.Tx) (err error) {
 			eras, err = open(tx)
 			return err
 		}))
 		if writes < 30 {
 			require.Zero(t, eras[0].After, "all eras that gave positions are there")
 		} else {
-			require.Equal(t, maxEras, len(eras))
+			require.Equal(t, layout.MaxEras, len(eras))
 		}
 		for i, id := range gave {
 			at := -1
@@ -114,10 +115,10 @@ func TestMark_Original(t *testing.T) {
 		require.False(t, whole())
 	}
 	change(t, path, func(tx *bbolt.Tx) error {
-		h, payload, err := format.ParseValue(tx.Bucket(bucketMeta).Get(metaMark), longestMeta)
+		h, payload, err := format.ParseValue(tx.Bucket(buckets.Meta).Get(buckets.MarkKey), layout.LongestMeta)
 		require.NoError(t, err)
 		h.Seq = 0
-		return tx.Bucket(bucketMeta).Put(metaMark, format.AppendValue(nil, &h, slices.Clone(payload), nil))
+		return tx.Bucket(buckets.Meta).Put(buckets.MarkKey, format.AppendValue(nil, &h, slices.Clone(payload), nil))
 	})
 	require.True(t, whole(), "an older mark")
 }
@@ -132,6 +133,6 @@ func TestIdentity_LongestStrings(t *testing.T) {
 	payload := append([]byte{255}, longest...) // another application's ID
 	payload = append(payload, make([]byte, 28)...)
 	value := format.AppendValue(nil, &format.Header{Type: format.TypeFile, Raw: uint32(len(payload))}, payload, nil)
-	_, err := parseFile(value, func() bool { return true })
+	_, err := layout.ParseIdentity(value, func() bool { return true })
 	require.ErrorIs(t, err, engine.ErrForeign)
 }

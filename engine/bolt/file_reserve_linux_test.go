@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 )
 
 // TestPurge_FullDiskDuringACopy simulates a disk that is full until the pages that are held for a
@@ -21,11 +22,11 @@ func TestPurge_FullDiskDuringACopy(t *testing.T) {
 			var e *Engine
 			full := false
 			c := config{journalBytes: 16 << 20, partMachines: 32}
-			c.seams.commit = func(tx *txn) error {
+			c.seams.commit = func(tx *buckets.Tx) error {
 				if full && e.copies.held.Load() > 0 {
 					return diskFull(tx)
 				}
-				return tx.commit()
+				return tx.Commit()
 			}
 			e = openAt(t, filepath.Join(t.TempDir(), "test.db"), c)
 			for m := range machines {

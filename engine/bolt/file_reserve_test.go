@@ -37,7 +37,7 @@ func TestReserve_Lacking(t *testing.T) {
 				commitBolt(t, e, writeOf(fmt.Sprint("m", i), 0, 3, 0, 3))
 			}
 			full = true
-			e.reserve.have = 0
+			e.reserve.Allocated = 0
 			require.NoError(t, e.SetNote(t.Context(), "n", []byte("x")), "notes are small")
 			out := make([]engine.Result, 2)
 			i := 0
@@ -88,7 +88,7 @@ func TestReserve_AsksOnce(t *testing.T) {
 			}
 			require.Greater(t, calls, int64(1))
 			require.Less(t, calls, int64(groups/10))
-			require.Greater(t, have, e.name.size.Load())
+			require.Greater(t, have, e.name.Size.Load())
 		})
 	}
 }
@@ -113,7 +113,7 @@ func (d *smallDisk) commit(t *testing.T, steps []engine.Step) []engine.Result {
 	t.Helper()
 	out := make([]engine.Result, len(steps))
 	require.NoError(t, d.e.Commit(t.Context(), steps, out))
-	require.LessOrEqual(t, d.e.name.size.Load(), d.size, "a transaction did not fit")
+	require.LessOrEqual(t, d.e.name.Size.Load(), d.size, "a transaction did not fit")
 	return out
 }
 
@@ -208,11 +208,11 @@ func TestReserve_GiveBack(t *testing.T) {
 		w.Events[0].Bytes = noise(rng, 10_000)
 		require.NoError(t, commitSteps(e, stepOf(w)))
 	}
-	e.reserve.releaseSpace(e.memtable.Unstored())
+	e.reserve.ReleaseSpace(e.memtable.Unstored())
 	full = true // others have taken the rest of the disk
-	have := e.reserve.have
+	have := e.reserve.Allocated
 	require.NoError(t, makeCheckpoint(e, nil))
-	require.LessOrEqual(t, e.name.size.Load(), have, "the checkpoint did not fit")
+	require.LessOrEqual(t, e.name.Size.Load(), have, "the checkpoint did not fit")
 	require.True(t, releaseIdleResources(e.journal))
 	info, err := e.file.Stat()
 	require.NoError(t, err)

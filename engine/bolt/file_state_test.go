@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 )
 
 // withCountersSwapped returns the content of a file with 1 KiB pages, in which the root pages of the
@@ -28,7 +29,7 @@ func withCountersSwapped(t *testing.T, path string, bucket []byte) []byte {
 			require.NotZero(t, root)
 			return file[root*page:][8:page]
 		}
-		counters, other := content(bucketCounters), content(bucket)
+		counters, other := content(buckets.Counters), content(bucket)
 		was := bytes.Clone(counters)
 		copy(counters, other)
 		copy(other, was)
@@ -41,7 +42,7 @@ func withCountersSwapped(t *testing.T, path string, bucket []byte) []byte {
 // its entries together with the checksum that would reveal the loss.
 func TestOpen_CountersInAnotherBucket(t *testing.T) {
 	healthy, _ := deepFile(t)
-	for _, bucket := range [][]byte{bucketMachines, bucketEvents, bucketSnapshots} {
+	for _, bucket := range [][]byte{buckets.Machines, buckets.Events, buckets.Snapshots} {
 		file := withCountersSwapped(t, write(t, healthy), bucket)
 		for _, c := range []config{{}, {readOnly: true}, asLarge} {
 			_, err := openWith(write(t, file), c)
@@ -52,13 +53,13 @@ func TestOpen_CountersInAnotherBucket(t *testing.T) {
 
 // A head that has the key of the counters must not hide that the two buckets have changed places.
 func TestOpen_HeadInPlaceOfCounters(t *testing.T) {
-	for _, machine := range []string{"other", string(countersLast)} {
+	for _, machine := range []string{"other", string(buckets.CountersKey)} {
 		t.Run(machine, func(t *testing.T) {
 			writes := []engine.Write{writeOf(machine, 0, 1)}
 			for i := range 40 {
 				writes = append(writes, writeOf(machineName(i), 0, 1))
 			}
-			file := withCountersSwapped(t, fixedFile(t, 1024, writes), bucketMachines)
+			file := withCountersSwapped(t, fixedFile(t, 1024, writes), buckets.Machines)
 			for _, c := range []config{{}, {readOnly: true}, asLarge} {
 				c.logger = slog.New(slog.DiscardHandler)
 				e, err := openWith(write(t, file), c)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 )
 
 func TestStopped_AfterAFailedCheckpoint(t *testing.T) {
@@ -19,8 +20,8 @@ func TestStopped_AfterAFailedCheckpoint(t *testing.T) {
 	commitBolt(t, e, writeOf("a", 0, 1))
 	require.NoError(t, bridged{e}.Stopped())
 
-	e.opt.seams.commit = func(tx *txn) error {
-		require.NoError(t, tx.rollback())
+	e.opt.seams.commit = func(tx *buckets.Tx) error {
+		require.NoError(t, tx.Rollback())
 		return syscall.EIO
 	}
 	require.Error(t, makeCheckpoint(e, nil))

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -129,7 +130,7 @@ func TestNewestPage_CutOff(t *testing.T) {
 				e, err := openWith(sampleFile(t), o)
 				require.NoError(t, err)
 				require.NoError(t, commitSteps(e, stepOf(writeOf("a", 8, 1))))
-				require.NoError(t, os.Truncate(e.path, e.name.size.Load()-4096))
+				require.NoError(t, os.Truncate(e.path, e.name.Size.Load()-4096))
 				if !idle {
 					require.Error(t, commitSteps(e, stepOf(writeOf("a", 9, 1)))) // bbolt may be the first that needs a page
 				}
@@ -160,11 +161,11 @@ func TestNewestPage_GoneAtBegin(t *testing.T) {
 					wait()
 				}
 			}
-			o.seams.commit = func(tx *txn) error {
+			o.seams.commit = func(tx *buckets.Tx) error {
 				if committing.CompareAndSwap(true, false) {
 					wait()
 				}
-				return tx.commit()
+				return tx.Commit()
 			}
 			older, err := os.ReadFile(path)
 			require.NoError(t, err)
@@ -174,7 +175,7 @@ func TestNewestPage_GoneAtBegin(t *testing.T) {
 			inside.Add(1)
 			hold.Store(true)
 			var readErr, writeErr error
-			under.Go(func() { readErr = e.view(func(*txn) error { return nil }) })
+			under.Go(func() { readErr = e.view(func(*buckets.Tx) error { return nil }) })
 			inside.Wait()
 			inside.Add(1)
 			committing.Store(true)
@@ -182,7 +183,7 @@ func TestNewestPage_GoneAtBegin(t *testing.T) {
 			inside.Wait()
 
 			require.NoError(t, os.Truncate(path, 0))
-			require.NotZero(t, e.handle.pageSize(), "the checkpointer asks for it, and does not read the file for that")
+			require.NotZero(t, e.handle.PageSize(), "the checkpointer asks for it, and does not read the file for that")
 			_, err = e.Note(t.Context(), "n")
 			require.ErrorIs(t, err, engine.ErrStopped)
 			require.ErrorContains(t, err, path+" cannot be read")
@@ -200,7 +201,7 @@ func TestNewestPage_GoneAtBegin(t *testing.T) {
 }
 
 // fileMoves are ways in which an open file loses its name. Each gets the file's
-// directory, in which the file is f.db, and returns where the file is afterwards, "" if
+// directory, in which the file is f.DB, and returns where the file is afterwards, "" if
 // it is nowhere. path is what was opened, relative to the directory above.
 var fileMoves = map[string]struct {
 	path   string
@@ -260,7 +261,7 @@ var fileMoves = map[string]struct {
 	}, "was renamed"},
 }
 
-// movableFile makes a closed file d/f.db with a symbolic link to it, soft.db, in a new
+// movableFile makes a closed file d/f.DB with a symbolic link to it, soft.db, in a new
 // directory, which it returns.
 func movableFile(t *testing.T) string {
 	t.Helper()

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -26,12 +27,13 @@ func withFixedLayout(c config) config {
 
 // commitInOrder merges and writes the pages of each bucket before it commits. bbolt would do both
 // in the order of a map.
-func commitInOrder(tx *txn) error {
-	for _, t := range append(tx.summed(), &tx.counters) {
-		if !t.there() {
+func commitInOrder(tx *buckets.Tx) error {
+	for _, t := range append(tx.Summed(), &tx.Counters) {
+		b := tx.Bolt.Bucket(t.Name)
+		if b == nil {
 			continue
 		}
-		nodes := reflect.ValueOf(t.bucket()).Elem().FieldByName("nodes")
+		nodes := reflect.ValueOf(b).Elem().FieldByName("nodes")
 		ids := nodes.MapKeys()
 		slices.SortFunc(ids, func(a, b reflect.Value) int { return cmp.Compare(a.Uint(), b.Uint()) })
 		for _, id := range ids {
@@ -39,13 +41,13 @@ func commitInOrder(tx *txn) error {
 				rebalanceNode(n.UnsafePointer())
 			}
 		}
-		if !inlineable(t.bucket()) {
-			if err := spillBucket(t.bucket()); err != nil {
+		if !inlineable(b) {
+			if err := spillBucket(b); err != nil {
 				return err
 			}
 		}
 	}
-	return tx.commit()
+	return tx.Commit()
 }
 
 //go:linkname rebalanceNode go.etcd.io/bbolt.(*node).rebalance

@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bolt/pagecheck"
+	"github.com/liap-tui/savepoint/internal/sys/nosync"
 )
 
 // pageSizeIn returns the page size of a file with the given content. At least one of its meta pages
@@ -31,8 +32,8 @@ func pageSizeAt(t testing.TB, path string) int64 {
 
 // openRaw opens a file with bbolt alone. It skips syncs whenever the engine does.
 func openRaw(path string, o bbolt.Options) (*bbolt.DB, error) {
-	o.OpenFile = os.OpenFile
-	return openBbolt(path, 0o600, &o)
+	o.NoSync, o.NoGrowSync = nosync.Enabled(), nosync.Enabled()
+	return bbolt.Open(path, 0o600, &o)
 }
 
 // fixedFile returns the path of a closed file without a journal that holds the writes. Its pages are

@@ -5,14 +5,21 @@ import (
 	"context"
 	"fmt"
 	"hash/crc32"
+	"log/slog"
 	"math/rand/v2"
 	"os"
+	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/ring"
 	"github.com/liap-tui/savepoint/internal/bolt/system"
+	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // usageWrites are writes to many machines whose events differ in size, from one
@@ -40,7 +47,8 @@ func usageWrites(seed uint64, n int) (all []engine.Write) {
 	return all
 }
 
-// meddlingContext runs meddle between the first two rounds of sweepIndex.
+// meddlingContext runs meddle at the second call of Err, as between the first two rounds of
+// sweepIndex.
 type meddlingContext struct {
 	context.Context
 	calls  int
@@ -78,16 +86,16 @@ func noise(rng *rand.Rand, n int) []byte {
 func holds(t testing.TB, e *Engine) string { return dump(t, e, []engine.LoadRange{everything}, true) }
 
 // journalIn returns where the journal of a file is, and its checkpointed LSN.
-func journalIn(t testing.TB, path string) *journalState {
+func journalIn(t testing.TB, path string) *ring.Ring {
 	t.Helper()
 	e, err := openWith(path, config{readOnly: true})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, e.Close()) }()
 	var found fileState
 	require.NoError(t, checkFile(e.file, &e.opt, &found, new(engine.OpenReport)))
-	require.NoError(t, e.view(func(tx *txn) error { return found.read(tx) }))
-	if found.journal.there {
-		require.NoError(t, found.journal.locate(e))
+	require.NoError(t, e.view(func(tx *buckets.Tx) error { return found.read(tx) }))
+	if found.journal.There {
+		require.NoError(t, found.journal.Locate(e.handle, e.path))
 	}
 	return &found.journal
 }
@@ -105,7 +113,7 @@ func busy(t *testing.T, e *Engine, seq uint64, n int) uint64 {
 func journalSize(e *Engine) int64 {
 	e.writing.Lock()
 	defer e.writing.Unlock()
-	return e.journal.place.size()
+	return e.journal.place.Size()
 }
 
 // journalConfigs are the journals that tests run with.
@@ -132,14 +140,14 @@ func killBolt(e *Engine) {
 	system.Unlock(e.file)
 	e.copies.end()                                   // A long run would otherwise use up the user's inotify instances.
 	if e.dead.Load() == nil && !system.Replaceable { // A mapped file could not be truncated or removed.
-		e.handle.close() // It writes nothing.
+		e.handle.Close() // It writes nothing.
 	}
 	e.file.Close()
 }
 
 // makeCheckpoint checkpoints the journal and runs also in the same transaction. Without a journal,
 // also gets its own transaction.
-func makeCheckpoint(e *Engine, also func(tx *txn) error) error {
+func makeCheckpoint(e *Engine, also func(tx *buckets.Tx) error) error {
 	if e.journal == nil {
 		return e.update(also)
 	}
@@ -201,5 +209,41 @@ func playGames(t testing.TB, e *Engine, kind uint32, machines int, from, to uint
 		for m := range machines {
 			require.NoError(t, commitSteps(e, stepOf(gameWrite(kind, fmt.Sprintf("%d-%d", kind, m), seq))))
 		}
+	}
+}
+
+// SalvageFile is salvage.File. That package imports this one, so only an external test file can set
+// the variable.
+var SalvageFile func(ctx context.Context, from, to string, o SalvageOptions) (*engine.SalvageReport, error)
+
+// SalvageOptions holds the fields of salvage.Options that these tests use.
+type SalvageOptions struct {
+	Keys   encryption.Keys
+	Logger *slog.Logger
+}
+
+// thresholdOf returns the normal value of a threshold of the engine's packages.
+func thresholdOf(name string) int {
+	all := threshold.All()
+	return int(all[slices.IndexFunc(all, func(t threshold.Threshold) bool { return t.Name == "bolt."+name })].Normal)
+}
+
+// fieldOf returns a field, exported or not, of the struct that p points to. More names select a field
+// of that field.
+func fieldOf(p any, names ...string) reflect.Value {
+	v := reflect.ValueOf(p)
+	for _, name := range names {
+		v = reflect.Indirect(v).FieldByName(name)
+	}
+	return v
+}
+
+// beforeNextRead calls meddle once, when a reader has looked at the memtable and is about to begin
+// its transaction.
+func beforeNextRead(e *Engine, meddle func()) {
+	e.reader.View = func(fn func(tx *buckets.Tx) error) error {
+		e.reader.View = e.view
+		meddle()
+		return e.view(fn)
 	}
 }

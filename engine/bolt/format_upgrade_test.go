@@ -14,6 +14,8 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
@@ -46,7 +48,7 @@ func storedFormat(t *testing.T, path string) (number uint32) {
 	require.NoError(t, err)
 	defer db.Close()
 	require.NoError(t, db.View(func(tx *bbolt.Tx) error {
-		_, payload, err := format.ParseValue(tx.Bucket(bucketMeta).Get(metaFile), longestMeta)
+		_, payload, err := format.ParseValue(tx.Bucket(buckets.Meta).Get(buckets.IdentityKey), layout.LongestMeta)
 		number = binary.BigEndian.Uint32(payload[1+payload[0]:])
 		return err
 	}))
@@ -89,11 +91,11 @@ func moveUp(t *testing.T, name string, o config) {
 		for nth := 1; ; nth++ {
 			bad, commits := compatFile(t, name), 0
 			faulty := o
-			faulty.seams.commit = func(tx *txn) error {
+			faulty.seams.commit = func(tx *buckets.Tx) error {
 				if commits++; commits == nth {
 					return failing(errors.New("the disk does not respond"), after)(tx)
 				}
-				return tx.commit()
+				return tx.Commit()
 			}
 			e, err := openWith(bad, faulty)
 			if err == nil {
@@ -105,7 +107,7 @@ func moveUp(t *testing.T, name string, o config) {
 				break
 			}
 			require.Error(t, err)
-			require.Contains(t, []uint32{1, fileFormat}, storedFormat(t, bad))
+			require.Contains(t, []uint32{1, layout.Format}, storedFormat(t, bad))
 			e = openAt(t, bad, o)
 			require.Equal(t, want, dump(t, e, wants, true), "commit %d failed", nth)
 		}
@@ -118,7 +120,7 @@ func moveUp(t *testing.T, name string, o config) {
 		require.NoError(t, err)
 		require.Equal(t, counts, have)
 		require.NoError(t, e.Close())
-		require.EqualValues(t, fileFormat, storedFormat(t, path))
+		require.EqualValues(t, layout.Format, storedFormat(t, path))
 		checkBolt(t, path)
 	}
 	e = openAt(t, path, o)

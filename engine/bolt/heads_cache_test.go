@@ -34,7 +34,7 @@ func TestMemo_OutOfDate(t *testing.T) {
 	}
 	fill := func(round int) {
 		t.Helper()
-		steps := make([]engine.Step, 2*headsKept+1)
+		steps := make([]engine.Step, 2*thresholdOf("headsKept")+1)
 		for i := range steps {
 			steps[i] = stepOf(writeOf(fmt.Sprint("other", round, "-", i), 0, 1))
 		}

@@ -3,7 +3,6 @@
 package bolt
 
 import (
-	"context"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -21,7 +20,8 @@ import (
 func TestScan_Merges(t *testing.T) {
 	long.Sweep(t)
 	t.Parallel()
-	var machines = 3 * scanBatch
+	scanBatch := thresholdOf("scanBatch")
+	machines := 3 * scanBatch
 	for name, only := range map[string]func(n int) (file, mem bool){
 		"all in both":          func(n int) (file, mem bool) { return true, true },
 		"file only":            func(n int) (file, mem bool) { return true, false },
@@ -84,31 +84,24 @@ func TestScan_Merges(t *testing.T) {
 func TestScan_CheckpointBetween(t *testing.T) {
 	e := openAt(t, filepath.Join(t.TempDir(), "scan.db"), config{journalBytes: 1 << 20})
 	require.NoError(t, commitSteps(e, stepOf(writeOf("a", 0, 1)), stepOf(writeOf("b", 0, 1)), stepOf(writeOf("c", 0, 1))))
-	s := newHeadScan(e, "", "")
-	s.mem.start(e.memtable, s.from, scanBatch)
-	purge := writeOf("b", 1, 0)
-	purge.Purge = true
-	require.NoError(t, commitSteps(e, stepOf(writeOf("a", 1, 4)), stepOf(purge)))
-	require.NoError(t, e.view(func(tx *txn) (err error) {
-		s.mem.checkpointed, _, err = parseJournalState(tx)
-		s.file.copy(tx, s.prefix, s.from, scanBatch, e.opt.readBytes)
-		return err
-	}))
+	beforeNextRead(e, func() {
+		purge := writeOf("b", 1, 0)
+		purge.Purge = true
+		require.NoError(t, commitSteps(e, stepOf(writeOf("a", 1, 4)), stepOf(purge)))
+	})
 	var got []string
-	n, err := s.round(context.Background(), scanBatch, func(machine string, h engine.Head) error {
+	require.NoError(t, e.Scan(t.Context(), "", "", 0, func(machine string, h engine.Head) error {
 		got = append(got, fmt.Sprint(machine, " ", h.Seq))
 		return nil
-	})
-	require.NoError(t, err)
+	}))
 	require.Equal(t, []string{"a 5", "c 1"}, got)
-	require.Equal(t, len(got), n)
 }
 
 // TestScan_PurgedBetween purges a machine after the scan has listed the memtable's machines. It is
 // omitted and not counted: the round does not continue in the file past the machines whose latest
 // writes it has copied.
 func TestScan_PurgedBetween(t *testing.T) {
-	var machines = scanBatch + 100
+	machines := thresholdOf("scanBatch") + 100
 	e := openAt(t, filepath.Join(t.TempDir(), "scan.db"), config{journalBytes: 16 << 20})
 	write := func(seq uint64, except int) {
 		var steps []engine.Step
@@ -120,11 +113,12 @@ func TestScan_PurgedBetween(t *testing.T) {
 		require.NoError(t, commitSteps(e, steps...))
 	}
 	write(0, -1)
-	s := newHeadScan(e, "m/", "")
-	require.NoError(t, commitSteps(e, stepOf(engine.Write{Machine: "m/00005", Expect: 1, Purge: true})))
-	write(1, 5)
+	ctx := &meddlingContext{Context: t.Context(), calls: 1, meddle: func() { // before the first round
+		require.NoError(t, commitSteps(e, stepOf(engine.Write{Machine: "m/00005", Expect: 1, Purge: true})))
+		write(1, 5)
+	}}
 	n := 0
-	require.NoError(t, s.run(t.Context(), 0, func(machine string, h engine.Head) error {
+	require.NoError(t, e.Scan(ctx, "m/", "", 0, func(machine string, h engine.Head) error {
 		require.NotEqual(t, "m/00005", machine)
 		require.Equal(t, uint64(2), h.Seq, machine)
 		n++

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/diskspace"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -18,7 +19,7 @@ func TestJournal_BurstStaysSmall(t *testing.T) {
 	long.Sweep(t)
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{journalBytes: smallJournal})
 	var steps []engine.Step
-	for m := range smallContent / bytesOfMachine {
+	for m := range smallContent / diskspace.BytesOfMachine {
 		steps = append(steps, stepOf(writeOf(machineName(m), 0, 1)))
 		if len(steps) == 100 {
 			require.NoError(t, commitSteps(e, steps...))

@@ -1,53 +1,10 @@
 package bolt
 
 import (
-	"errors"
-
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
 	"github.com/liap-tui/savepoint/internal/bolt/memtable"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
-
-var errWritesEnd = errors.New("the callback stopped the iteration over the group's writes")
-
-// eachWrite calls fn for each write of a group. If fn returns false, it stops and returns
-// errWritesEnd.
-func eachWrite(payload []byte, fn func(w *format.StepWrite) bool) error {
-	var w format.StepWrite
-	return eachEncodedWrite(payload, func(b []byte) error {
-		if err := w.Parse(b); err != nil {
-			return err
-		}
-		if !fn(&w) {
-			return errWritesEnd
-		}
-		return nil
-	})
-}
-
-// eachEncodedWrite calls fn for each write of a group, until fn returns an error.
-func eachEncodedWrite(payload []byte, fn func(write []byte) error) error {
-	var head format.GroupHeader
-	rest, err := head.Cut(payload)
-	if err != nil {
-		return err
-	}
-	for len(rest) > 0 {
-		var writes int
-		if writes, rest, err = format.CutStepLen(rest); err != nil {
-			return err
-		}
-		for range writes {
-			var b []byte
-			if b, rest, err = format.CutWrite(rest); err != nil {
-				return err
-			}
-			if err := fn(b); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
 
 // splitEntry finds the writes in a payload.
 func splitEntry(payload []byte) (p entryParts, err error) {
@@ -57,10 +14,10 @@ func splitEntry(payload []byte) (p entryParts, err error) {
 // entryParts is a parsed journal entry.
 type entryParts struct {
 	spans   []memtable.Span
-	before  fileCounters // the counters before the entry
-	records uint64       // number of events in the entry
-	last    uint64       // the last position assigned
-	number  uint64       // the last machine number assigned
+	before  layout.Counters // the counters before the entry
+	records uint64          // number of events in the entry
+	last    uint64          // the last position assigned
+	number  uint64          // the last machine number assigned
 }
 
 // entrySplitter finds the writes in payloads. It reuses its memory and interns machine keys.
@@ -73,7 +30,7 @@ func (s *entrySplitter) split(payload []byte) (p entryParts, err error) {
 	var head format.GroupHeader
 	w := &s.write
 	rest, err := head.Cut(payload)
-	p.before = fileCounters{head.Number, head.Pos, head.Machines}
+	p.before = layout.Counters{Number: head.Number, Pos: head.Pos, Machines: head.Machines}
 	p.last = head.Pos
 	p.number = head.Number
 	if err != nil {

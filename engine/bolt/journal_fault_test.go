@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -59,11 +60,11 @@ func faultyBolt(t *testing.T, o config, journal, commit func(n int64) bool, afte
 	first, err := openWith(path, config{}) // it is made without faults
 	require.NoError(t, err)
 	require.NoError(t, first.Close())
-	o.seams.commit = func(tx *txn) error {
+	o.seams.commit = func(tx *buckets.Tx) error {
 		if n := commits.Add(1); n > 0 && commit(n) {
 			return failing(errJournalDisk, after)(tx)
 		}
-		return tx.commit()
+		return tx.Commit()
 	}
 	e, err := openWith(path, o)
 	require.NoError(t, err)
@@ -198,11 +199,11 @@ func (h *hookedJournal) WriteAt(b []byte, off int64) (int, error) {
 func TestJournal_DiskFullAtCheckpoint(t *testing.T) {
 	var full atomic.Bool
 	o := journalConfigs["Tiny"]
-	o.seams.commit = func(tx *txn) error {
+	o.seams.commit = func(tx *buckets.Tx) error {
 		if full.Load() {
 			return diskFull(tx)
 		}
-		return tx.commit()
+		return tx.Commit()
 	}
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), o)
 	acked := uint64(0)
@@ -321,18 +322,18 @@ func TestJournal_Panic(t *testing.T) {
 					}
 				}
 				o := journalConfigs["Small"]
-				o.seams = seams{write: func() { boom("start") }, commit: func(tx *txn) error { boom("commit"); return tx.commit() }}
+				o.seams = seams{write: func() { boom("start") }, commit: func(tx *buckets.Tx) error { boom("commit"); return tx.Commit() }}
 				e, err := openWith(filepath.Join(t.TempDir(), "test.db"), o)
 				require.NoError(t, err)
 				require.NoError(t, commitSteps(e, stepOf(writeOf("a", 0, 3, 2)), stepOf(writeOf("b", 0, 1))))
 				bad = where
 				require.ErrorIs(t, write(e), engine.ErrCorrupt)
 				bad = ""
-				require.Nil(t, e.batch.ledger.tx)
-				require.Nil(t, e.batch.buckets.tx)
-				require.Empty(t, e.batch.ledger.machines)
-				require.Empty(t, e.batch.changes.events)
-				require.Empty(t, e.batch.changes.snapshots)
+				require.True(t, fieldOf(&e.batch, "Ledger", "tx").IsNil())
+				require.True(t, fieldOf(&e.batch, "writer", "Tx").IsNil())
+				require.Zero(t, fieldOf(&e.batch, "Ledger", "machines").Len())
+				require.Zero(t, fieldOf(&e.batch, "changes", "events").Len())
+				require.Zero(t, fieldOf(&e.batch, "changes", "snapshots").Len())
 				done := make(chan struct{})
 				go func() {
 					defer close(done)

@@ -16,6 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/ring"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -56,38 +58,44 @@ func TestLargeGroup_RejectedOnFullDisk(t *testing.T) {
 func TestLargeGroup_LeftoverPieces(t *testing.T) {
 	o := config{journalBytes: 4 << 20, journalMaxBytes: 40 << 20}
 	o.seams.allocate = func(*os.File, int64, int64) error { return syscall.EOPNOTSUPP }
-	o.seams.commit = func(tx *txn) error {
-		root, there := tx.journalRoot()
-		s := tx.tx.Bucket(bucketSpare)
-		addsFifthPiece := s != nil && s.Bucket(bucketJournal).Bucket([]byte("04")) != nil
-		addsLargeJournal := there && root == 0 && tx.tx.Size() > 4<<20
+	o.seams.commit = func(tx *buckets.Tx) error {
+		root, there := tx.JournalRoot()
+		s := tx.Bolt.Bucket(buckets.Spare)
+		addsFifthPiece := s != nil && s.Bucket(buckets.Journal).Bucket([]byte("04")) != nil
+		addsLargeJournal := there && root == 0 && tx.Bolt.Size() > 4<<20
 		if addsFifthPiece || addsLargeJournal {
 			return diskFull(tx)
 		}
-		return tx.commit()
+		return tx.Commit()
 	}
 	e := openAt(t, filepath.Join(t.TempDir(), "t.db"), o)
 	require.NoError(t, commitLarge(e, "b", 0, 600<<10))
 	busy(t, e, 0, 10)
 	require.NoError(t, e.journal.checkpoint(nil))
-	require.NoError(t, e.view(func(tx *txn) error { assert.True(t, tx.tx.Bucket(bucketSpare) == nil, "pieces remain"); return nil }))
+	require.NoError(t, e.view(func(tx *buckets.Tx) error {
+		assert.True(t, tx.Bolt.Bucket(buckets.Spare) == nil, "pieces remain")
+		return nil
+	}))
 }
 
 // The disk becomes full in the transaction that switches to the larger journal.
 func TestLargeGroup_SwitchOnFullDisk(t *testing.T) {
-	var opened atomic.Pointer[journalState]
+	var opened atomic.Pointer[ring.Ring]
 	o := config{journalBytes: 1 << 20, journalMaxBytes: 40 << 20}
-	o.seams.commit = func(tx *txn) error {
-		if root, _ := tx.journalRoot(); opened.Load() != nil && root != opened.Load().root {
+	o.seams.commit = func(tx *buckets.Tx) error {
+		if root, _ := tx.JournalRoot(); opened.Load() != nil && root != opened.Load().Root {
 			return diskFull(tx)
 		}
-		return tx.commit()
+		return tx.Commit()
 	}
 	e := openAt(t, filepath.Join(t.TempDir(), "t.db"), o)
 	opened.Store(new(e.journal.place))
 	require.NoError(t, commitLarge(e, "b", 0, 600<<10))
 	assert.EqualValues(t, 1<<20, journalSize(e))
-	require.NoError(t, e.view(func(tx *txn) error { assert.True(t, tx.tx.Bucket(bucketSpare) == nil, "pieces remain"); return nil }))
+	require.NoError(t, e.view(func(tx *buckets.Tx) error {
+		assert.True(t, tx.Bolt.Bucket(buckets.Spare) == nil, "pieces remain")
+		return nil
+	}))
 	busy(t, e, 0, 10)
 }
 
@@ -135,12 +143,12 @@ func TestLargeGroup_OneAttemptOnFullDisk(t *testing.T) {
 	var full atomic.Bool
 	var attempts atomic.Int64
 	o := config{journalBytes: 4 << 20, journalMaxBytes: 16 << 20}
-	o.seams.commit = func(tx *txn) error {
-		if full.Load() && tx.tx.Bucket(bucketSpare) != nil {
+	o.seams.commit = func(tx *buckets.Tx) error {
+		if full.Load() && tx.Bolt.Bucket(buckets.Spare) != nil {
 			attempts.Add(1)
 			return diskFull(tx)
 		}
-		return tx.commit()
+		return tx.Commit()
 	}
 	e := openAt(t, filepath.Join(t.TempDir(), "t.db"), o)
 	growTo(t, e, 16<<20)

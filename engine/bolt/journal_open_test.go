@@ -17,7 +17,9 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/bolt/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/ring"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
 
@@ -48,7 +50,7 @@ func TestJournal_Open(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			path, want := killedFile(t, journalConfigs["Small"], 20)
 			before := journalIn(t, path)
-			require.Positive(t, before.checkpointed)
+			require.Positive(t, before.Checkpointed)
 			raw, err := os.ReadFile(path)
 			require.NoError(t, err)
 			r, err := openWith(path, config{readOnly: true})
@@ -64,10 +66,10 @@ func TestJournal_Open(t *testing.T) {
 			require.Equal(t, want, holds(t, e))
 			copied := copyFile(t, e)
 			after := journalIn(t, copied)
-			require.Equal(t, uint64(20), after.checkpointed, "R1: checkpointed = the largest LSN found")
-			require.NotEqual(t, before.salt, after.salt, "R1: a new salt")
+			require.Equal(t, uint64(20), after.Checkpointed, "R1: checkpointed = the largest LSN found")
+			require.NotEqual(t, before.Salt, after.Salt, "R1: a new salt")
 			var all fileState
-			require.NoError(t, e.view(func(tx *txn) error { return all.read(tx) }))
+			require.NoError(t, e.view(func(tx *buckets.Tx) error { return all.read(tx) }))
 			require.Equal(t, e.counters, all.counters, "R1: the buckets hold everything")
 			require.NoError(t, commitSteps(e, stepOf(writeOf("m0", 8, 1))))
 			want = holds(t, e)
@@ -127,12 +129,12 @@ func TestJournal_Moved(t *testing.T) {
 	e, err := openWith(filepath.Join(t.TempDir(), "test.db"), journalConfigs["Small"])
 	require.NoError(t, err)
 	require.NoError(t, commitSteps(e, stepOf(writeOf("a", 0, 2))))
-	require.NoError(t, e.handle.db.Update(func(tx *bbolt.Tx) error {
-		_, err := tx.Bucket(bucketJournal).NextSequence()
+	require.NoError(t, e.handle.DB.Update(func(tx *bbolt.Tx) error {
+		_, err := tx.Bucket(buckets.Journal).NextSequence()
 		return err
 	}))
 	txid := func() (id int) {
-		require.NoError(t, e.handle.db.View(func(tx *bbolt.Tx) error { id = tx.ID(); return nil }))
+		require.NoError(t, e.handle.DB.View(func(tx *bbolt.Tx) error { id = tx.ID(); return nil }))
 		return id
 	}
 	before := txid()
@@ -149,11 +151,11 @@ func TestJournal_Moved(t *testing.T) {
 // TestJournal_StrangersInBucket: another key in the journal's bucket is noticed (R3).
 func TestJournal_StrangersInBucket(t *testing.T) {
 	path, _ := killedFile(t, journalConfigs["Small"], 6)
-	change(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(bucketJournal).Put([]byte("s"), make([]byte, 100)) })
+	change(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(buckets.Journal).Put([]byte("s"), make([]byte, 100)) })
 	_, err := openWith(path, journalConfigs["Small"])
 	require.ErrorIs(t, err, engine.ErrCorrupt)
 	path, _ = killedFile(t, journalConfigs["Small"], 6)
-	change(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(bucketCounters).Delete(countersJournal) })
+	change(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(buckets.Counters).Delete(buckets.JournalStateKey) })
 	_, err = openWith(path, config{})
 	require.ErrorIs(t, err, engine.ErrCorrupt, "without its salt a journal cannot be read")
 }
@@ -170,7 +172,7 @@ func TestJournal_Forged(t *testing.T) {
 	found := journalIn(t, copyFile(t, e))
 	raw, err := os.ReadFile(e.path)
 	require.NoError(t, err)
-	records := raw[found.place.Offset+found.head.Start:]
+	records := raw[found.Place.Offset+found.Head.Start:]
 	var forged []byte
 	for i := range 3 { // each record, at every offset in a block where a record could start
 		forged = append(forged, records[i*journal.Align:(i+1)*journal.Align]...)
@@ -202,8 +204,8 @@ func TestJournal_Stale(t *testing.T) {
 	found := journalIn(t, path)
 	raw, err := os.ReadFile(path)
 	require.NoError(t, err)
-	area := found.place.Offset + found.head.Start
-	copy(raw[area:area+found.head.Segment*found.head.Segments], old[area:])
+	area := found.Place.Offset + found.Head.Start
+	copy(raw[area:area+found.Head.Segment*found.Head.Segments], old[area:])
 	require.NoError(t, os.WriteFile(path, raw, 0o600))
 	e = openAt(t, path, journalConfigs["Small"])
 	require.Equal(t, want, holds(t, e))
@@ -217,7 +219,7 @@ func TestJournal_Damaged(t *testing.T) {
 	found := journalIn(t, path)
 	raw, err := os.ReadFile(path)
 	require.NoError(t, err)
-	s, err := journal.Scan(bytes.NewReader(raw), found.place, found.id, found.salt, found.checkpointed)
+	s, err := journal.Scan(bytes.NewReader(raw), found.Place, found.ID, found.Salt, found.Checkpointed)
 	require.NoError(t, err)
 	var places []journal.Place
 	for _, r := range s.Records() {
@@ -251,9 +253,9 @@ func TestJournal_Damaged(t *testing.T) {
 func TestJournal_DamagedHead(t *testing.T) {
 	path, want := killedFile(t, journalConfigs["Small"], 20)
 	change(t, path, func(tx *bbolt.Tx) error {
-		v := bytes.Clone(tx.Bucket(bucketMachines).Get([]byte("m1")))
+		v := bytes.Clone(tx.Bucket(buckets.Machines).Get([]byte("m1")))
 		v[len(v)-1] ^= 1
-		return tx.Bucket(bucketMachines).Put([]byte("m1"), v)
+		return tx.Bucket(buckets.Machines).Put([]byte("m1"), v)
 	})
 	e := openAt(t, path, journalConfigs["Small"])
 	require.Equal(t, want, holds(t, e))
@@ -264,7 +266,7 @@ func TestJournal_DamagedHead(t *testing.T) {
 // is allowed, such as one about a value too short for the journal's head.
 func TestJournal_DamagedLeafNumbers(t *testing.T) {
 	path, want := killedFile(t, journalConfigs["Small"], 6)
-	page := int(journalIn(t, path).root) * int(pageSizeAt(t, path))
+	page := int(journalIn(t, path).Root) * int(pageSizeAt(t, path))
 	raw, err := os.ReadFile(path)
 	require.NoError(t, err)
 	const pageHeader, element, number = 16, 16, 4
@@ -290,7 +292,7 @@ func TestJournal_DamagedLeafNumbers(t *testing.T) {
 // that the file has lost. They are neither stored as a new machine nor omitted.
 func TestJournal_LostMachine(t *testing.T) {
 	path, _ := killedFile(t, journalConfigs["Small"], 20)
-	change(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(bucketMachines).Delete([]byte("m1")) })
+	change(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(buckets.Machines).Delete([]byte("m1")) })
 	for _, least := range []int64{0, 1} {
 		o := journalConfigs["Small"]
 		o.resumeBytes = least
@@ -304,7 +306,7 @@ func TestJournal_LostMachine(t *testing.T) {
 // TestJournal_LostCounters: lost counters are taken from the journal, which has them in each group.
 func TestJournal_LostCounters(t *testing.T) {
 	path, want := killedFile(t, journalConfigs["Small"], 20)
-	change(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(bucketCounters).Delete(countersLast) })
+	change(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(buckets.Counters).Delete(buckets.CountersKey) })
 	e := openAt(t, path, journalConfigs["Small"])
 	require.Equal(t, want, holds(t, e))
 }
@@ -320,15 +322,11 @@ func TestLoad_CheckpointBetween(t *testing.T) {
 		seq += 3
 		want, err := readAll(e, "a")
 		require.NoError(t, err)
-		l := &loader{e: e, key: "a", want: everything}
-		l.journal.pin(e.memtable, "a")
-		require.NoError(t, makeCheckpoint(e, nil))
-		require.NoError(t, e.view(l.readFirst))
-		require.False(t, l.journal.hasWrites(), "R10: records that the transaction contains are skipped")
-		require.Equal(t, seq, l.head.seq)
+		beforeNextRead(e, func() { require.NoError(t, makeCheckpoint(e, nil)) })
 		have, err := readAll(e, "a")
 		require.NoError(t, err)
 		require.Equal(t, want, have)
+		require.Empty(t, e.memtable.Entries(), "the checkpoint has run")
 	}
 }
 
@@ -340,7 +338,7 @@ func TestJournal_DamagedLeaf(t *testing.T) {
 	raw, err := os.ReadFile(path)
 	require.NoError(t, err)
 	size := pageSizeAt(t, path)
-	page := int64(found.root) * size
+	page := int64(found.Root) * size
 	for name, change := range map[string]struct {
 		at   int64
 		with byte
@@ -350,17 +348,17 @@ func TestJournal_DamagedLeaf(t *testing.T) {
 	} {
 		bad := bytes.Clone(raw)
 		bad[page+change.at] = change.with
-		_, _, err := findJournal(bytes.NewReader(bad), int64(len(bad)), found.root, size)
+		_, _, err := ring.FindValues(bytes.NewReader(bad), int64(len(bad)), found.Root, size)
 		if name == "the head" {
 			require.NoError(t, err)
-			_, err = journal.ReadHead(bytes.NewReader(bad), found.place)
+			_, err = journal.ReadHead(bytes.NewReader(bad), found.Place)
 			require.ErrorIs(t, err, journal.ErrCorrupt)
 			continue
 		}
 		require.ErrorIs(t, err, engine.ErrCorrupt, name)
 	}
 	for _, root := range []uint64{0, 1, 1 << 40, ^uint64(0)} {
-		_, _, err := findJournal(bytes.NewReader(raw), int64(len(raw)), root, size)
+		_, _, err := ring.FindValues(bytes.NewReader(raw), int64(len(raw)), root, size)
 		require.ErrorIs(t, err, engine.ErrCorrupt)
 	}
 }

@@ -45,7 +45,7 @@ func TestJournal_Packs(t *testing.T) {
 		found := journalIn(t, killed)
 		b, err := os.ReadFile(killed)
 		require.NoError(t, err)
-		s, err := journal.Scan(bytes.NewReader(b), found.place, found.id, found.salt, found.checkpointed)
+		s, err := journal.Scan(bytes.NewReader(b), found.Place, found.ID, found.Salt, found.Checkpointed)
 		require.NoError(t, err)
 		require.Len(t, s.Records(), 10)
 		for i, r := range s.Records() {

@@ -7,8 +7,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/bolt/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
 	"github.com/liap-tui/savepoint/internal/bolt/memtable"
+	"github.com/liap-tui/savepoint/internal/bolt/ring"
+	"github.com/liap-tui/savepoint/internal/bolt/upgrade"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -17,8 +21,8 @@ import (
 // them. They are loaded into a memtable, as they were in that process.
 type backlog struct {
 	memtable *memtable.Table
-	counters fileCounters // after the latest group
-	counts   headCounts   // how the groups change the counts in the buckets
+	counters layout.Counters // after the latest group
+	counts   layout.Counts   // how the groups change the counts in the buckets
 	events   int64
 }
 
@@ -42,10 +46,10 @@ func canResume(o *opening) bool {
 	checkDeferred := !r.Check.Whole && r.Content.Entries == 0
 	contentOK := r.Content.OK() || checkDeferred
 	damaged := r.MetaDamaged || r.DamagedHeads != 0 || o.found.lostCounters != nil
-	if !contentOK || damaged || needsUpgrade(&o.found.identity) {
+	if !contentOK || damaged || upgrade.Needed(&o.found.identity) {
 		return false
 	}
-	if e.unjournaled || e.handle.pageSize() < journal.Align {
+	if e.unjournaled || e.handle.PageSize() < journal.Align {
 		return false
 	}
 	bytes := int64(0)
@@ -65,7 +69,7 @@ func readBacklog(o *opening, continued bool) (_ *backlog, err error) {
 		var s entrySplitter
 		for i := from; i < to; i++ {
 			if parts[i], err = s.split(o.entries[i].Payload); err != nil {
-				return fmt.Errorf("%w: record %d: %w", errJournalDiffers, o.entries[i].LSN, err)
+				return fmt.Errorf("%w: record %d: %w", layout.ErrJournalDiffers, o.entries[i].LSN, err)
 			}
 		}
 		return nil
@@ -83,37 +87,24 @@ func readBacklog(o *opening, continued bool) (_ *backlog, err error) {
 		p := &parts[i]
 		c := b.counters
 		if continued && p.before != c {
-			return nil, fmt.Errorf("%w: journal record %d expects the file's counters to be %+v, but they are %+v", errJournalDiffers, entry.LSN, p.before, c)
+			return nil, fmt.Errorf("%w: journal record %d expects the file's counters to be %+v, but they are %+v", layout.ErrJournalDiffers, entry.LSN, p.before, c)
 		}
-		b.counters = fileCounters{
-			number:   max(c.number, p.number),
-			pos:      max(c.pos, p.last),
-			machines: c.machines + p.number - p.before.number, // each new number is a new machine
+		b.counters = layout.Counters{
+			Number:   max(c.Number, p.number),
+			Pos:      max(c.Pos, p.last),
+			Machines: c.Machines + p.number - p.before.Number, // each new number is a new machine
 		}
 		b.events += int64(p.records)
 		b.memtable.Adopt(entry, p.spans)
 	}
 	var follows followCheck
 	if continued {
-		follows = o.found.counters.follows
+		follows = o.found.counters.Follows
 	}
 	if b.counts, err = countChanges(o.e, b.memtable, follows); err != nil {
 		return nil, err
 	}
 	return b, nil
-}
-
-// follows is a followCheck. w is a machine's oldest write in the journal, before is the machine's
-// head in the buckets, and c holds the counters in the buckets. follows returns an error unless w
-// continues from that head. If w creates the machine, its machine number must be higher than the
-// last one that c records.
-func (c fileCounters) follows(w *format.StepWrite, before *storedHead) error {
-	continuesHead := before.number == w.Number && before.seq == w.Expect
-	createsMachine := before.number == 0 && w.Expect == 0 && w.Number > c.number
-	if continuesHead || createsMachine {
-		return nil
-	}
-	return fmt.Errorf("%w: machine %q has number %d and is at seq %d, but the journal expects number %d and seq %d", errJournalDiffers, w.Machine, before.number, before.seq, w.Number, w.Expect)
 }
 
 // resume opens the journal for appending after its existing groups. The first checkpoint stores
@@ -126,14 +117,14 @@ func (c fileCounters) follows(w *format.StepWrite, before *storedHead) error {
 func (b *backlog) resume(o *opening, file journalFile) error {
 	e := o.e
 	s := &o.found.journal
-	e.memtable = b.memtable
-	opened, err := journal.Resume(s.file(file), s.place, o.scanned, s.salt)
+	e.useMemtable(b.memtable)
+	opened, err := journal.Resume(s.File(file), s.Place, o.scanned, s.Salt)
 	if err != nil {
-		return errors.Join(journalError(e.path, err), file.Close())
+		return errors.Join(ring.Error(e.path, err), file.Close())
 	}
 	e.report.Replay.Resumed = true
 	e.journal = newJournalWriter(e, file, s, opened)
-	e.journal.ahead = s.ahead
+	e.journal.ahead = s.Ahead
 	e.journal.lastCheckpoint = time.Time{} // this checkpoint does not indicate how fast the journal fills
 	e.journal.checkpointer.due = true
 	e.journal.checkpointer.wake()
@@ -150,9 +141,67 @@ func onAllProcessors(n int, fn func(from, to int) error) error {
 	for i := range parts {
 		all.Go(func() {
 			from, to := n*i/parts, n*(i+1)/parts
-			errs[i] = guarded(func() error { return fn(from, to) })
+			errs[i] = buckets.Guarded(func() error { return fn(from, to) })
 		})
 	}
 	all.Wait()
 	return errors.Join(errs...)
+}
+
+// countChanges returns how the writes in the memtable mt change the stored layout.Counts. mt must be a
+// new memtable with a single generation. If follows is not nil, it is called with the oldest write
+// of each machine.
+func countChanges(e *Engine, mt *memtable.Table, follows followCheck) (layout.Counts, error) {
+	change := layout.Counts{}
+	names := layout.PhaseNames{}
+	var w format.StepWrite
+	err := e.view(func(tx *buckets.Tx) error {
+		for chain := range mt.Chains() {
+			if err := w.Parse(chain.Latest()); err != nil {
+				return err
+			}
+			h := layout.HeadOfWrite(&w)
+			names.Set(&h, w.Head)
+			change[h.Group()]++
+			var before layout.Head
+			if b := tx.Machines.Get(w.Machine); b != nil {
+				var err error
+				if before, err = layout.OpenHead(b, w.Machine, e.opt.keys); err != nil {
+					before = layout.Head{}
+				}
+				names.Set(&before, before.Bytes)
+				change[before.Group()]--
+			}
+			if follows == nil {
+				continue
+			}
+			if err := w.Parse(chain.First()); err != nil {
+				return err
+			}
+			if err := follows(&w, &before); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return change, err
+}
+
+// A followCheck verifies that w, a machine's oldest write in the journal, continues from before,
+// the machine's head in the buckets. before is the zero value if the buckets have no head for the
+// machine.
+type followCheck func(w *format.StepWrite, before *layout.Head) error
+
+// countersBeforeEntries recovers the counters of a file whose stored counters are lost. It returns
+// the counters as they were before the first journal entry, which that entry records. If there are
+// no entries, it returns c.
+func countersBeforeEntries(entries []memtable.Entry, c layout.Counters) (layout.Counters, error) {
+	if len(entries) == 0 {
+		return c, nil
+	}
+	var head format.GroupHeader
+	if _, err := head.Cut(entries[0].Payload); err != nil {
+		return c, fmt.Errorf("%w: record %d: %w", layout.ErrJournalDiffers, entries[0].LSN, err)
+	}
+	return layout.Counters{Number: head.Number, Pos: head.Pos, Machines: head.Machines}, nil
 }

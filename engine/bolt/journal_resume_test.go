@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 )
 
 // TestJournal_Resumed checks that an Open that resumes a killed process's journal serves all of it
@@ -22,11 +24,11 @@ func TestJournal_Resumed(t *testing.T) {
 	o.resumeBytes = 1
 	var opened atomic.Bool
 	checkpoint := make(chan struct{})
-	o.seams.commit = func(tx *txn) error {
+	o.seams.commit = func(tx *buckets.Tx) error {
 		if opened.Load() {
 			<-checkpoint
 		}
-		return tx.commit()
+		return tx.Commit()
 	}
 	o.seams.journalFile = func(path string, same os.FileInfo) (journalFile, error) {
 		opened.Store(true)
@@ -52,10 +54,10 @@ func TestJournal_Resumed(t *testing.T) {
 		return path
 	}
 	after := journalIn(t, crashed())
-	require.Equal(t, before.checkpointed, after.checkpointed, "nothing is in the buckets that was not")
-	require.Equal(t, before.salt.Own, after.salt.Older)
-	require.NotEqual(t, before.salt.Own, after.salt.Own)
-	require.Equal(t, uint64(20), after.salt.Until)
+	require.Equal(t, before.Checkpointed, after.Checkpointed, "nothing is in the buckets that was not")
+	require.Equal(t, before.Salt.Own, after.Salt.Older)
+	require.NotEqual(t, before.Salt.Own, after.Salt.Own)
+	require.Equal(t, uint64(20), after.Salt.Until)
 	for name, o := range map[string]config{"again": {journalBytes: 256 << 10, resumeBytes: 1}, "direct": {}, "reader": {readOnly: true}, "copy": {journalBytes: 256 << 10, adoptCopy: true}} {
 		second, err := openWith(crashed(), o)
 		require.NoError(t, err, name)
@@ -69,8 +71,8 @@ func TestJournal_Resumed(t *testing.T) {
 	require.NoError(t, e.Close())
 	checkBolt(t, path)
 	last := journalIn(t, path)
-	require.Equal(t, uint64(30), last.checkpointed)
-	require.Zero(t, last.salt.Until, "older versions can read the state again")
+	require.Equal(t, uint64(30), last.Checkpointed)
+	require.Zero(t, last.Salt.Until, "older versions can read the state again")
 	e = openAt(t, path, journalConfigs["Small"])
 	require.Equal(t, want, holds(t, e))
 }

@@ -3,7 +3,9 @@ package bolt
 import (
 	"time"
 
+	"github.com/liap-tui/savepoint/internal/bolt/diskspace"
 	"github.com/liap-tui/savepoint/internal/bolt/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/ring"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -99,17 +101,17 @@ func (c *config) pieceSizes(size, least int64) (segment, segments, n int64) {
 
 // keepsJournal reports whether the file's existing journal can be reused. It must be page-aligned
 // and have the configured size or, if it may grow, a size within the limits.
-func (c *config) keepsJournal(s *journalState) bool {
-	if !s.aligned() {
+func (c *config) keepsJournal(s *ring.Ring) bool {
+	if !s.Aligned() {
 		return false
 	}
 	mayGrow := c.journalMaxBytes > 0
-	withinLimits := c.journalBytes <= s.size() && s.size() <= c.journalMaxBytes
+	withinLimits := c.journalBytes <= s.Size() && s.Size() <= c.journalMaxBytes
 	if mayGrow && withinLimits {
 		return true
 	}
 	segment, segments := c.segmentSize(c.journalBytes)
-	return s.head.Segment == segment && s.head.Segments == segments
+	return s.Head.Segment == segment && s.Head.Segments == segments
 }
 
 // fillRate measures how fast the current journal fills.
@@ -123,7 +125,7 @@ type fillRate struct {
 // waits for it and the small journal needs no checkpoint. The caller holds Engine.writing.
 func (j *journalWriter) trackFillRate(n int64) bool {
 	f := &j.fill
-	size := j.place.size()
+	size := j.place.Size()
 	f.bytes += n
 	j.written.Add(n)
 	sample := min(size/2, fillSample)
@@ -160,16 +162,16 @@ func (j *journalWriter) timeCheckpoint() int64 {
 // how long the current journal takes to fill up. The result also depends on how much data the file
 // contains, including the data that the next checkpoint will store.
 func (j *journalWriter) sizeFor(full time.Duration) int64 {
-	used, _ := j.e.reserve.pages()
+	used, _ := j.e.reserve.Pages()
 	u := j.e.memtable.Unstored()
-	inBuckets := max(0, used-j.place.place.Length)
-	content := inBuckets + 2*(u.Bytes+u.NewMachines*bytesOfMachine)
-	size := j.place.size() * max(journalGrowth, int64(checkpointsApart/full))
+	inBuckets := max(0, used-j.place.Place.Length)
+	content := inBuckets + 2*(u.Bytes+u.NewMachines*diskspace.BytesOfMachine)
+	size := j.place.Size() * max(journalGrowth, int64(checkpointsApart/full))
 	burst := j.written.Load() < burstBlocks && u.Bytes < burstData
 	if burst || content < smallContent {
 		size = min(size, smallJournal)
 	}
-	if size < 2*j.place.size() {
+	if size < 2*j.place.Size() {
 		return 0
 	}
 	return size
@@ -177,7 +179,7 @@ func (j *journalWriter) sizeFor(full time.Duration) int64 {
 
 // grows reports whether the journal may become larger, which takes at least one more segment.
 func (j *journalWriter) grows() bool {
-	return j.place.size()+j.place.head.Segment <= j.maxSize.Load()
+	return j.place.Size()+j.place.Head.Segment <= j.maxSize.Load()
 }
 
 // blocked reports whether the journal is short of free segments because segments are being retained
@@ -192,15 +194,15 @@ func (j *journalWriter) blocked() bool {
 // was created. If so, a group that is too large for a segment may still fit into a new journal of
 // the same size with larger pieces.
 func (j *journalWriter) shortSegments() bool {
-	segment, _ := j.e.opt.segmentSize(j.place.size())
-	return j.maxSize.Load() > 0 && j.place.head.Segment < segment
+	segment, _ := j.e.opt.segmentSize(j.place.Size())
+	return j.maxSize.Load() > 0 && j.place.Head.Segment < segment
 }
 
 // nextSize returns the size of the journal that will replace the current one. That is larger than
 // the current size, unless the journal cannot grow or is replaced only because it is blocked (see
 // blocked).
 func (j *journalWriter) nextSize() int64 {
-	size := j.place.size()
+	size := j.place.Size()
 	switch target := j.targetSize.Load(); {
 	case !j.grows() || target == size: // the target equals size if the journal is blocked
 	case target > 0:

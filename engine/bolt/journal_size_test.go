@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 )
 
 // TestJournal_Sizes: any size in the options becomes one that bbolt accepts as a value.
@@ -121,11 +122,11 @@ type growth struct{ root uint64 }
 
 // step reports whether a transaction puts a spare journal into the file, or makes it the one that
 // is used.
-func (g *growth) step(tx *txn) (puts, uses bool) {
-	if spare := tx.tx.Bucket(bucketSpare); spare != nil {
-		puts = spare.Bucket(bucketJournal).Root() == 0 // it is made but not committed yet
+func (g *growth) step(tx *buckets.Tx) (puts, uses bool) {
+	if spare := tx.Bolt.Bucket(buckets.Spare); spare != nil {
+		puts = spare.Bucket(buckets.Journal).Root() == 0 // it is made but not committed yet
 	}
-	root, _ := tx.journalRoot()
+	root, _ := tx.JournalRoot()
 	if root != 0 {
 		uses = g.root != 0 && root != g.root
 		g.root = root
@@ -139,12 +140,12 @@ func TestJournal_NoSpaceToGrow(t *testing.T) {
 	var tries atomic.Int64
 	var g growth
 	o := journalConfigs["Growing"]
-	o.seams.commit = func(tx *txn) error {
+	o.seams.commit = func(tx *buckets.Tx) error {
 		if puts, _ := g.step(tx); puts {
 			tries.Add(1)
 			return diskFull(tx)
 		}
-		return tx.commit()
+		return tx.Commit()
 	}
 	e := openAt(t, filepath.Join(t.TempDir(), "test.db"), o)
 	seq := uint64(0)
@@ -161,11 +162,11 @@ func TestJournal_NoSpaceToGrow(t *testing.T) {
 
 	// Nor does it make Open reject the file.
 	full := config{journalBytes: 64 << 10}
-	full.seams.commit = func(tx *txn) error {
-		if root, _ := tx.journalRoot(); root == 0 {
+	full.seams.commit = func(tx *buckets.Tx) error {
+		if root, _ := tx.JournalRoot(); root == 0 {
 			return diskFull(tx)
 		}
-		return tx.commit()
+		return tx.Commit()
 	}
 	require.NoError(t, e.Close())
 	e = openAt(t, e.path, full)
@@ -173,11 +174,11 @@ func TestJournal_NoSpaceToGrow(t *testing.T) {
 	require.NoError(t, e.Close())
 	path := filepath.Join(t.TempDir(), "direct.db")
 	require.NoError(t, openAt(t, path, config{}).Close())
-	full.seams.commit = func(tx *txn) error {
-		if root, there := tx.journalRoot(); there && root == 0 {
+	full.seams.commit = func(tx *buckets.Tx) error {
+		if root, there := tx.JournalRoot(); there && root == 0 {
 			return diskFull(tx)
 		}
-		return tx.commit()
+		return tx.Commit()
 	}
 	e = openAt(t, path, full)
 	require.Nil(t, e.journal)
@@ -192,14 +193,14 @@ func TestJournal_GrowthFails(t *testing.T) {
 		for _, after := range []bool{false, true} {
 			var g growth
 			o := journalConfigs["Growing"]
-			o.seams.commit = func(tx *txn) error {
+			o.seams.commit = func(tx *buckets.Tx) error {
 				puts, uses := g.step(tx)
 				failsPut := at == "put" && puts
 				failsUse := at == "use" && uses
 				if failsPut || failsUse {
 					return failing(errJournalDisk, after)(tx)
 				}
-				return tx.commit()
+				return tx.Commit()
 			}
 			e := openAt(t, filepath.Join(t.TempDir(), "test.db"), o)
 			var err error
@@ -245,8 +246,8 @@ func TestJournal_SpareIsRemoved(t *testing.T) {
 			path = e.path
 		}
 		e = openAt(t, path, journalConfigs["Growing"])
-		require.NoError(t, e.view(func(tx *txn) error {
-			require.Nil(t, tx.tx.Bucket(bucketSpare))
+		require.NoError(t, e.view(func(tx *buckets.Tx) error {
+			require.Nil(t, tx.Bolt.Bucket(buckets.Spare))
 			return nil
 		}))
 		busy(t, e, 3, 3)
@@ -267,7 +268,7 @@ func TestJournal_TakesOver(t *testing.T) {
 	e.journal.targetSize.Store(256 << 10)
 	require.NoError(t, e.journal.spare.put(e.journal))
 	blank := make([]byte, 8)
-	_, err := e.file.ReadAt(blank, e.journal.spare.next.records()[0][0])
+	_, err := e.file.ReadAt(blank, e.journal.spare.next.Records()[0][0])
 	require.NoError(t, err)
 	require.EqualValues(t, checkpointed+4, binary.BigEndian.Uint64(blank), "a copy of the present journal does not take its blocks for those that were never used")
 	n, err := e.journal.spare.catchUp(e.journal)
@@ -282,7 +283,7 @@ func TestJournal_TakesOver(t *testing.T) {
 	require.NotSame(t, old, e.journal.journal.Load())
 	require.Equal(t, checkpointed, now.Checkpointed, "a checkpoint was made")
 	require.EqualValues(t, checkpointed+7, now.Last)
-	require.Equal(t, checkpointed+6, e.journal.place.salt.Until, "what it has taken over")
+	require.Equal(t, checkpointed+6, e.journal.place.Salt.Until, "what it has taken over")
 	want := holds(t, e)
 	path := copyFile(t, e)
 	killBolt(e)

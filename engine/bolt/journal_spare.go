@@ -6,7 +6,11 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/batch"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/bolt/journal"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
+	"github.com/liap-tui/savepoint/internal/bolt/ring"
 	"github.com/liap-tui/savepoint/internal/pace"
 )
 
@@ -21,7 +25,7 @@ type spareJournal struct {
 	making pace.Mutex // held by prepare; locked before journalWriter.checkpointing
 
 	// Guarded by journalWriter.checkpointing.
-	next   *journalState // in the file; nil if there is none
+	next   *ring.Ring // in the file; nil if there is none
 	opened *journal.Journal
 
 	ready atomic.Bool // the next group may use it
@@ -77,9 +81,9 @@ func (s *spareJournal) put(j *journalWriter) error {
 	if err != nil || next == nil {
 		return err
 	}
-	defer next.free()
-	value := next.blank(j.journal.Load().State().Last) // a copy of the file must not mistake the new blocks for unused blocks of the current journal
-	for i := range next.pieces.values {
+	defer next.Free()
+	value := next.Blank(j.journal.Load().State().Last) // a copy of the file must not mistake the new blocks for unused blocks of the current journal
+	for i := range next.NumPieces() {
 		if i > 0 && !s.awaited.Load() {
 			proceed := j.pause(j.journal.Load().State().Segments / 2)
 			if !proceed {
@@ -87,13 +91,13 @@ func (s *spareJournal) put(j *journalWriter) error {
 			}
 		}
 		err := s.ifJournalCurrent(j, salt, func() error {
-			unwritten := next.place.Length - int64(i*len(value))
-			if err := j.e.reserve.fullWith(j.e.memtable.Unstored(), unwritten); err != nil {
+			unwritten := next.Place.Length - int64(i*len(value))
+			if err := j.e.reserve.FullWith(j.e.memtable.Unstored(), unwritten); err != nil {
 				return err
 			}
-			err := j.e.update(func(tx *txn) error { return tx.addToSpare(i, len(next.pieces.values), value) })
+			err := j.e.update(func(tx *buckets.Tx) error { return tx.AddToSpare(i, next.NumPieces(), value) })
 			if err == nil {
-				j.e.reserve.setJournalBytes(j.place.place.Length + int64(i+1)*int64(len(value)))
+				j.e.reserve.SetJournalBytes(j.place.Place.Length + int64(i+1)*int64(len(value)))
 			}
 			return err
 		})
@@ -126,8 +130,8 @@ func (s *spareJournal) abandon(j *journalWriter, inFile bool) {
 	}
 	j.targetSize.Store(0)
 	if inFile {
-		j.e.reserve.setJournalBytes(j.place.place.Length)
-		_ = j.e.update((*txn).removeSpare) // If this fails, Close or Open removes the pieces.
+		j.e.reserve.SetJournalBytes(j.place.Place.Length)
+		_ = j.e.update((*buckets.Tx).RemoveSpare) // If this fails, Close or Open removes the pieces.
 	}
 }
 
@@ -140,7 +144,7 @@ var errOtherJournal = errors.New("the journal that was to be grown has already b
 func (s *spareJournal) ifJournalCurrent(j *journalWriter, salt journal.Salt, fn func() error) error {
 	j.checkpointing.Lock()
 	defer j.checkpointing.Unlock()
-	if j.place.salt != salt {
+	if j.place.Salt != salt {
 		return errOtherJournal
 	}
 	return fn()
@@ -149,7 +153,7 @@ func (s *spareJournal) ifJournalCurrent(j *journalWriter, salt journal.Salt, fn 
 // planLayout computes the layout of the spare journal, without writing it. It also returns the salt
 // of the current journal, which the caller passes to [spareJournal.ifJournalCurrent]. next is nil
 // if no new journal is needed.
-func (s *spareJournal) planLayout(j *journalWriter) (next *journalState, salt journal.Salt, err error) {
+func (s *spareJournal) planLayout(j *journalWriter) (next *ring.Ring, salt journal.Salt, err error) {
 	j.checkpointing.Lock()
 	defer j.checkpointing.Unlock()
 	if s.next != nil || j.targetSize.Load() == 0 {
@@ -157,34 +161,34 @@ func (s *spareJournal) planLayout(j *journalWriter) (next *journalState, salt jo
 	}
 	at := j.place
 	size := j.nextSize()
-	least := at.head.Segment
+	least := at.Head.Segment
 	if s.awaited.Load() {
 		full, _ := j.e.opt.segmentSize(size)
 		least = max(least, full)
 	}
 	segment, segments, n := j.e.opt.pieceSizes(size, least)
-	if err := at.planPieces(j.e, segment, segments, n); err != nil {
+	if err := at.PlanPieces(j.e.handle.PageSize(), segment, segments, n); err != nil {
 		return nil, salt, fmt.Errorf("grow the journal: %w", err)
 	}
-	return &at, j.place.salt, nil
+	return &at, j.place.Salt, nil
 }
 
 // open opens the spare journal before the switch, so that no commit has to wait for it. Its blocks
 // need not be read, because they are blank and its salt is new.
-func (s *spareJournal) open(j *journalWriter, next *journalState) error {
-	err := j.e.view(func(tx *txn) error {
-		next.root = tx.spareRoot()
+func (s *spareJournal) open(j *journalWriter, next *ring.Ring) error {
+	err := j.e.view(func(tx *buckets.Tx) error {
+		next.Root = tx.SpareRoot()
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	if err := next.locate(j.e); err != nil {
+	if err := next.Locate(j.e.handle, j.e.path); err != nil {
 		return err
 	}
-	opened, err := journal.OpenUnread(next.file(j.file), next.place, next.id, next.salt, j.journal.Load().State().Checkpointed)
+	opened, err := journal.OpenUnread(next.File(j.file), next.Place, next.ID, next.Salt, j.journal.Load().State().Checkpointed)
 	if err != nil {
-		return journalError(j.e.path, err)
+		return ring.Error(j.e.path, err)
 	}
 	s.next = next
 	s.opened = opened
@@ -208,17 +212,17 @@ func (s *spareJournal) follow(j *journalWriter) (groups int, err error) {
 	if err := s.opened.Continue(j.journal.Load().State().Checkpointed); err != nil {
 		return 0, err
 	}
-	var r journalRecord
+	r := batch.NewRecord(j.e.opt.keys, j.e.opt.noCompression)
 	first := s.opened.Next()
 	entries := j.e.memtable.EntriesFrom(first)
 	err = s.opened.Transfer(func() *journal.Group {
 		if groups == len(entries) || entries[groups].LSN != first+uint64(groups) {
 			return nil
 		}
-		r.payload = entries[groups].Payload
-		r.pack(&j.e.opt, s.next.head.Segment)
+		r.Payload = entries[groups].Payload
+		r.Pack(s.next.Head.Segment)
 		groups++
-		return &r.group
+		return &r.Group
 	})
 	switch {
 	case errors.Is(err, journal.ErrFull), errors.Is(err, journal.ErrTooLarge):
@@ -256,14 +260,14 @@ func (s *spareJournal) useLocked(j *journalWriter) error {
 		return e.writableErr()
 	}
 	s.recordCopiedRange(j)
-	err := e.update(func(tx *txn) error {
-		if err := tx.useSpare(); err != nil {
+	err := e.update(func(tx *buckets.Tx) error {
+		if err := tx.UseSpare(); err != nil {
 			return err
 		}
-		if root, _ := tx.journalRoot(); root != next.root {
-			return fmt.Errorf("%w: the new journal moved from page %d to page %d, but must never move", engine.ErrCorrupt, next.root, root)
+		if root, _ := tx.JournalRoot(); root != next.Root {
+			return fmt.Errorf("%w: the new journal moved from page %d to page %d, but must never move", engine.ErrCorrupt, next.Root, root)
 		}
-		return putJournalStateAhead(tx, next.checkpointed, next.salt, j.ahead)
+		return layout.PutJournalStateAhead(tx, next.Checkpointed, next.Salt, j.ahead)
 	})
 	s.drop()
 	j.targetSize.Store(0)
@@ -285,9 +289,9 @@ func (s *spareJournal) useLocked(j *journalWriter) error {
 // those after the checkpointed LSN, up to the latest one.
 func (s *spareJournal) recordCopiedRange(j *journalWriter) {
 	st := j.journal.Load().State()
-	s.next.checkpointed = st.Checkpointed
-	s.next.salt.Older = s.next.salt.Own
-	s.next.salt.Until = st.Last
+	s.next.Checkpointed = st.Checkpointed
+	s.next.Salt.Older = s.next.Salt.Own
+	s.next.Salt.Until = st.Last
 }
 
 func (s *spareJournal) drop() {

@@ -3,12 +3,13 @@ package bolt
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/storage/format"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // Note returns the value of a note, which is a small named value that belongs to no machine. It
@@ -18,12 +19,12 @@ func (e *Engine) Note(ctx context.Context, name string) ([]byte, error) {
 		return nil, err
 	}
 	var value []byte
-	err := e.view(func(tx *txn) error {
-		b := tx.meta.get(noteKey(name))
+	err := e.view(func(tx *buckets.Tx) error {
+		b := tx.Meta.Get(layout.NoteKey(name))
 		if b == nil {
 			return nil
 		}
-		payload, err := parseNote(tx, b, name)
+		payload, err := layout.ParseNote(tx.Keys, b, name)
 		value = append([]byte{}, payload...)
 		return err
 	})
@@ -35,7 +36,7 @@ func (e *Engine) Note(ctx context.Context, name string) ([]byte, error) {
 
 // SetNote durably stores a note in its own transaction. A nil value removes the note.
 func (e *Engine) SetNote(ctx context.Context, name string, value []byte) error {
-	return e.storeNote(ctx, name, value, func(*txn) error { return nil })
+	return e.storeNote(ctx, name, value, func(*buckets.Tx) error { return nil })
 }
 
 // SwapNote is a compare-and-swap. It sets the named note to value if the note's current value
@@ -43,15 +44,15 @@ func (e *Engine) SetNote(ctx context.Context, name string, value []byte) error {
 // SwapNote runs in its own transaction.
 func (e *Engine) SwapNote(ctx context.Context, name string, old, value []byte) (bool, error) {
 	errOther := errors.New("the note's current value is not the expected one")
-	err := e.storeNote(ctx, name, value, func(tx *txn) error {
-		b := tx.meta.get(noteKey(name))
+	err := e.storeNote(ctx, name, value, func(tx *buckets.Tx) error {
+		b := tx.Meta.Get(layout.NoteKey(name))
 		if b == nil && old == nil { // The note is not set, as expected.
 			return nil
 		}
 		if b == nil || old == nil {
 			return errOther
 		}
-		have, err := parseNote(tx, b, name)
+		have, err := layout.ParseNote(tx.Keys, b, name)
 		if err == nil && !bytes.Equal(have, old) {
 			err = errOther
 		}
@@ -67,58 +68,31 @@ func (e *Engine) SwapNote(ctx context.Context, name string, old, value []byte) (
 func (e *Engine) Notes(ctx context.Context) ([]string, error) { return noteNames(ctx, e) }
 
 // storeNote stores a note in its own transaction, unless allowed returns an error.
-func (e *Engine) storeNote(ctx context.Context, name string, value []byte, allowed func(*txn) error) error {
+func (e *Engine) storeNote(ctx context.Context, name string, value []byte, allowed func(*buckets.Tx) error) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("%w: %w", engine.ErrNothingStored, err)
 	}
-	if len(name) > maxKey || len(value) > maxStep {
-		return fmt.Errorf("%w: %w: a note of %d bytes with a name of %d bytes exceeds the size limits, which are %d bytes for a note and %d for its name", engine.ErrNothingStored, engine.ErrTooLarge, len(value), len(name), maxStep, maxKey)
+	if len(name) > buckets.MaxKey || len(value) > layout.MaxStep {
+		return fmt.Errorf("%w: %w: a note of %d bytes with a name of %d bytes exceeds the size limits, which are %d bytes for a note and %d for its name", engine.ErrNothingStored, engine.ErrTooLarge, len(value), len(name), layout.MaxStep, buckets.MaxKey)
 	}
 	return exclusively(e, func() error {
 		var stored []byte
-		err := e.update(func(tx *txn) error {
+		err := e.update(func(tx *buckets.Tx) error {
 			if err := allowed(tx); err != nil {
 				return err
 			}
 			if value == nil {
-				return tx.meta.remove(noteKey(name))
+				return tx.Meta.Remove(layout.NoteKey(name))
 			}
-			err := putNote(tx, name, value)
-			stored = bytes.Clone(tx.meta.get(noteKey(name)))
+			err := layout.PutNote(tx, name, value)
+			stored = bytes.Clone(tx.Meta.Get(layout.NoteKey(name)))
 			return err
 		})
 		if err == nil {
-			e.changes.note(e.counters.pos, name, stored)
+			e.changes.Note(e.counters.Pos, name, stored)
 		}
 		return err
 	})
-}
-
-// putNote stores a note. The payload has two parts: the big-endian CRC-32C of the name, and then
-// the value.
-func putNote(tx *txn, name string, value []byte) error {
-	part := binary.BigEndian.AppendUint32(make([]byte, 0, 4), keySum([]byte(name)))
-	h := format.Header{Type: format.TypeNote, Raw: uint32(len(part) + len(value))}
-	return tx.meta.put(noteKey(name), tx.cipher().AppendValue(nil, h, part, value))
-}
-
-// parseNote decodes the note in b. The result may alias b.
-func parseNote(tx *txn, b []byte, name string) ([]byte, error) {
-	h, payload, err := format.ParseSealed(b, maxValue)
-	if err == nil {
-		payload, _, err = tx.keys.Open(nil, &h, payload)
-	}
-	switch {
-	case errors.Is(err, format.ErrNewer):
-		return nil, fmt.Errorf("%w: note %q: %w", engine.ErrNewer, name, err)
-	case err != nil:
-		return nil, fmt.Errorf("%w: note %q: %w", engine.ErrCorrupt, name, err)
-	case h.Type != format.TypeNote || len(payload) < 4:
-		return nil, fmt.Errorf("%w: the value stored for note %q is not a valid note: it is a %s of %d bytes", engine.ErrCorrupt, name, h.Type, len(payload))
-	case binary.BigEndian.Uint32(payload) != keySum([]byte(name)):
-		return nil, fmt.Errorf("%w: the value stored for note %q belongs to a note with another name", engine.ErrCorrupt, name)
-	}
-	return payload[4:], nil
 }
 
 // noteNames returns the sorted names of all notes except the engine's own.
@@ -126,11 +100,11 @@ func noteNames(ctx context.Context, e *Engine) (names []string, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	err = e.view(func(tx *txn) error {
+	err = e.view(func(tx *buckets.Tx) error {
 		names = nil
-		cur := tx.meta.cursor()
-		for k, _ := cur.seek([]byte(metaNote)); bytes.HasPrefix(k, []byte(metaNote)); k, _ = cur.next() {
-			if name := string(k[len(metaNote):]); name != noteIDs {
+		cur := tx.Meta.Cursor()
+		for k, _ := cur.Seek([]byte(buckets.NotePrefix)); bytes.HasPrefix(k, []byte(buckets.NotePrefix)); k, _ = cur.Next() {
+			if name := string(k[len(buckets.NotePrefix):]); name != record.NoteIDs {
 				names = append(names, name)
 			}
 		}
@@ -138,6 +112,3 @@ func noteNames(ctx context.Context, e *Engine) (names []string, err error) {
 	})
 	return names, err
 }
-
-// noteKey returns the key of a note in bucket meta.
-func noteKey(name string) []byte { return []byte(metaNote + name) }

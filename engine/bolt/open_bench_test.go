@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 )
 
 // BenchmarkBoltCrash opens a file as a killed process leaves it, with a journal of 32 MiB that 64
@@ -62,12 +64,12 @@ func crashedFile(b *testing.B, checkpointing bool) (path string, raw []byte) {
 	var held, due atomic.Bool // due: the checkpointer waits for release
 	release := make(chan struct{})
 	o := config{journalBytes: lastJournal}
-	o.seams.commit = func(tx *txn) error {
+	o.seams.commit = func(tx *buckets.Tx) error {
 		if held.Load() {
 			due.Store(true)
 			<-release
 		}
-		return tx.commit()
+		return tx.Commit()
 	}
 	e, err := openWith(path, o)
 	require.NoError(b, err)

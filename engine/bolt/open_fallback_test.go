@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
@@ -25,14 +26,14 @@ func TestOpen_KilledLargeFileWithCorruptSums(t *testing.T) {
 	var sums, head []byte
 	e, err := openWith(path, config{readOnly: true})
 	require.NoError(t, err)
-	require.NoError(t, e.view(func(tx *txn) error {
-		sums = slices.Concat(countersSums, tx.counters.get(countersSums)[:1])
-		head = slices.Clone(tx.machines.get([]byte(machineName(15))))
+	require.NoError(t, e.view(func(tx *buckets.Tx) error {
+		sums = slices.Concat(buckets.SumsKey, tx.Counters.Get(buckets.SumsKey)[:1])
+		head = slices.Clone(tx.Machines.Get([]byte(machineName(15))))
 		return nil
 	}))
 	require.NoError(t, e.Close())
 	// The checksums of both meta pages are affected.
-	require.NotZero(t, damageAt(t, path, sums, func(at int64) int64 { return at + int64(len(countersSums)+format.HeaderLen) }))
+	require.NotZero(t, damageAt(t, path, sums, func(at int64) int64 { return at + int64(len(buckets.SumsKey)+format.HeaderLen) }))
 	require.NotZero(t, damageAt(t, path, head, func(at int64) int64 { return at + int64(len(head)) - 1 }))
 
 	e = openCorrupt(t, path, c)
@@ -75,7 +76,7 @@ func writeAndLoseMeta(t *testing.T, path string, o config) {
 	createMachines(t, e, 0, 1)
 	want := e.counts.machines.Load()
 	var latest int64
-	require.NoError(t, e.view(func(tx *txn) error { latest = int64(tx.id()%2) * e.handle.pageSize(); return nil }))
+	require.NoError(t, e.view(func(tx *buckets.Tx) error { latest = int64(tx.ID()%2) * e.handle.PageSize(); return nil }))
 	killBolt(e)
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	require.NoError(t, err)

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/bolt/journal"
 )
 
@@ -34,7 +35,7 @@ func TestFreshRing_BackupOfReadOnlyAdoption(t *testing.T) {
 	createMachines(t, e, 0, 8)
 	killBolt(e)
 	file := bytesOfFile(t, path)
-	clear(file[journalIn(t, path).records()[0][0]:][:journal.Align])
+	clear(file[journalIn(t, path).Records()[0][0]:][:journal.Align])
 
 	backup := filepath.Join(t.TempDir(), "backup.db")
 	_, err = openAt(t, write(t, file), config{adoptCopy: true, readOnly: true}).Backup(t.Context(), backup, engine.BackupOptions{})
@@ -64,7 +65,7 @@ func adoptAndLoseMeta(t *testing.T, path string) {
 	createMachines(t, e, 0, 3)
 	want := holds(t, e)
 	var latest int64
-	require.NoError(t, e.view(func(tx *txn) error { latest = int64(tx.tx.ID()%2) * e.handle.pageSize(); return nil }))
+	require.NoError(t, e.view(func(tx *buckets.Tx) error { latest = int64(tx.Bolt.ID()%2) * e.handle.PageSize(); return nil }))
 	killBolt(e)
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	require.NoError(t, err)
@@ -88,9 +89,9 @@ func TestFreshRing_ForeignRing(t *testing.T) {
 	want := holds(t, e)
 	require.NoError(t, e.Close())
 	s := journalIn(t, path)
-	s.head.ID[0]++
+	s.Head.ID[0]++
 	file := bytesOfFile(t, path)
-	copy(file[s.place.Offset:], s.head.Append(nil))
+	copy(file[s.Place.Offset:], s.Head.Append(nil))
 
 	require.Equal(t, want, holds(t, openAt(t, write(t, file), config{adoptCopy: true, journalBytes: 256 << 10})))
 }

@@ -47,7 +47,7 @@ func damageJournal(t *testing.T, path string) {
 	found := journalIn(t, path)
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	require.NoError(t, err)
-	s, err := journal.Scan(f, found.place, found.id, found.salt, found.checkpointed)
+	s, err := journal.Scan(f, found.Place, found.ID, found.Salt, found.Checkpointed)
 	require.NoError(t, err)
 	for _, r := range s.Records() {
 		_, err = f.WriteAt([]byte("damaged"), r.Offset+100)
@@ -72,7 +72,7 @@ func TestSalvage_BetweenParts_Positions(t *testing.T) {
 	path := betweenParts(t, nil, []engine.Write{libraryWrite("a", 1), libraryWrite("b", 1)}, []engine.Write{libraryWrite("a", 2), libraryWrite("b", 2)})
 	damageJournal(t, path)
 	to := filepath.Join(t.TempDir(), "new.db")
-	_, err := Salvage(context.Background(), path, to, SalvageOptions{})
+	_, err := SalvageFile(context.Background(), path, to, SalvageOptions{})
 	require.NoError(t, err)
 	require.Len(t, positionsAfter(t, openAt(t, to, config{})), 5)
 }
@@ -101,7 +101,7 @@ func TestSalvage_BetweenParts_StatesOnly(t *testing.T) {
 	path := betweenParts(t, nil, []engine.Write{write("a", 1), write("b", 1)}, []engine.Write{write("a", 2), write("b", 2)})
 	damageJournal(t, path)
 	to := filepath.Join(t.TempDir(), "new.db")
-	rep, err := Salvage(context.Background(), path, to, SalvageOptions{})
+	rep, err := SalvageFile(context.Background(), path, to, SalvageOptions{})
 	require.NoError(t, err)
 	e := openAt(t, to, config{})
 	for _, id := range []string{"a", "b"} {
@@ -119,10 +119,10 @@ func TestSalvage_BetweenParts_Encrypted(t *testing.T) {
 	secrets := testSecrets{1}
 	path := betweenParts(t, format.NewKeyring(secrets), []engine.Write{libraryWrite("a", 1), libraryWrite("b", 1)}, []engine.Write{libraryWrite("a", 2), libraryWrite("b", 2), libraryWrite("a", 3)})
 	to := filepath.Join(t.TempDir(), "new.db")
-	_, err := Salvage(context.Background(), path, to, SalvageOptions{})
+	_, err := SalvageFile(context.Background(), path, to, SalvageOptions{})
 	require.ErrorIs(t, err, encryption.ErrKey)
 	require.NoFileExists(t, to)
-	_, err = Salvage(context.Background(), path, to, SalvageOptions{Keys: secrets})
+	_, err = SalvageFile(context.Background(), path, to, SalvageOptions{Keys: secrets})
 	require.NoError(t, err)
 	require.Len(t, positionsAfter(t, openAt(t, to, config{keys: format.NewKeyring(secrets)})), 6)
 }
@@ -159,7 +159,7 @@ func TestSalvage_BetweenParts_OlderKey(t *testing.T) {
 	copies := seen.reset(-1, 0)
 	killed := copies[len(copies)-2]
 	to := filepath.Join(t.TempDir(), "new.db")
-	_, err = Salvage(t.Context(), killed, to, SalvageOptions{Keys: testSecrets{2}})
+	_, err = SalvageFile(t.Context(), killed, to, SalvageOptions{Keys: testSecrets{2}})
 	require.NoError(t, err)
 	require.Len(t, positionsAfter(t, openAt(t, to, config{keys: format.NewKeyring(testSecrets{2})})), machines+4)
 }
@@ -187,7 +187,7 @@ func TestCheckpointParts_NewMachines(t *testing.T) {
 func TestSalvage_BetweenParts_Twice(t *testing.T) {
 	path := betweenParts(t, nil, []engine.Write{writeOf("a", 0, 2), writeOf("b", 0, 2)}, []engine.Write{writeOf("a", 2, 2), writeOf("b", 2, 2)})
 	to := filepath.Join(t.TempDir(), "new.db")
-	_, err := Salvage(context.Background(), path, to, SalvageOptions{})
+	_, err := SalvageFile(context.Background(), path, to, SalvageOptions{})
 	require.NoError(t, err)
 	e := openAt(t, to, config{})
 	var seqs []uint64

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 )
 
 // The records of a ring that Open has replaced stay in free pages. A salvage must not take them for
@@ -40,7 +41,7 @@ func TestSalvage_AfterReplacedJournal(t *testing.T) {
 			}
 			require.NoError(t, e.Close())
 			if c.loseState {
-				change(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(bucketCounters).Delete(countersJournal) })
+				change(t, path, func(tx *bbolt.Tx) error { return tx.Bucket(buckets.Counters).Delete(buckets.JournalStateKey) })
 			}
 			file, err := os.ReadFile(path)
 			require.NoError(t, err)
@@ -60,7 +61,7 @@ func TestSalvage_AfterReplacedJournal(t *testing.T) {
 				require.NoError(t, e.Close())
 			}
 			to := filepath.Join(t.TempDir(), "new.db")
-			_, err = Salvage(t.Context(), path, to, SalvageOptions{})
+			_, err = SalvageFile(t.Context(), path, to, SalvageOptions{})
 			require.NoError(t, err)
 			require.EqualValues(t, 1, openAt(t, to, config{}).counts.machines.Load(), "machines after the salvage of an intact file")
 		})

@@ -11,11 +11,14 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
+	"github.com/liap-tui/savepoint/internal/bolt/uncached"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
 // scrub is one pass over all buckets, in rounds of a few pages. It reads from the disk, because the
-// page cache may hide corruption. It also feeds the entries to a bucketCheck, and so compares each
+// page cache may hide corruption. It also feeds the entries to a buckets.Check, and so compares each
 // bucket with its checksum. That comparison is skipped if another check runs while the bucket is
 // being read.
 //
@@ -25,7 +28,7 @@ type scrub struct {
 	e    *Engine
 	pass engine.Pass
 
-	reader *scrubReader
+	reader *uncached.Reader
 	of     *os.File // the file that reader reads
 	found  []scrubbed
 	report engine.CheckReport
@@ -45,9 +48,9 @@ var scrubBytes = threshold.New("bolt.scrubBytes", 16<<10, 64)
 
 func (s *scrub) run(ctx context.Context) (engine.CheckReport, error) {
 	began := time.Now()
-	all := newTxn(nil).summed()
+	all := buckets.Summed()
 	name, key, _ := strings.Cut(s.pass.From, "/")
-	first := max(0, slices.IndexFunc(all, func(t *tree) bool { return string(t.name) == name }))
+	first := max(0, slices.IndexFunc(all, func(t *buckets.Tree) bool { return string(t.Name) == name }))
 	from, err := hex.DecodeString(key)
 	if err != nil {
 		from = nil
@@ -61,42 +64,42 @@ func (s *scrub) run(ctx context.Context) (engine.CheckReport, error) {
 	return s.report, err
 }
 
-// bucket scrubs the bucket with index i in txn.summed. If from is not empty, it is the key at which
+// bucket scrubs the bucket with index i in buckets.Tx.Summed. If from is not empty, it is the key at which
 // an earlier scrub stopped, and this scrub resumes there.
 func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
-	t := newTxn(nil).summed()[i]
-	c := &bucketCheck{number: t.number, corrupt: s.addCorruptValue, scrubbed: true}
-	name := string(t.name)
-	var want bucketSum
+	t := buckets.Summed()[i]
+	c := &buckets.Check{Number: t.Number, Corrupt: s.addCorruptValue, Scrubbed: true}
+	name := string(t.Name)
+	var want buckets.Sum
 	checks := &s.e.checks
 	began := false
 	compared := len(s.report.Differs)
-	for err == nil && !c.all {
+	for err == nil && !c.All {
 		if err = ctx.Err(); err != nil {
 			break
 		}
-		before := c.bytes
+		before := c.Bytes
 		checks.running.Lock()
 		err = withoutWrites(s.e, func() error {
 			if began && checks.current != c { // Another check has run since the last round.
-				c.incomplete = true
+				c.Incomplete = true
 			} else if !began && len(from) > 0 {
 				s.resume(c, from)
 			}
-			err := s.e.view(func(tx *txn) error {
-				if tx.sums.read(&tx.counters) != nil {
-					c.incomplete = true // the file has no checksums yet
+			err := s.e.view(func(tx *buckets.Tx) error {
+				if tx.ReadSums() != nil {
+					c.Incomplete = true // the file has no checksums yet
 				}
-				want = tx.sums.of[c.number]
-				err := c.round(tx.summed()[i], s.walk(tx))
+				want = tx.Sums.Of[c.Number]
+				err := c.Round(tx.Summed()[i], s.walk(tx))
 				s.describeDamage(tx)
 				return err
 			})
-			c.scrubbed = c.scrubbed && err == nil && len(s.found) == 0
+			c.Scrubbed = c.Scrubbed && err == nil && len(s.found) == 0
 			if checks.current == c {
 				checks.current = nil
 			}
-			if err == nil && !c.incomplete && !c.all { // Writes keep c up to date, even after the scrub ends.
+			if err == nil && !c.Incomplete && !c.All { // Writes keep c up to date, even after the scrub ends.
 				checks.current = c
 			}
 			return err
@@ -106,22 +109,22 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 		if errors.Is(err, engine.ErrCorrupt) { // the bucket's root page is corrupt
 			s.found = append(s.found, scrubbed{why: err, damage: engine.Damage{Part: name}})
 			err = nil
-			c.all = true
-			c.incomplete = true
+			c.All = true
+			c.Incomplete = true
 		}
 		s.notify()
-		if c.all {
-			c.addTo(&s.report, name, want)
+		if c.All {
+			c.AddTo(&s.report, name, want)
 			if len(s.report.Differs) > compared {
 				s.e.requestFullCheck()
 			}
 		}
 		if err == nil {
-			err = s.pass.Rest(placeAfter(i, name, c), c.bytes-before)
+			err = s.pass.Rest(placeAfter(i, name, c), c.Bytes-before)
 		}
 	}
-	if !c.all {
-		c.addTo(&s.report, name, want)
+	if !c.All {
+		c.AddTo(&s.report, name, want)
 	}
 	return err
 }
@@ -129,38 +132,38 @@ func (s *scrub) bucket(ctx context.Context, i int, from []byte) (err error) {
 // resume makes c continue where an earlier scrub stopped, at the key from or a little later. If
 // the earlier scrub's partial checksum is no longer available, the rest of the bucket is read but
 // cannot be compared with its checksum.
-func (s *scrub) resume(c *bucketCheck, from []byte) {
-	if left := s.e.checks.current; left.resumable() && left.number == c.number {
-		c.upTo = bytes.Clone(left.upTo)
-		c.found = left.found
+func (s *scrub) resume(c *buckets.Check, from []byte) {
+	if left := s.e.checks.current; left.Resumable() && left.Number == c.Number {
+		c.UpTo = bytes.Clone(left.UpTo)
+		c.Found = left.Found
 	} else {
-		c.upTo = from
-		c.incomplete = true
+		c.UpTo = from
+		c.Incomplete = true
 	}
 }
 
 // placeAfter returns where a scrub continues after c, the check of bucket i: within that bucket, or
 // at the start of the next one.
-func placeAfter(i int, name string, c *bucketCheck) string {
-	all := newTxn(nil).summed()
+func placeAfter(i int, name string, c *buckets.Check) string {
+	all := buckets.Summed()
 	switch {
-	case !c.all:
-		return name + "/" + hex.EncodeToString(c.upTo)
+	case !c.All:
+		return name + "/" + hex.EncodeToString(c.UpTo)
 	case i+1 == len(all):
 		return ""
 	}
-	return string(all[i+1].name) + "/"
+	return string(all[i+1].Name) + "/"
 }
 
 // walk returns the walk for a round in tx. It bypasses the page cache, and records corrupt pages in
 // s.found.
-func (s *scrub) walk(tx *txn) walk {
+func (s *scrub) walk(tx *buckets.Tx) buckets.Walk {
 	if e := s.e; s.of != e.file { // on the first call, and after a vacuum
-		s.reader = newScrubReader(e.file, e.disk, scrubBytes, e.opt.seams.readPage)
+		s.reader = uncached.NewReader(e.file, e.disk, scrubBytes, e.opt.seams.readPage)
 		s.of = e.file
 	}
-	s.reader.begin(tx.id())
-	return walk{bytes: scrubBytes, from: s.reader, corrupt: s.addCorruptPage}
+	s.reader.Begin(tx.ID())
+	return buckets.Walk{Bytes: scrubBytes, Reader: s.reader, Corrupt: s.addCorruptPage}
 }
 
 // addCorruptValue records a corrupt value.
@@ -171,36 +174,36 @@ func (s *scrub) addCorruptValue(bucket int, k, v []byte) {
 // addCorruptPage records a corrupt page whose first key is lo.
 func (s *scrub) addCorruptPage(lo []byte, err error) {
 	s.report.Damaged++
-	s.found = append(s.found, scrubbed{key: bytes.Clone(lo), why: pageError(err)})
+	s.found = append(s.found, scrubbed{key: bytes.Clone(lo), why: buckets.PageError(err)})
 }
 
 // describeDamage fills in the engine.Damage for each item in s.found: what type of data is corrupt
 // and, if known, its machine and seq.
-func (s *scrub) describeDamage(tx *txn) {
+func (s *scrub) describeDamage(tx *buckets.Tx) {
 	for i := range s.found {
 		f := &s.found[i]
 		f.damage.Why = f.why
-		number, seq, _, ok := splitValueKey(f.key)
+		number, seq, _, ok := buckets.SplitValueKey(f.key)
 		switch f.bucket {
-		case sumMachines:
+		case buckets.MachinesNumber:
 			f.damage.Part = "head"
 			f.damage.Machine = string(f.key)
 			continue
-		case sumEvents:
+		case buckets.EventsNumber:
 			f.damage.Part = "event"
-		case sumSnapshots, sumBases:
+		case buckets.SnapshotsNumber, buckets.BasesNumber:
 			f.damage.Part = "snapshot"
 		default:
 			if f.bucket > 0 {
-				trees := tx.summed()
-				at := slices.IndexFunc(trees, func(t *tree) bool { return t.number == f.bucket })
-				f.damage.Part = string(trees[at].name)
+				trees := tx.Summed()
+				at := slices.IndexFunc(trees, func(t *buckets.Tree) bool { return t.Number == f.bucket })
+				f.damage.Part = string(trees[at].Name)
 			} else {
 				f.damage.Part = "page"
 			}
 			continue
 		}
-		if machine, err := tx.machineOf(number); ok && err == nil {
+		if machine, err := layout.MachineOf(tx, number); ok && err == nil {
 			f.damage.Machine = machine
 			f.damage.Seq = seq
 		}
@@ -215,7 +218,7 @@ func (s *scrub) notify() {
 		if f.damage.Why == nil {
 			f.damage.Why = f.why
 		}
-		if f.bucket != sumEvents && f.bucket != sumSnapshots && f.bucket != sumBases {
+		if f.bucket != buckets.EventsNumber && f.bucket != buckets.SnapshotsNumber && f.bucket != buckets.BasesNumber {
 			s.e.requestFullCheck()
 		}
 		s.pass.Found(&f.damage, f.value)

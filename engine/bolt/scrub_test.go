@@ -17,6 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
 )
 
 // scrubbedFile returns an open file with 40 machines whose values are in the buckets, and its path.
@@ -32,9 +34,9 @@ func scrubbedFile(t *testing.T, c config) (*Engine, string) {
 // the magic of the value.
 func firstBlock(t *testing.T, e *Engine, machine string) (text []byte) {
 	t.Helper()
-	require.NoError(t, e.view(func(tx *txn) error {
-		h, err := parseHead(tx.machines.get([]byte(machine)), []byte(machine))
-		text = append(appendValueKey(nil, h.number, 1), "SvPt"...)
+	require.NoError(t, e.view(func(tx *buckets.Tx) error {
+		h, err := layout.ParseHead(tx.Machines.Get([]byte(machine)), []byte(machine))
+		text = append(buckets.AppendValueKey(nil, h.Number, 1), "SvPt"...)
 		return err
 	}))
 	return text
@@ -72,7 +74,7 @@ func TestScrub_Finds(t *testing.T) {
 		whole, err := e.Check(t.Context())
 		require.NoError(t, err)
 		assert.Positive(t, whole.Entries)
-		payload := func(at int64) int64 { return at + valueKeyLen + 60 }
+		payload := func(at int64) int64 { return at + buckets.ValueKeyLen + 60 }
 		require.Positive(t, damageAt(t, path, firstBlock(t, e, "machine 07"), payload))
 		pass.Rest = func(string, int64) error { return nil }
 		rep, err = e.Scrub(t.Context(), pass)
@@ -120,7 +122,7 @@ func TestScrub_Page(t *testing.T) {
 	e, path := scrubbedFile(t, config{})
 	sound, err := e.Check(t.Context())
 	require.NoError(t, err)
-	flags := func(at int64) int64 { return at - at%e.handle.pageSize() + 8 }
+	flags := func(at int64) int64 { return at - at%e.handle.PageSize() + 8 }
 	require.Positive(t, damageAt(t, path, firstBlock(t, e, "machine 20"), flags))
 	var found []engine.Damage
 	rep, err := e.Scrub(t.Context(), engine.Pass{Rest: func(string, int64) error { return nil }, Found: func(d *engine.Damage, _ []byte) { found = append(found, *d) }})

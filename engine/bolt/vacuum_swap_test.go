@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
@@ -24,9 +25,9 @@ func TestVacuum_WritingStopsMeanwhile(t *testing.T) {
 	commitBolt(t, e, writeOf("a", 0, 3))
 	before, err := os.Stat(path)
 	require.NoError(t, err)
-	e.opt.seams.commit = func(tx *txn) error { // of the new file
+	e.opt.seams.commit = func(tx *buckets.Tx) error { // of the new file
 		e.halt(errJournalDisk)
-		return tx.commit()
+		return tx.Commit()
 	}
 	_, err = e.Vacuum(t.Context(), 0)
 	assert.ErrorIs(t, err, engine.ErrStopped)
@@ -51,13 +52,13 @@ func TestVacuum_SecondSwapHasTheLastWrites(t *testing.T) {
 			return heads.Put([]byte("corrupt"), v)
 		})
 		seq := uint64(0)
-		e.opt.seams.commit = func(tx *txn) error {
+		e.opt.seams.commit = func(tx *buckets.Tx) error {
 			if e.writing.TryLock() { // Write during each commit of the new file, until writers are paused.
 				e.writing.Unlock()
 				commitBolt(t, e, writeOf("a", seq, 1))
 				seq++
 			}
-			return tx.commit()
+			return tx.Commit()
 		}
 		_, err = e.Vacuum(t.Context(), 0)
 		require.NoError(t, err)

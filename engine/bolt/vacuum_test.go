@@ -19,6 +19,8 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bolt/buckets"
+	"github.com/liap-tui/savepoint/internal/bolt/watch"
 	"github.com/liap-tui/savepoint/internal/storage/format"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
@@ -105,7 +107,7 @@ func TestVacuum_UnderLoad(t *testing.T) {
 			require.NoError(t, e.Close())
 			checkBolt(t, path)
 			require.Equal(t, []string{"game.db"}, names(t, dir))
-			h := requireBackup(t, path, engine.BackupReport{Pos: e.counters.pos})
+			h := requireBackup(t, path, engine.BackupReport{Pos: e.counters.Pos})
 			for pair := range h {
 				require.Equal(t, w.acked[pair].Load(), h[pair])
 			}
@@ -153,9 +155,9 @@ func TestVacuum_Faults(t *testing.T) {
 				}
 				return real.rename(from, to)
 			}
-			s.commit = func(tx *txn) error {
+			s.commit = func(tx *buckets.Tx) error {
 				if err := fault(); err != nil {
-					return errors.Join(err, tx.rollback())
+					return errors.Join(err, tx.Rollback())
 				}
 				return real.commit(tx)
 			}
@@ -264,8 +266,8 @@ func TestVacuum_PathTaken(t *testing.T) {
 	path := filepath.Join(dir, "game.db")
 	e := grown(t, path, config{journalBytes: 64 << 10})
 	taken := false
-	e.opt.seams.commit = func(tx *txn) error {
-		err := tx.commit()
+	e.opt.seams.commit = func(tx *buckets.Tx) error {
+		err := tx.Commit()
 		if e.writing.TryLock() {
 			e.writing.Unlock()
 		} else if !taken { // the last transaction of the new file
@@ -319,9 +321,9 @@ func TestVacuum_Damaged(t *testing.T) {
 	require.NoError(t, e.journal.checkpoint(nil))
 	change := func(fn func(b *bbolt.Bucket) error) {
 		require.NoError(t, withoutWrites(e, func() error {
-			return e.handle.db.Update(func(tx *bbolt.Tx) error { return fn(tx.Bucket(bucketMachines)) })
+			return e.handle.DB.Update(func(tx *bbolt.Tx) error { return fn(tx.Bucket(buckets.Machines)) })
 		}))
-		e.latest.meta = nil
+		e.latest = watch.MetaPage{Path: e.path}
 	}
 	change(func(b *bbolt.Bucket) error {
 		v := bytes.Clone(b.Get([]byte("a")))
