@@ -87,7 +87,7 @@ func TestReleases_Files(t *testing.T) {
 	paths, err := filepath.Glob("../../../testdata/compat/*/*.zip")
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
-	sample := []string{"format-1/closed.zip", "format-2/killed.zip", "v0.9.0/encrypted.zip"}
+	sample := []string{"format-1/closed.zip", "format-2/killed.zip", "v0.10.0/encrypted.zip"}
 	for _, path := range paths {
 		release, condition := filepath.Base(filepath.Dir(path)), filepath.Base(path)
 		t.Run(release+"/"+condition[:len(condition)-len(".zip")], func(t *testing.T) {

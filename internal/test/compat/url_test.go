@@ -27,7 +27,7 @@ func TestReleases_URL(t *testing.T) {
 	paths, err := filepath.Glob("../../../testdata/compat/*/url/*.zip")
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
-	sample := []string{"v0.3.0/released/old file", "v0.9.0/abandoned/empty disk"}
+	sample := []string{"v0.3.0/released/old file", "v0.10.0/abandoned/empty disk"}
 	for _, path := range paths {
 		release, condition := filepath.Base(filepath.Dir(filepath.Dir(path))), strings.TrimSuffix(filepath.Base(path), ".zip")
 		for _, disk := range []string{"old file", "empty disk"} {
