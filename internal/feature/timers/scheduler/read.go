@@ -19,7 +19,7 @@ const rereadEvery = time.Minute
 // scheduleAll schedules the timers of all machines. With Env.Shared, it then follows the writes of
 // other processes.
 func (r *Run) scheduleAll(ctx context.Context) error {
-	follows := r.env.Shared
+	follows := r.env.Shared && r.env.Feed != nil
 	var from uint64
 	if follows {
 		stop := r.queue.Own.track()

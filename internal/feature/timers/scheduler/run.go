@@ -59,7 +59,7 @@ type Env struct {
 	Yielder  func() *pace.Yielder
 	Remote   bool             // the database is on the network
 	Shared   bool             // other processes write to the kind's machines
-	Feed     engine.Engine    // lists their writes
+	Feed     engine.Engine    // lists their writes; nil if the kind stores no records
 	Notifier *notify.Notifier // signals their writes
 }
 
