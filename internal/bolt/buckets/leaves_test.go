@@ -78,7 +78,7 @@ func (f *leafFile) try(t *testing.T, checked bool, fn func(b *buckets.Tree) erro
 	done := make(chan error, 1)
 	go func() {
 		done <- buckets.Proved(tx, func(tx *buckets.Tx) error {
-			return fn(&tx.Snapshots)
+			return fn(&buckets.Tree{Tx: tx, Name: buckets.Snapshots}) // The file has no checksums to update.
 		})
 	}()
 	select {
