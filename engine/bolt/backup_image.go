@@ -1,6 +1,7 @@
 package bolt
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"iter"
 	"os"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,16 +26,56 @@ import (
 // slowly.
 //
 // Pages that the live file is about to overwrite are saved in the overlay, a sparse file with the
-// same offsets: the backup itself or, if that is streamed, a temporary file. There is time for that, because bbolt reuses a page only in a transaction
-// after the one that freed it. The overlay also holds the pages that change when the image is
-// marked as a backup. Free pages and journal records are read from the overlay's holes, as zeros.
+// same offsets: the backup itself or, if that is streamed, a temporary file. There is time for that,
+// because bbolt reuses a page only in a transaction after the one that freed it. The overlay also
+// holds the pages that change when the image is marked as a backup. Free pages and journal records
+// are read from the overlay's holes, as zeros.
 type image struct {
 	b       *backup
 	overlay *os.File
+	queue   pageQueue                             // saved pages that have yet to be written to the overlay
 	read    func(p []byte, at int64) (int, error) // reads the database's file; tests replace it
 	pages   pagecheck.Pages                       // at the image's point in time
-	saved   []atomic.Uint64                       // a bit for each of these pages that is in the overlay
+	saved   []atomic.Uint64                       // a bit for each of these pages that is in the overlay or the queue
 	lost    atomic.Pointer[error]                 // why a page could not be saved
+}
+
+// A pageQueue holds saved pages in memory, so that the transaction that freed them does not wait for
+// the overlay's disk. The zero value accepts none.
+type pageQueue struct {
+	mu    sync.Mutex
+	space int // how many more bytes it accepts
+	runs  []pageRun
+}
+
+// A pageRun is the content of adjacent pages, and their offset in the file.
+type pageRun struct {
+	bytes []byte
+	at    int64
+}
+
+// add adds a copy of the pages at the given offset, and reports whether there was space for them.
+func (q *pageQueue) add(pages []byte, at int64) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(pages) > q.space {
+		return false
+	}
+	q.space -= len(pages)
+	q.runs = append(q.runs, pageRun{bytes.Clone(pages), at})
+	return true
+}
+
+// take empties the queue, and returns what it held.
+func (q *pageQueue) take() []pageRun {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	runs := q.runs
+	q.runs = nil
+	for _, run := range runs {
+		q.space += len(run.bytes)
+	}
+	return runs
 }
 
 // stream writes the backup to b.opt.Stream and then checks it. b.file becomes the overlay, and is
@@ -108,8 +150,8 @@ func (img *image) end() {
 	_ = withoutWrites(e, func() error { e.image = nil; return nil })
 }
 
-// saveFreed copies the pages that the last transaction freed to the overlay, except for those that
-// are already there. It is called after each transaction, before the next one begins. If it fails,
+// saveFreed saves the pages that the last transaction freed, except for those that are already
+// saved. It is called after each transaction, before the next one begins. If it fails,
 // the backup fails, but the transaction does not. img is nil if no backup is running.
 func (img *image) saveFreed() {
 	if img == nil || img.lost.Load() != nil {
@@ -125,8 +167,8 @@ func (img *image) saveFreed() {
 	}
 }
 
-// save copies the given pages from the database file to the overlay, except for those that are
-// already there. ids must be in ascending order.
+// save copies the given pages from the database file to the queue or, if that is full, to the
+// overlay. It skips those that are already saved. ids must be in ascending order.
 func (img *image) save(ids iter.Seq[uint64]) error {
 	b := img.b
 	var first, end uint64 // a run of adjacent pages that have yet to be copied
@@ -139,8 +181,10 @@ func (img *image) save(ids iter.Seq[uint64]) error {
 		if _, err := b.e.file.ReadAt(run, at); err != nil {
 			return fmt.Errorf("read %s at offset %d: %w", b.e.path, at, err)
 		}
-		if _, err := b.e.opt.seams.writeCopy(img.overlay, run, at); err != nil {
-			return err
+		if !img.queue.add(run, at) {
+			if _, err := b.e.opt.seams.writeCopy(img.overlay, run, at); err != nil {
+				return err
+			}
 		}
 		img.markSaved(at, len(run))
 		return nil
@@ -161,7 +205,17 @@ func (img *image) save(ids iter.Seq[uint64]) error {
 	return flush()
 }
 
-// markSaved records that the pages in the n bytes from the offset at are in the overlay.
+// writeQueued moves the pages in the queue to the overlay. Until then, ReadAt returns zeros for them.
+func (img *image) writeQueued() error {
+	for _, run := range img.queue.take() {
+		if _, err := img.b.e.opt.seams.writeCopy(img.overlay, run.bytes, run.at); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// markSaved records that the pages in the n bytes from the offset at are in the overlay or the queue.
 func (img *image) markSaved(at int64, n int) {
 	for id := at / img.b.size; id < (at+int64(n))/img.b.size; id++ {
 		img.saved[id/64].Or(1 << (id % 64))
@@ -173,7 +227,7 @@ func (img *image) inOverlay(id uint64) bool {
 	return img.pages.Free(id) || img.isSaved(id) || img.b.inRing(id)
 }
 
-// isSaved reports whether a page, which must be before img.pages.End, was copied to the overlay.
+// isSaved reports whether a page, which must be before img.pages.End, has been saved.
 func (img *image) isSaved(id uint64) bool { return img.saved[id/64].Load()&(1<<(id%64)) != 0 }
 
 // sourceAt reports whether the byte at offset at must be read from the overlay rather than from the
@@ -284,8 +338,8 @@ func (img *image) check(ctx context.Context, metas *pagecheck.Metas) error {
 }
 
 // checkPages checks all pages of the image, and feeds every value that a bucket checksum covers to
-// the buckets.ContentPass that it returns. If a value is too long for the read buffer, it starts again with
-// a larger buffer.
+// the pass that it returns. If a value is too long for the read buffer, it starts again with a
+// larger buffer.
 func (img *image) checkPages(ctx context.Context, metas *pagecheck.Metas) (*buckets.ContentPass, error) {
 	pages, err := pagecheck.New(cancelableReader{ctx, img}, img.b.report.Bytes, metas)
 	if err != nil {
