@@ -139,7 +139,7 @@ func (h *copyHold) recount() {
 }
 
 // holdLatest begins a read transaction that preserves the latest tree. It must be called from a
-// function that guarded runs, with Engine.open held.
+// function that buckets.Guarded runs, with Engine.open held.
 func (h *copyHold) holdLatest() error {
 	e := h.e()
 	if err := e.latest.Check(e.file); err != nil { // the other program is overwriting the file, so bbolt would panic
@@ -260,7 +260,7 @@ func (h *copyHold) endIfClosed() {
 
 // follow updates the hold after each transaction. It gives up the oldest tree if the held pages use
 // too much space, and holds the new tree if the file was opened recently (see copyStartTime). It
-// must be called from a function that guarded runs.
+// must be called from a function that buckets.Guarded runs.
 func (h *copyHold) follow() {
 	now := time.Now()
 	h.committed.Store(now.UnixNano())

@@ -201,7 +201,7 @@ func TestNewestPage_GoneAtBegin(t *testing.T) {
 }
 
 // fileMoves are ways in which an open file loses its name. Each gets the file's
-// directory, in which the file is f.DB, and returns where the file is afterwards, "" if
+// directory, in which the file is f.db, and returns where the file is afterwards, "" if
 // it is nowhere. path is what was opened, relative to the directory above.
 var fileMoves = map[string]struct {
 	path   string
@@ -261,7 +261,7 @@ var fileMoves = map[string]struct {
 	}, "was renamed"},
 }
 
-// movableFile makes a closed file d/f.DB with a symbolic link to it, soft.db, in a new
+// movableFile makes a closed file d/f.db with a symbolic link to it, soft.db, in a new
 // directory, which it returns.
 func movableFile(t *testing.T) string {
 	t.Helper()

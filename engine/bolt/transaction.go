@@ -242,7 +242,7 @@ func (e *Engine) die(doing string, cause error) error {
 	return *e.dead.Load()
 }
 
-// translateBboltError translates an error from guarded. If bbolt panicked, it marks the engine as
+// translateBboltError translates an error from buckets.Guarded. If bbolt panicked, it marks the engine as
 // unusable (see die). doing names the operation for the error message.
 func (e *Engine) translateBboltError(doing string, err error) error {
 	if err == nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // changes collects the events, snapshots and index entries that a group's accepted steps will
-// store; the ledger holds the heads. The byte slices are not copied, and must stay valid until end
+// store; the ledger holds the heads. The byte slices are not copied, and must stay valid until End
 // is called. They belong to the callers of Commit, to journal entries, or to the blocks that a trim
 // rewrites.
 //

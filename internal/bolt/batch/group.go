@@ -13,8 +13,8 @@ import (
 // A Group validates a group of steps and builds its journal record, without writing to the
 // buckets. It is reused for each group, and caches the heads of recently written machines.
 //
-// A group takes these calls: begin, ReadHeads if necessary, build, CacheHeads once the record is
-// durable, and end.
+// A group takes these calls: Begin, ReadHeads if necessary, Build, CacheHeads once the record is
+// durable, and End.
 type Group struct {
 	Ledger Ledger
 	Record *Record
@@ -58,7 +58,7 @@ func (g *Group) Begin(c layout.Counters, steps []engine.Step) (foundAll bool, er
 }
 
 // ReadHeads reads the remaining heads from the file. If one of them is corrupt, it sets
-// g.Ledger.damaged, and the group must bypass the journal.
+// g.Ledger.Damaged, and the group must bypass the journal.
 func (g *Group) ReadHeads(tx *buckets.Tx) error {
 	l := &g.Ledger
 	l.tx = tx

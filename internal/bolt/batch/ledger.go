@@ -34,7 +34,7 @@ type Ledger struct {
 	spare    []*machineState          // zeroed, for reuse
 	owners   []*machineState          // one per write of the step that was checked last
 	pos      []uint64                 // free memory for the results of the next steps
-	change   layout.Counts            // result of countChanges
+	change   layout.Counts            // result of CountChanges
 	phases   layout.PhaseNames
 	key      []byte // scratch
 }

@@ -11,16 +11,16 @@ import (
 )
 
 // Check compares the entries of one bucket with the bucket's checksum. It reads them in
-// rounds, and accumulates their checksum in found. No write transaction runs during a round. If a
+// rounds, and accumulates their checksum in Found. No write transaction runs during a round. If a
 // transaction between two rounds changes entries that were already read, it updates found
-// accordingly. So found is always the checksum of the current entries with keys below upTo.
+// accordingly. So Found is always the checksum of the current entries with keys below UpTo.
 type Check struct {
 	Number int
 	UpTo   []byte // the next round starts here
 	All    bool   // all entries were read
 	Found  Sum
 
-	// repairedKeys holds, for each corrupt value or key, the amount by which found.sum would be
+	// repairedKeys holds, for each corrupt value or key, the amount by which Found.Sum would be
 	// higher if the entry were intact. Corrupt values are reported separately, and these amounts
 	// keep them from also being reported as a mismatch of the bucket's checksum.
 	repairedKeys []uint64

@@ -12,10 +12,10 @@ import (
 const remapPoll = 10 * time.Millisecond
 
 // A Guard ends the read transaction of a held tree, either on request or as soon as bbolt waits
-// for it in order to remap the file. copyHold releases its trees when the map is nearly full, but
+// for it in order to remap the file. The holder releases its trees when the map is nearly full, but
 // cannot know how much the next transaction adds.
 //
-// Each tree has a goroutine of its own, which takes no lock of copyHold before it has ended the
+// Each tree has a goroutine of its own, which takes no lock of the holder before it has ended the
 // transaction. While a remap waits, ending one transaction can block until all others have ended.
 type Guard struct {
 	stop, ended chan struct{}

@@ -16,15 +16,15 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/format"
 )
 
-// A Handle is an open bbolt file. Methods that read or write pages must be called inside guarded,
+// A Handle is an open bbolt file. Methods that read or write pages must be called inside Guarded,
 // because bbolt panics on corrupt pages.
 type Handle struct {
 	DB     *bbolt.DB
 	File   *os.File // the descriptor that bbolt uses
 	keys   *format.Keyring
-	proof  *proof // nil until checkPages is called
+	proof  *proof // nil until CheckPages is called
 	mapped int64  // size of the memory map when the file was opened
-	Margin int64  // the free space in the map below which nearlyFull is true
+	Margin int64  // the free space in the map below which NearlyFull is true
 	// pageBytes caches the page size. bbolt's Info method touches the mapped file, which crashes
 	// the process if another program has truncated it.
 	pageBytes int64
@@ -117,7 +117,7 @@ func (h *Handle) Begin(write bool) (*Tx, error) {
 	if err != nil {
 		return nil, err
 	}
-	if write { // AllocSize is read by Write transactions only
+	if write { // AllocSize is read by write transactions only
 		h.DB.AllocSize = int(min(max(tx.Size()/4, minGrowth), maxGrowth))
 	}
 	t := NewTx(tx)

@@ -14,7 +14,7 @@ func (tx *Tx) CreateJournal(value []byte) error {
 
 // JournalRoot returns the root page of the journal bucket, and whether the bucket exists. That page
 // is the start of the journal's value or, if the journal has several pieces, the list of the
-// pieces. Only createJournal, UseSpare and RemoveJournal may modify the bucket, because bbolt would
+// pieces. Only CreateJournal, UseSpare and RemoveJournal may modify the bucket, because bbolt would
 // move the value (rule R5 in docs/internals/DESIGN.md).
 func (tx *Tx) JournalRoot() (root uint64, there bool) {
 	b := tx.Bolt.Bucket(Journal)
@@ -29,7 +29,7 @@ func (tx *Tx) RemoveJournal() error { return tx.removeBucket(Journal) }
 
 // AddToSpare stores piece i of the spare journal, which is a new journal that is being prepared to
 // replace the current one. If the journal has a single piece, it is one value, laid out as by
-// createJournal. Otherwise each piece is in its own numbered bucket. The first call for a journal,
+// CreateJournal. Otherwise each piece is in its own numbered bucket. The first call for a journal,
 // with i = 0, removes any earlier spare.
 func (tx *Tx) AddToSpare(i, pieces int, value []byte) error {
 	if i == 0 {

@@ -10,7 +10,7 @@ import (
 )
 
 // A Tree is one bucket in a transaction, looked up on first use. The keys and values that it
-// returns are valid until the transaction ends. A value passed to put must not be modified until
+// returns are valid until the transaction ends. A value passed to Put must not be modified until
 // then. A key may be modified immediately, because bbolt copies it.
 type Tree struct {
 	Tx     *Tx
@@ -155,7 +155,7 @@ func (t *Tree) proveAround(key []byte) {
 }
 
 // Misplaced ends the transaction with an error, because key is not where it belongs in the tree.
-// See proved.
+// See Proved.
 func (t *Tree) Misplaced(key []byte) {
 	err := fmt.Errorf("%w: bucket %s: key %.40x is in the wrong place", pagecheck.ErrDamaged, t.Name, key)
 	panic(&unproven{PageError(err)})

@@ -23,7 +23,7 @@ type Tx struct {
 	proof                                       *proof // nil while a new file is being filled
 	Unsound                                     bool   // a corrupt page was found, or the checksums are unreadable
 	Keys                                        *format.Keyring
-	encrypting                                  *format.Sealer // nil before cipher is called
+	encrypting                                  *format.Sealer // nil before Cipher is called
 	Noted                                       *[]string      // collects the changed keys for a vacuum; nil if none is running
 
 	// shrunk has a key of each leaf that has lost keys. Such a leaf may be empty until the commit.

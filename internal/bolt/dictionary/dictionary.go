@@ -31,7 +31,7 @@ const (
 type Set map[uint32][]byte
 
 // Read reads the dictionaries of a file. It skips corrupt values and pages, because the
-// other copy may be intact. If it is not, decode reports that.
+// other copy may be intact. If it is not, Decode reports that.
 func Read(tx *buckets.Tx) Set {
 	d := Set{}
 	for _, t := range []*buckets.Tree{&tx.Dictionaries, &tx.Copies} {

@@ -15,8 +15,8 @@ import (
 type Entries struct {
 	Added    []format.IndexEntry // of new events, in the order of their positions
 	Restored []format.IndexEntry // of restored events, whose positions are older
-	// If groups is set, the entries of new events are parsed from it when they are stored. In the field
-	// added, they would take as much memory as the groups themselves.
+	// If Groups is set, the entries of new events are parsed from it when they are stored. In the field
+	// Added, they would take as much memory as the groups themselves.
 	Groups []memtable.Entry
 }
 

@@ -100,7 +100,7 @@ func RebuildCounters(tx *buckets.Tx) Counters {
 // and positions above the highest ones that are found.
 const CounterSlack = 1 << 40
 
-// Follows is a followCheck. w is a machine's oldest write in the journal, before is the machine's
+// Follows checks that the journal continues from the buckets. w is a machine's oldest write in the journal, before is the machine's
 // head in the buckets, and c holds the counters in the buckets. Follows returns an error unless w
 // continues from that head. If w creates the machine, its machine number must be higher than the
 // last one that c records.

@@ -58,7 +58,7 @@ func (h *Head) Append(dst, key []byte, part *[format.HeadPartLen]byte, s *format
 	return format.AppendValue(dst, &header, open, s.Seal(&header, h.Token[:], h.Bytes, open, key))
 }
 
-// ParseHead verifies and decodes the stored head of key. h.bytes aliases b. If the head is corrupt
+// ParseHead verifies and decodes the stored head of key. h.Bytes aliases b. If the head is corrupt
 // but its key checksum and both copies of its number agree, h.number is still set, so that the
 // machine's items can be found. For an encrypted head, the token and the caller's part are left
 // unset; see [OpenHead].

@@ -58,7 +58,7 @@ func ReadIdentity(tx *buckets.Tx) (Identity, error) {
 }
 
 // ParseIdentity parses b, the value of buckets.IdentityKey, which is nil if the value is missing. It returns an
-// error if the file was not created by savepoint or has a newer format. HasMagic reports whether
+// error if the file was not created by savepoint or has a newer format. hasMagic reports whether
 // other values in the file were written by savepoint.
 func ParseIdentity(b []byte, hasMagic func() bool) (id Identity, err error) {
 	if len(b) < format.HeaderLen || !bytes.HasPrefix(b, format.Magic()) {

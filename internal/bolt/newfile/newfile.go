@@ -24,7 +24,7 @@ import (
 
 // A Creator creates empty database files.
 type Creator struct {
-	Handle      buckets.Options // openFile must be set
+	Handle      buckets.Options // OpenFile must be set
 	Version     string          // of the library; it is stored in the file
 	LockTimeout time.Duration   // how long to wait for the lock of the directory
 
