@@ -128,6 +128,11 @@ func (m Machines) Store(ctx context.Context, ids []string) ([]tails.Verdict, err
 		if !verdicts[i].Stores() {
 			continue
 		}
+		if k.InLongRewrite(id) && !db.Closed.Load() { // Once the database is closed, it ends early.
+			verdicts[i] = tails.Busy
+			k.Tails.Add(id)
+			continue
+		}
 		due = append(due, core.NewMachine(k, id))
 		if k.Cached(id) == nil {
 			uncached = append(uncached, id)

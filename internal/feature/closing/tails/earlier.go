@@ -39,7 +39,7 @@ func (k *Keeper) cover(ctx context.Context, rest restFunc) error {
 	if err = cmp.Or(t.failed, err); err != nil {
 		return err
 	}
-	if t.machines[Foreign] > 0 {
+	if t.machines[Foreign]+t.machines[Busy] > 0 {
 		k.set(&k.waiting)
 	}
 	k.set(&k.covered)
@@ -55,8 +55,8 @@ func (k *Keeper) Closed(ctx context.Context) {
 	}
 }
 
-// note sets the coveredNote of a large kind, but does not advance it past a machine that waits for
-// the previous release. A failure costs only time.
+// note sets the coveredNote of a large kind, but does not advance it past a machine that is
+// Foreign or Busy. A failure costs only time.
 func (k *Keeper) note(ctx context.Context, pos uint64) {
 	env := &k.env
 	if large, _ := env.Kind.IsLarge(ctx); !large || (pos > 0 && k.is(&k.waiting)) || env.Catalog.Writable() != nil {

@@ -47,6 +47,8 @@ const (
 	// Foreign means that another release has to store the snapshot, because this one computes
 	// another state than the players saw, or may do so.
 	Foreign
+	// Busy means that a redaction holds the machine, so a later Flush has to store the snapshot.
+	Busy
 	// Unconfirmed means that nothing stored confirms the replay, but the rules are the same.
 	Unconfirmed
 	// Confirmed means that the replay gives the state that the players saw.
@@ -90,7 +92,7 @@ type Keeper struct {
 	forgotten int            // counts the IDs for which evicted had no room
 	found     int            // the value of forgotten when the latest complete search for them began
 	covered   bool           // the tails of earlier runs are stored
-	waiting   bool           // except for one that the previous release has to store
+	waiting   bool           // except for one that is Foreign or Busy
 	surveyed  bool           // the tails of other rules have been reported, or need not be
 }
 
