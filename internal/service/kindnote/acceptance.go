@@ -5,12 +5,17 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 )
 
 // AcceptVariable is the environment variable for Options.AcceptLossOf. Open reads it directly, so
 // that an operator can roll back in an emergency without rebuilding the application.
 const AcceptVariable = "SAVEPOINT_ACCEPT_LOSS_OF"
+
+// blanketVariable would accept losses that nobody has seen. It is refused instead of ignored, so
+// that no operator counts on it for a rollback.
+const blanketVariable = "SAVEPOINT_ACCEPT_LOST_FIELDS"
 
 // CommandAdvice says how to proceed if a release lacks what a newer one has stored.
 const CommandAdvice = `run "rollback <file.db>" with this binary while the newer release is running`
@@ -30,6 +35,10 @@ func PhaseName(phase string) string { return "phase=" + url.PathEscape(phase) }
 
 // WithEnv returns a with the entries of AcceptVariable added.
 func (a Acceptance) WithEnv() (Acceptance, error) {
+	if on, _ := strconv.ParseBool(os.Getenv(blanketVariable)); on {
+		return a, fmt.Errorf("savepoint: variable %s is not supported: unset it; if Register then refuses a kind, its error gives the value for %s",
+			blanketVariable, AcceptVariable)
+	}
 	a = slices.Clone(a)
 	entry := ""
 	for part := range strings.SplitSeq(os.Getenv(AcceptVariable), ",") {
