@@ -300,7 +300,7 @@ func (m *salvagedMachine) dropSnapshots() {
 func (m *salvagedMachine) canRebuildLatest() (bool, error) {
 	lastLost := m.lastLost()
 	hasEntireLog := lastLost == 0 && m.record.Base == 0
-	if hasEntireLog || m.keepsSnapshotFrom(lastLost) {
+	if hasEntireLog || m.keepsSnapshotFrom(max(lastLost, m.record.Base)) {
 		return true, nil
 	}
 	found := errors.New("found")
