@@ -9,7 +9,7 @@ import (
 // A Transaction identifies a write to several machines, and is the same in all of its records. It
 // names none of the machines, so it reveals nothing about one that has been purged or erased.
 //
-// It is the zero value in a joint record that savepoint 0.9.0 or earlier has written or redacted.
+// It is the zero value in a joint record that commit 012782b3 or an earlier release has written or redacted.
 type Transaction struct {
 	ID       uint64 // random, and not 0
 	Machines uint32 // how many machines it has added records to
