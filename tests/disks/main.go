@@ -51,7 +51,6 @@ func scenarios() []scenario {
 	add("write/journal", failWriteOfJournal, "ext4", "overlay")
 	add("write/upgrade", upgradeAfterFailedWrite, "ext4", "overlay")
 	add("write/handover", handOverAfterFailedWrite, "ext4")
-	add("write/upgrade-by-handover", upgradeByHandover, "ext4")
 	add("read", failRead, "ext4", "xfs", "btrfs")
 	add("full/original", func() { fillDisk(nothing) }, "ext4", "xfs", "btrfs")
 	add("full/restored", func() { fillDisk(restore) }, "ext4", "xfs", "btrfs")

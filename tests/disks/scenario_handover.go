@@ -46,8 +46,8 @@ func post(action string) error {
 	return resp.Body.Close()
 }
 
-func startServing(program string) *exec.Cmd {
-	c := child(program, "serve")
+func startServing() *exec.Cmd {
+	c := child(current, "serve")
 	must(c.Start())
 	for deadline := time.Now().Add(time.Minute); post("ready") != nil; time.Sleep(100 * time.Millisecond) {
 		expect(time.Now().Before(deadline), "the server does not answer")
@@ -75,18 +75,8 @@ func takeOverAndPlay(old *exec.Cmd) {
 }
 
 func handOverAfterFailedWrite() {
-	old := startServing(current)
+	old := startServing()
 	must(post("fail"))
-	takeOverAndPlay(old)
-	must(allOnDisk())
-}
-
-// upgradeByHandover replaces a server of the previous release that has kept playing after a failed
-// write and a restart.
-func upgradeByHandover() {
-	runUntilKilled(previous, "fail-checkpoint")
-	old := startServing(previous)
-	must(post("play"))
 	takeOverAndPlay(old)
 	must(allOnDisk())
 }

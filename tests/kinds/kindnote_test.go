@@ -20,23 +20,6 @@ import (
 	"github.com/liap-tui/savepoint/tests/internal/table"
 )
 
-// tryWith opens the place and registers the kind. It returns the state of machine "a", or the error
-// that rejected the kind.
-func tryWith[S any](t *testing.T, at dbtest.Place, o savepoint.Options, k savepoint.Kind[S]) (st savepoint.State[S], err error) {
-	t.Helper()
-	path, opts := at(o)
-	db, err := savepoint.Open(path, opts)
-	require.NoError(t, err)
-	defer func() { require.NoError(t, db.Close()) }()
-	s, err := savepoint.Register(db, k)
-	if err != nil {
-		return st, err
-	}
-	st, err = s.Load(t.Context(), "a")
-	require.NoError(t, err)
-	return st, nil
-}
-
 type (
 	purse   struct{ Gold, Silver int }
 	coins   struct{ Coins, Silver int } // Gold is renamed

@@ -68,8 +68,15 @@ func TestBuckets_Memory(t *testing.T) {
 	assert.Zero(t, u.Journal)
 }
 
+// unmeasured is an engine that cannot measure its space, like the one for etcd.
+type unmeasured struct{ engine.Engine }
+
+func (unmeasured) Buckets(context.Context) (engine.Usage, error) {
+	return engine.Usage{}, engine.ErrUnsupported
+}
+
 func TestBuckets_Unsupported(t *testing.T) {
-	db := dbtest.Open(t, "g", &savepoint.Options{Engine: faulty.New()})
+	db := dbtest.Open(t, "g", &savepoint.Options{Engine: unmeasured{faulty.New()}})
 	_, err := db.Buckets(t.Context())
 	require.ErrorIs(t, err, savepoint.ErrUnsupported)
 }
