@@ -11,7 +11,7 @@ import (
 //
 //	1  savepoint 012782b3. Its messages state no number.
 //	2  Requests and final frames state the number. The call "notes" is new, and "migrate checked"
-//	   and "look up" are gone.
+//	   is gone. A lookup is sent as "repair".
 const (
 	protocol       = 2
 	oldestProtocol = 1

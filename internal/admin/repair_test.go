@@ -77,3 +77,11 @@ func TestRepair_IsNotRepeated(t *testing.T) {
 	first.cancel()
 	assert.ErrorContains(t, <-result, "may have been made")
 }
+
+// A command of protocol 1 would answer a rejection with the advice to upgrade the server.
+func TestRepair_LookupOfProtocol1(t *testing.T) {
+	_, c := serveRepairs(t, filepath.Join(t.TempDir(), "g.db"), func(context.Context) error { return nil })
+	v, err := c.call(t.Context(), &request{Call: "look up", Repair: repair.Request{Op: repair.Labeled}}, func(*frame) error { return nil })
+	require.NoError(t, err)
+	assert.IsType(t, repair.Result{}, v)
+}
