@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -24,4 +25,18 @@ func TestIsTerminal(t *testing.T) {
 	}
 	defer terminal.Close()
 	assert.True(t, IsTerminal(terminal))
+}
+
+// The streams belong to the caller of cli.Run, who may rely on deadlines, or on Close to end a Read.
+func TestIsTerminal_KeepsAPipeNonblocking(t *testing.T) {
+	r, w, err := os.Pipe()
+	require.NoError(t, err)
+	defer r.Close()
+	defer w.Close()
+	assert.False(t, IsTerminal(r))
+
+	defer time.AfterFunc(10*time.Second, func() { w.Close() }).Stop() // ends a Read that blocks
+	require.NoError(t, r.SetReadDeadline(time.Now().Add(100*time.Millisecond)))
+	_, err = r.Read(make([]byte, 1))
+	assert.ErrorIs(t, err, os.ErrDeadlineExceeded)
 }
