@@ -88,7 +88,7 @@ func (c *call) connectNewArchive(path string) {
 		return
 	}
 	if err := a.Connect(false); err != nil {
-		c.warn("cannot link to the new archive, so an earlier release may not find it: " + err.Error())
+		c.warn("cannot link to the new archive, so it may not be found by the file's other path: " + err.Error())
 	}
 	if a.OutsideMount() {
 		c.warn("only the database file is mounted, so the new archive " + a.Dir() + " would be lost with the container: mount the file's directory instead")

@@ -81,13 +81,6 @@ func Rename(from, to string) error {
 // if the file did not exist.
 func Remove(path string) error {
 	parent, base := filepath.Split(path)
-	return RemoveAll(parent, func(name string) bool { return name == base })
-}
-
-// RemoveAll removes the matching files in a directory, and any temporary files that a crashed Write
-// left for them. It must not run concurrently with a Write to one of them. The removal is durable
-// when RemoveAll returns nil, even if no file matched.
-func RemoveAll(parent string, match func(name string) bool) error {
 	parent = filepath.Clean(parent)
 	entries, err := os.ReadDir(parent)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -96,14 +89,14 @@ func RemoveAll(parent string, match func(name string) bool) error {
 	if err != nil {
 		return err
 	}
-	// Sync even if nothing matches: a removal before a crash may not be durable yet.
+	// Sync even if the file is missing: a removal before a crash may not be durable yet.
 	return InDir(parent, func() error {
 		for _, e := range entries {
 			name, left := strings.CutPrefix(e.Name(), Unfinished)
 			if i := strings.LastIndexByte(name, '-'); left && i >= 0 {
 				name = name[:i]
 			}
-			if !e.IsDir() && match(name) {
+			if !e.IsDir() && name == base {
 				if err := os.Remove(filepath.Join(parent, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
 					return err
 				}

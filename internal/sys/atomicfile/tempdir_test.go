@@ -11,8 +11,7 @@ import (
 )
 
 // TestTempDir checks that NewTempDir removes the directories of killed processes, and keeps those
-// that are still locked. A directory without a lock file comes from an older release, and is kept
-// for a day.
+// that are still locked. A directory without a lock file is kept for a day.
 func TestTempDir(t *testing.T) {
 	parent := t.TempDir()
 	held, err := NewTempDir(parent)

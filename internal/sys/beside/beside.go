@@ -2,11 +2,11 @@
 // symbolic link or a mount point.
 //
 // A link is often in a directory that lasts for one release, so everything belongs next to its
-// target. Earlier releases look only next to the link, and must be able to take over:
+// target:
 //
-//   - Sockets and the lease file are in both places; see [File.Paths].
-//   - The archive is next to the target, with a link from the other place; see [File.Archive].
-//   - Temporary files are next to the target; see [File.Home].
+//   - Sockets and the lease file are only there; see [File.Real].
+//   - The archive is there, with a link from the other place; see [File.Archive].
+//   - Temporary files are there if its directory is writable; see [File.Home].
 //
 // Only the last element of a path counts. A link in a parent directory leads to the same neighbors.
 package beside
@@ -72,15 +72,6 @@ func (f File) IsLink() bool { return f.Given != f.Real }
 // Link returns a path of the link that stays valid if a link in a parent directory, such as
 // "current", is changed.
 func (f File) Link() string { return resolveDir(atomicfile.Abs(f.Given)) }
-
-// Paths returns the file's paths with suffix appended. The real one is first, because it is the
-// same for all processes.
-func (f File) Paths(suffix string) []string {
-	if f.IsLink() {
-		return []string{f.Real + suffix, f.Given + suffix}
-	}
-	return []string{f.Given + suffix}
-}
 
 // Home returns the path next to which new files are created. That is the real path, unless only the
 // link's directory is writable.

@@ -41,12 +41,12 @@ func TestLocate(t *testing.T) {
 	}, "data/g.db")
 	for _, path := range []string{"releases/1/g.db", "current/g.db", "chain", "dots"} {
 		f := Locate(path)
-		assert.Equal(t, []string{top + "/data/g.db.x", path + ".x"}, f.Paths(".x"))
+		assert.Equal(t, File{Given: path, Real: top + "/data/g.db"}, f)
 		assert.NoError(t, f.CheckTarget())
 	}
 	assert.Equal(t, top+"/releases/1/g.db", Locate("current/g.db").Link())
 	for _, path := range []string{"data/g.db", "disk/g.db", "disk/new.db"} {
-		assert.Equal(t, []string{path + ".x"}, Locate(path).Paths(".x"))
+		assert.Equal(t, File{Given: path, Real: path}, Locate(path))
 		assert.NoError(t, Locate(path).CheckTarget())
 	}
 	err := Locate("dangling").CheckTarget()
