@@ -15,7 +15,7 @@ shift
 json=(./archive ./cli/internal/... ./internal/display ./internal/service/kindnote ./internal/storage/notes ./internal/text/... ./invariant)
 json+=(./internal/remote/continuous ./savepointtest)
 # These depend on the layout of values in memory, or on the names in a stack trace.
-runtime=(./internal/codec/... ./internal/run/... ./internal/service/unsaved ./internal/core ./engine/bolt/internal/memtable)
+runtime=(./internal/codec/... ./internal/run/... ./internal/service/unsaved ./internal/core ./internal/bolt/memtable)
 # In these large packages, only some tests concern either.
 large=(./cli ./inspect ./tests/boundary)
 selection='JSON|Import_EndsAt|Mapping|Action|Nested'
