@@ -15,7 +15,7 @@ func TestSalvage_HighestSeq(t *testing.T) {
 	m := salvagedMachine{head: layout.Head{Seq: engine.All}}
 	m.record.Gaps = record.Gaps{{From: 5, To: engine.All}}
 	m.findLost()
-	require.Equal(t, []engine.LostRecords{{From: 1, To: 4}}, m.lost)
+	require.Equal(t, []LostRecords{{From: 1, To: 4}}, m.lost)
 
 	block := foundVersion{foundValue: foundValue{seq: 1, last: engine.All}}
 	require.Len(t, fillGaps(nil, []foundVersion{block}, 1, engine.All), 1)

@@ -47,7 +47,7 @@ type salvage struct {
 	from, to string
 	keyring  *format.Keyring // nil without encryption keys
 	logger   *slog.Logger
-	report   engine.SalvageReport
+	report   Report
 	progress func(done, total int64) // the caller's callback; may be nil
 	done     int64                   // the value last passed to progress
 

@@ -49,7 +49,6 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/encryption"
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bolt/diskspace"
 	"github.com/liap-tui/savepoint/internal/bolt/layout"
 	"github.com/liap-tui/savepoint/internal/feature/erasure/shredding"
@@ -57,50 +56,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/keystore"
 )
-
-// A Report describes what was found in a corrupt file, and how much of it is in the new file.
-//
-// Its fields and methods are:
-//
-//	Bytes, Unreadable            int64         // the corrupt file's size, and its unreadable bytes
-//	Tree                         bool          // the latest transaction was found
-//	Closed                       bool          // the file was closed properly
-//	Machines, Records, Snapshots int64         // the contents of the new file
-//	Lost                         int64         // the records that are known to be lost
-//	Purged                       int64         // the machines that were omitted as purged
-//	Encrypted                    int64         // the machines that were copied without decoding
-//	Nameless                     int64         // the machines that were omitted as unidentifiable
-//	Damaged                      []Machine     // up to 10,000 machines that have lost data
-//	DamagedMachines              int64         // the total number of such machines
-//	Took                         time.Duration // how long the salvage took
-//
-//	LogValue() slog.Value
-//
-// See [engine.SalvageReport] for details.
-type Report = engine.SalvageReport
-
-// Machine describes a machine that has lost data.
-//
-// Its fields are:
-//
-//	Kind, ID string        // the machine
-//	Seq      uint64        // its latest known record; 0 if only its name was found
-//	Lost     []LostRecords // the records that it has lost
-//	Head     bool          // its head was lost, so records after Seq may be lost too
-//	Newest   bool          // its latest state can still be loaded
-//
-// See [engine.SalvagedMachine] for details.
-type Machine = engine.SalvagedMachine
-
-// LostRecords is a range of consecutive records that a machine has lost.
-//
-// Its fields are:
-//
-//	From, To uint64 // the first and last lost seq
-//	At       int64  // their byte offset in the corrupt file, or 0 if it is unknown
-//
-// See [engine.LostRecords] for details.
-type LostRecords = engine.LostRecords
 
 // Options configure a salvage. A nil *Options, or the zero value of a field, selects the defaults.
 type Options struct {

@@ -100,7 +100,7 @@ func (m *salvagedMachine) openEvent(seq uint64, b []byte) ([]byte, error) {
 // Without that, lostRecordsOfLocked relies on bbolt's tree, which shows the key ranges of the lost
 // pages. kept lists the blocks that go into the new file, sorted by seq, and last is the machine's
 // latest seq.
-func (m *salvagedMachine) lostRecordsOfLocked(kept []*foundVersion, last uint64) (lost []engine.LostRecords) {
+func (m *salvagedMachine) lostRecordsOfLocked(kept []*foundVersion, last uint64) (lost []LostRecords) {
 	begin := m.lockedBase(kept, last) + 1
 	missing := slices.Clone(m.s.lostEvents)
 	for i := range m.damaged {
@@ -131,20 +131,20 @@ func (m *salvagedMachine) lostRecordsOfLocked(kept []*foundVersion, last uint64)
 				continue
 			}
 			if v.seq > from {
-				lost = append(lost, engine.LostRecords{From: from, To: v.seq - 1, At: r.at})
+				lost = append(lost, LostRecords{From: from, To: v.seq - 1, At: r.at})
 			}
 			from = v.last + 1
 		}
 		if from <= to {
-			lost = append(lost, engine.LostRecords{From: from, To: to, At: r.at})
+			lost = append(lost, LostRecords{From: from, To: to, At: r.at})
 		}
 	}
 	return joinLost(lost)
 }
 
 // joinLost sorts ranges of lost records, and merges those that overlap or are adjacent.
-func joinLost(lost []engine.LostRecords) (joined []engine.LostRecords) {
-	slices.SortFunc(lost, func(a, b engine.LostRecords) int { return cmp.Compare(a.From, b.From) })
+func joinLost(lost []LostRecords) (joined []LostRecords) {
+	slices.SortFunc(lost, func(a, b LostRecords) int { return cmp.Compare(a.From, b.From) })
 	for _, l := range lost {
 		if n := len(joined); n > 0 && l.From <= joined[n-1].To+1 {
 			joined[n-1].To = max(joined[n-1].To, l.To)

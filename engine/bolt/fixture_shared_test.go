@@ -214,12 +214,18 @@ func playGames(t testing.TB, e *Engine, kind uint32, machines int, from, to uint
 
 // SalvageFile is salvage.File. That package imports this one, so only an external test file can set
 // the variable.
-var SalvageFile func(ctx context.Context, from, to string, o SalvageOptions) (*engine.SalvageReport, error)
+var SalvageFile func(ctx context.Context, from, to string, o SalvageOptions) (SalvageReport, error)
 
 // SalvageOptions holds the fields of salvage.Options that these tests use.
 type SalvageOptions struct {
 	Keys   encryption.Keys
 	Logger *slog.Logger
+}
+
+// SalvageReport holds the fields of salvage.Report that these tests use.
+type SalvageReport struct {
+	Tree    bool
+	Damaged []struct{ Head, Newest bool }
 }
 
 // thresholdOf returns the normal value of a threshold of the engine's packages.

@@ -1,13 +1,12 @@
-package engine
+package salvage
 
 import (
 	"log/slog"
 	"time"
 )
 
-// A SalvageReport is the result of a salvage, which copies whatever is still readable in a corrupt
-// file to a new file. The report describes what was found and how much of it was saved.
-type SalvageReport struct {
+// A Report describes what was found in a corrupt file, and how much of it is in the new file.
+type Report struct {
 	// Bytes is the size of the corrupt file. Unreadable is the number of those bytes that could not
 	// be read from the disk.
 	Bytes, Unreadable int64
@@ -42,13 +41,13 @@ type SalvageReport struct {
 	Nameless int64
 	// Damaged lists the machines that have lost data, up to a limit of 10,000.
 	// DamagedMachines is the total number of such machines, including any that are not listed.
-	Damaged         []SalvagedMachine
+	Damaged         []Machine
 	DamagedMachines int64
 	Took            time.Duration
 }
 
-// A SalvagedMachine is a machine that has lost data.
-type SalvagedMachine struct {
+// A Machine is a machine that has lost data.
+type Machine struct {
 	// Kind and ID name the machine. If the kind has been renamed, Kind is its original name, which
 	// is the one stored in the file.
 	Kind, ID string
@@ -76,7 +75,7 @@ type LostRecords struct {
 }
 
 // LogValue returns the report as a group of attributes.
-func (r SalvageReport) LogValue() slog.Value {
+func (r Report) LogValue() slog.Value {
 	return slog.GroupValue(slog.Int64("bytes", r.Bytes), slog.Int64("unreadable", r.Unreadable), slog.Bool("tree", r.Tree), slog.Int64("machines", r.Machines),
 		slog.Int64("records", r.Records), slog.Int64("lost", r.Lost), slog.Int64("damaged machines", r.DamagedMachines), slog.Duration("time", r.Took))
 }

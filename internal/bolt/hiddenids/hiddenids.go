@@ -1,26 +1,29 @@
-package bolt
+// Package hiddenids wraps the bolt engine so that it encrypts the machine IDs in its file. The
+// encryption is deterministic, so that an ID can be looked up. It uses a per-file secret, which is
+// stored as a note and encrypted like all notes.
+package hiddenids
 
 import (
 	"context"
 	"fmt"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/internal/bolt/idcipher"
+	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/text/plural"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
-// HiddenIDs is an Engine that encrypts machine IDs in its file. The encryption is deterministic, so
-// that an ID can be looked up. It uses a per-file secret, which is stored as a note and encrypted
-// like all notes.
+// An Engine is a bolt engine that encrypts machine IDs.
 //
 // A machine's key consists of its kind and its ID, and only the ID is encrypted. Scan can therefore
 // still list the machines of one kind, though not in the order of their IDs. A Scan for an ID
 // prefix fails with an error that matches engine.ErrUnsupported.
-type HiddenIDs struct {
-	*Engine
+type Engine struct {
+	*bolt.Engine
 	cipher *idcipher.Cipher
 
 	// These fields are used by Commit, which is never called concurrently.
@@ -29,34 +32,33 @@ type HiddenIDs struct {
 	writes []engine.Write    // scratch
 }
 
-// HideIDs returns a [HiddenIDs] that wraps e and encrypts machine IDs, if want is true or if the
-// IDs in the file are already encrypted. Otherwise it returns e itself. HideIDs must be called
-// before e is used.
+// Wrap returns an [Engine] that wraps e, if want is true or if the IDs in the file are already
+// encrypted. Otherwise it returns e itself. Wrap must be called before e is used. path names the
+// file in errors.
 //
 // Existing IDs cannot be encrypted later. If want is true and the file has machines with plaintext
 // IDs, no data is changed and the error matches engine.ErrUnsupported.
-func HideIDs(e *Engine, want bool) (engine.Engine, error) {
+func Wrap(e *bolt.Engine, path string, want bool) (engine.Engine, error) {
 	ctx := context.Background()
 	secret, err := e.Note(ctx, record.NoteIDs)
 	if err == nil && secret == nil && want {
 		secret, err = newIDSecret(ctx, e)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("hide the IDs in %s: %w", e.path, err)
+		return nil, fmt.Errorf("hide the IDs in %s: %w", path, err)
 	}
 	if secret == nil {
 		return e, nil
 	}
 	c, err := idcipher.New(secret)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the secret that encrypts the machine IDs in %s is invalid: %w", engine.ErrCorrupt, e.path, err)
+		return nil, fmt.Errorf("%w: the secret that encrypts the machine IDs in %s is invalid: %w", engine.ErrCorrupt, path, err)
 	}
-	e.hidden.Store(true)
-	return &HiddenIDs{Engine: e, cipher: c, stored: map[string]string{}}, nil
+	return &Engine{Engine: e, cipher: c, stored: map[string]string{}}, nil
 }
 
-func newIDSecret(ctx context.Context, e *Engine) ([]byte, error) {
-	if e.opt.keys == nil {
+func newIDSecret(ctx context.Context, e *bolt.Engine) ([]byte, error) {
+	if !boltbridge.FileOf(e).Protection().Encrypted {
 		return nil, fmt.Errorf("%w: HideIDs requires encryption, and the file is not encrypted", engine.ErrUnsupported)
 	}
 	size, err := e.Size(ctx)
@@ -70,9 +72,16 @@ func newIDSecret(ctx context.Context, e *Engine) ([]byte, error) {
 	return secret, e.SetNote(ctx, record.NoteIDs, secret)
 }
 
-// Commit implements [engine.Engine]. It stores the steps as [Engine.Commit] does, with the machine
+// Limits implements [engine.Engine].
+func (h *Engine) Limits() engine.Limits {
+	l := h.Engine.Limits()
+	l.Unordered = true
+	return l
+}
+
+// Commit implements [engine.Engine]. It stores the steps as [bolt.Engine.Commit] does, with the machine
 // IDs encrypted. The errors in out contain the plaintext IDs.
-func (h *HiddenIDs) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+func (h *Engine) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
 	h.steps = h.steps[:0]
 	h.writes = h.writes[:0]
 	for i := range steps {
@@ -99,9 +108,9 @@ func (h *HiddenIDs) Commit(ctx context.Context, steps []engine.Step, out []engin
 	return err
 }
 
-// Load implements [engine.Engine]. It reads one machine as [Engine.Load] does, and returns the
+// Load implements [engine.Engine]. It reads one machine as [bolt.Engine.Load] does, and returns the
 // machine's head. The argument machine is the machine's key, with the ID in plaintext.
-func (h *HiddenIDs) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
+func (h *Engine) Load(ctx context.Context, machine string, want engine.LoadRange, fn func(engine.Item) error) (engine.Head, error) {
 	head, err := h.Engine.Load(ctx, h.cipher.Hide(machine), want, func(it engine.Item) error {
 		it.Err = h.showError(it.Err)
 		return fn(it)
@@ -113,7 +122,7 @@ func (h *HiddenIDs) Load(ctx context.Context, machine string, want engine.LoadRa
 // the key is decrypted, but the machines are visited in the order of their encrypted keys. prefix
 // must be empty, or be the part of a key that encodes the kind; it cannot include any part of an
 // ID.
-func (h *HiddenIDs) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
+func (h *Engine) Scan(ctx context.Context, prefix, after string, limit int, fn func(machine string, h engine.Head) error) error {
 	after, err := h.cipher.HideRange(prefix, after)
 	if err != nil {
 		return err
@@ -125,12 +134,12 @@ func (h *HiddenIDs) Scan(ctx context.Context, prefix, after string, limit int, f
 }
 
 // Heads implements [engine.Engine].
-func (h *HiddenIDs) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
+func (h *Engine) Heads(ctx context.Context, machines []string, fn func(machine string, h engine.Head) error) error {
 	return contract.HeadsByLoad(ctx, h, machines, fn)
 }
 
 // Written implements [engine.Engine]. The argument machine has the ID in plaintext.
-func (h *HiddenIDs) Written(ctx context.Context, machine string) (kind uint32, schema uint64, err error) {
+func (h *Engine) Written(ctx context.Context, machine string) (kind uint32, schema uint64, err error) {
 	kind, schema, err = h.Engine.Written(ctx, h.cipher.Hide(machine))
 	return kind, schema, h.showError(err)
 }
@@ -138,19 +147,19 @@ func (h *HiddenIDs) Written(ctx context.Context, machine string) (kind uint32, s
 // Feed implements [engine.Engine]. It calls fn for the records of all machines after a position, in
 // position order and with the machine IDs decrypted. It returns the position from which a later
 // call can continue.
-func (h *HiddenIDs) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
+func (h *Engine) Feed(ctx context.Context, after uint64, limit int, fn func(engine.Record) error) (uint64, error) {
 	return h.Engine.Feed(ctx, after, limit, h.showRecords(fn))
 }
 
 // Query implements [engine.Engine]. It calls fn for the records that q selects, with the machine
 // IDs decrypted.
-func (h *HiddenIDs) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
+func (h *Engine) Query(ctx context.Context, q engine.Query, fn func(engine.Record) error) error {
 	return h.Engine.Query(ctx, q, h.showRecords(fn))
 }
 
-// Scrub implements [engine.File]. It checks the file for corruption as [Engine.Scrub] does, and
+// Scrub implements [engine.File]. It checks the file for corruption as [bolt.Engine.Scrub] does, and
 // decrypts the machine IDs that it reports to p.Found.
-func (h *HiddenIDs) Scrub(ctx context.Context, p engine.Pass) (engine.CheckReport, error) {
+func (h *Engine) Scrub(ctx context.Context, p engine.Pass) (engine.CheckReport, error) {
 	if found := p.Found; found != nil {
 		p.Found = func(d *engine.Damage, stored []byte) {
 			shown := *d
@@ -161,9 +170,9 @@ func (h *HiddenIDs) Scrub(ctx context.Context, p engine.Pass) (engine.CheckRepor
 	return h.Engine.Scrub(ctx, p)
 }
 
-// hideCached is like idcipher.Cipher.Hide, but caches its results. It is used for writes, because most machines
-// that are written to are soon written to again.
-func (h *HiddenIDs) hideCached(key string) string {
+// hideCached is like idcipher.Cipher.Hide, but caches its results. It is used for writes, because
+// most machines that are written to are soon written to again.
+func (h *Engine) hideCached(key string) string {
 	stored, ok := h.stored[key]
 	if !ok {
 		if len(h.stored) >= maxStoredKeys {
@@ -175,12 +184,12 @@ func (h *HiddenIDs) hideCached(key string) string {
 	return stored
 }
 
-// maxStoredKeys bounds HiddenIDs.stored.
+// maxStoredKeys bounds Engine.stored.
 var maxStoredKeys = threshold.New("bolt.maxStoredKeys", 1<<15, 1)
 
 // showRecords wraps fn so that it receives records with decrypted keys. It remembers the last key,
 // because consecutive records often belong to the same machine.
-func (h *HiddenIDs) showRecords(fn func(engine.Record) error) func(engine.Record) error {
+func (h *Engine) showRecords(fn func(engine.Record) error) func(engine.Record) error {
 	var stored, machine string
 	return func(r engine.Record) error {
 		if r.Machine != stored {
@@ -195,7 +204,7 @@ func (h *HiddenIDs) showRecords(fn func(engine.Record) error) func(engine.Record
 
 // showError returns a copy of an *engine.Damage or an *engine.Conflict in which the machine key is
 // decrypted. It returns other errors unchanged.
-func (h *HiddenIDs) showError(err error) error {
+func (h *Engine) showError(err error) error {
 	switch e := err.(type) {
 	case *engine.Damage:
 		shown := *e
