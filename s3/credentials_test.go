@@ -175,7 +175,7 @@ func TestCredentials_ProviderErrors(t *testing.T) {
 		provider := aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) { return aws.Credentials{}, cause })
 		to, err := s3.New(awss3.New(awss3.Options{BaseEndpoint: &endpoint, Region: "auto", Credentials: provider}), "studio", "")
 		require.NoError(t, err)
-		assertAllFail(t, to.(target), kind, "set AWS_ACCESS_KEY_ID")
+		assertAllFail(t, target{to.(optional)}, kind, "set AWS_ACCESS_KEY_ID")
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 	"github.com/liap-tui/savepoint/s3/internal/miniotest"
 )
 
-// optional is everything that the package's targets implement.
+// optional holds the methods of the package's targets that these tests call.
 type optional interface {
 	backup.Target
 	Versioned(ctx context.Context) (bool, error)

@@ -134,7 +134,7 @@ func drill(t *testing.T, endpoint string, b behavior) {
 	require.NoError(t, h.db.Close())
 
 	h.path = filepath.Join(t.TempDir(), "games.db")
-	_, err := backup.Restore(t.Context(), at(t, h.options.Backup.URL), h.path, backup.Moment{})
+	_, err := backup.Restore(t.Context(), at(t, h.options.Backup.URL).optional, h.path, backup.Moment{})
 	require.NoError(t, err)
 	h.start(t.Context())
 	require.NoError(t, h.db.Close())

@@ -85,7 +85,7 @@ func TestURL_Settings(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			miniotest.Setenv(t, c.env...)
 			to := at(t, "s3://studio/games?"+c.query)
-			o := s3.ClientOptions(to)
+			o := s3.ClientOptions(to.optional)
 			assert.Equal(t, c.endpoint, aws.ToString(o.BaseEndpoint))
 			assert.Equal(t, c.region, o.Region)
 			assert.Equal(t, c.path, o.UsePathStyle)
