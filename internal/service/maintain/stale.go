@@ -101,16 +101,24 @@ var finishedNote = notes.Declare[finishedCheck](notes.Spec{Name: record.NoteFini
 // relabels every machine does not fill the memory with reports.
 func (k *Kind) checkFinished(ctx context.Context) error {
 	db, note := k.of.env.Catalog, finishedNote.Of(k.Stored)
+	c, err := note.Read(ctx, db.Notes)
+	if err != nil {
+		return err
+	}
+	if c.Version > k.Version && db.Writable() == nil {
+		// The newer version has to check the machines that this one finishes. It would not notice
+		// them by their number if as many others are purged.
+		_ = note.Write(ctx, db.Notes, finishedCheck{})
+	}
 	presumed, err := k.CountPresumed(ctx)
 	if err != nil || presumed == 0 {
 		return err
 	}
-	c, err := note.Read(ctx, db.Notes)
 	if c.Version != k.Version || !slices.Equal(c.Final, k.FinalPhases()) || c.Machines < presumed || c.OnlyReopened == k.FinalAsStored {
 		c = finishedCheck{Version: k.Version, Final: k.FinalPhases(), Machines: presumed, OnlyReopened: !k.FinalAsStored}
 	}
-	if err != nil || c.Done {
-		return err
+	if c.Done {
+		return nil
 	}
 	from, err := k.findBookmark(ctx, c.After)
 	if err != nil {
