@@ -46,7 +46,7 @@ type ageMark struct {
 	Open time.Duration
 }
 
-// note is the stored form of a Clock. Earlier releases discard a note with any other field.
+// note is the stored form of a Clock.
 type note struct {
 	Open  time.Duration
 	Marks []ageMark
