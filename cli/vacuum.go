@@ -16,8 +16,8 @@ func vacuumCommand() *command {
 		text: `
 Shrink a file by copying its contents to a new file, verifying the copy, and
 replacing the original with it. This needs enough disk space for the copy. After
-an error, the original is unchanged. The new file keeps no text of purged machines.
-The server must be stopped.
+an error, the original is unchanged. The new file keeps no text of purged
+machines. The server must be stopped.
 
 The command asks for confirmation only if the file has corrupt values, because
 its free space may contain intact copies of them that "salvage" can find.`,
