@@ -23,7 +23,7 @@ func prepareSideFiles(db *core.DB) {
 	if used || db.Options.Archive == nil {
 		fills := !named && db.Options.Archives()
 		if err := a.Connect(fills); err != nil {
-			db.Log.Warn("cannot link to the archive, so an earlier release or a command with the file's other path may not find it",
+			db.Log.Warn("cannot link to the archive, so a command with the file's other path may not find it",
 				"archive", a.Dir(), "error", err)
 		}
 		a.WarnOfLocation(db.Log)
