@@ -17,7 +17,8 @@ var ErrBusy = errors.New("savepoint: busy")
 // FIFO order. The zero Lock is unlocked.
 type Lock struct {
 	state  atomic.Uint32          // lockFree, lockHeld or lockWanted
-	flags  atomic.Uint32          // lockStuck and lockLong
+	stuck  atomic.Bool            // a wait exceeded maxHold, and none has succeeded since
+	long   atomic.Bool            // see BeginLongHold; set only while mu is held
 	holder atomic.Pointer[Waiter] // the holder, if it came from NewWaiter
 
 	mu      sync.Mutex
@@ -29,12 +30,6 @@ const (
 	lockFree   = iota
 	lockHeld   // held, with no waiters
 	lockWanted // held, possibly with waiters; Release hands it over
-)
-
-// The flags of a Lock. They share a word, because every machine contains a Lock.
-const (
-	lockStuck uint32 = 1 << iota // a wait exceeded maxHold, and none has succeeded since
-	lockLong                     // see BeginLongHold; set only while mu is held
 )
 
 // A turn represents one call that is waiting for a Lock.
@@ -79,7 +74,7 @@ func (l *Lock) acquire(ctx context.Context, m *Marks, who *Waiter, avoidsLong bo
 	if err != nil { // the lock was handed over just as the wait failed
 		<-t.came
 	}
-	l.flags.And(^lockStuck)
+	l.stuck.Store(false)
 	return nil
 }
 

@@ -17,17 +17,17 @@ var errHeldLong = fmt.Errorf("%w", ErrGaveWay)
 func (l *Lock) BeginLongHold() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.flags.Or(lockLong)
+	l.long.Store(true)
 	for _, t := range l.waiting {
 		t.tellLong()
 	}
 }
 
 // EndLongHold undoes BeginLongHold. It must be called before Release.
-func (l *Lock) EndLongHold() { l.flags.And(^lockLong) }
+func (l *Lock) EndLongHold() { l.long.Store(false) }
 
 // HeldLong reports whether a long hold is in progress.
-func (l *Lock) HeldLong() bool { return l.flags.Load()&lockLong != 0 }
+func (l *Lock) HeldLong() bool { return l.long.Load() }
 
 // AcquireUnlessLong is like Acquire, but returns false and no error if it meets a long hold.
 func (l *Lock) AcquireUnlessLong(ctx context.Context, m *Marks, who *Waiter) (bool, error) {

@@ -75,7 +75,7 @@ func (w *Waiter) Drop(l *Lock) {
 // with ErrGaveWay when w has to give way. The caller must call end after the wait.
 func (w *Waiter) wait(ctx context.Context, m *Marks, l *Lock) (bounded context.Context, end func()) {
 	limit, again := w.limits[l]
-	if !again && l.flags.Load()&lockStuck == 0 {
+	if !again && !l.stuck.Load() {
 		limit = maxHold
 	}
 	ctx, giveWay := context.WithCancelCause(ctx)
@@ -89,7 +89,7 @@ func (w *Waiter) wait(ctx context.Context, m *Marks, l *Lock) (bounded context.C
 	}
 	return bounded, func() {
 		if context.Cause(bounded) == errTooLong {
-			l.flags.Or(lockStuck)
+			l.stuck.Store(true)
 			w.limits[l] = limit + maxHold
 		}
 		stop()
