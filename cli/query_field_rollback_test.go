@@ -37,7 +37,6 @@ func TestQueryField_RolledBackTwice(t *testing.T) {
 	}
 	db, s, _ := start(3)
 	must(s.Save(ctx, "a", &tin{Coins: 3}))
-	//lint:ignore SA1019 Restore and TakeBack must keep working.
 	rollBack(db, s, savepoint.MigrateOptions{To: v2, Restore: true, TakeBack: true})
 	db, s, _ = start(2)
 	rollBack(db, s, savepoint.MigrateOptions{To: v1})

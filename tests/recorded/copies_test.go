@@ -6,18 +6,20 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+	"go.etcd.io/bbolt"
+
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine/bolt"
 	"github.com/liap-tui/savepoint/engine/memory"
 	"github.com/liap-tui/savepoint/engine/transfer"
+	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/mirror"
 	"github.com/liap-tui/savepoint/salvage"
 	"github.com/liap-tui/savepoint/tests/internal/dbfile"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
-	"github.com/stretchr/testify/require"
-	"go.etcd.io/bbolt"
 )
 
 func copyBackedUp(s *studio) change {
@@ -88,6 +90,22 @@ func copyNextMajor(r *release) {
 	same := func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
 	r.kind.Version = savepoint.V(2, 0, 0)
 	r.kind.Migrations = []savepoint.Migration{{From: savepoint.V(1, 0, 0), To: r.kind.Version, Up: same, Down: same}}
+}
+
+// A release with other rules replays a copy as it was played.
+func TestCopies_KeepTheRecordedStates(t *testing.T) {
+	long.Sweep(t)
+	for name, makeCopy := range copyMethods {
+		t.Run(name, func(t *testing.T) {
+			s := newStudio(t)
+			s.deploy(0, copyBackedUp(s)).join().roll(3)
+			s.deploy(0, copyBackedUp(s), unrecorded).roll(1).stop()
+			to := dbtest.NewPath(t)
+			makeCopy(s, to)
+			s.path = to
+			s.deploy(1, unrecorded).requireReplay(1).roll(1)
+		})
+	}
 }
 
 func TestCopies_Archive(t *testing.T) {
