@@ -32,6 +32,6 @@ func TestReopened_AfterARollbackThatPurges(t *testing.T) {
 		require.False(t, asksForMigrate(s.DB()))
 		require.NoError(t, s.Purge(t.Context(), finishedBout(0)))
 		dbtest.AppendAll(t, s, "after-rollback", boutBegun{Player: "late"}, boutStaged{"over"})
-		assert.True(t, asksForMigrate(start(reopeningLate()).DB()))
+		assert.Contains(t, lobbyAfterTheCheck(t, start(reopeningLate())), "after-rollback")
 	})
 }

@@ -60,22 +60,14 @@ func TestSize_AMigrationReopensTheLastMachine(t *testing.T) {
 	want := []string{"abandoned", last}
 
 	eachSize(t, "lobby", func(t *testing.T, large int64) {
-		b := aged(t, large)
-		for _, o := range []savepoint.Options{{ReadOnly: true}, noPasses, noPasses} {
-			s := b.startAs(t, large, o, next)
-			assert.Equal(t, want[:1], lobbyOf(t, s))
-			assert.Equal(t, !o.ReadOnly, asksForMigrate(s.DB()))
-			require.NoError(t, s.DB().Close())
-		}
-		s := b.startAs(t, large, noPasses, next)
-		requireMigrates(t, s, manyBouts+1)
-		assert.Equal(t, want, lobbyOf(t, s))
+		s := aged(t, large).startAs(t, large, noPasses, next)
+		assert.Equal(t, want, lobbyAfterTheCheck(t, s))
 		dbtest.RunTimersFor(t, s, 2*time.Hour)
 		assert.Equal(t, want, listBouts(t, s, savepoint.ListOptions{Phase: "late"}))
 	})
 	eachSize(t, "rehearsal", func(t *testing.T, large int64) {
 		var log strings.Builder
-		s := aged(t, large).startAs(t, large, savepoint.Options{ReadOnly: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}, next)
+		s := aged(t, large).startAs(t, large, savepoint.Options{ReadOnly: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}, asStored(next))
 		require.NoError(t, s.DB().Rehearse(t.Context()))
 		require.NoError(t, s.DB().Close())
 		assert.Regexp(t, last+".*call Migrate once this release runs", log.String())
@@ -109,8 +101,7 @@ func TestSize_ActiveReturnsAReopenedGame(t *testing.T) {
 			return r, nil
 		}}}
 		rooms = open()
-		assert.True(t, asksForMigrate(rooms.Machines().DB()))
-		requireMigrates(t, rooms.Machines(), manyBouts)
+		assert.False(t, asksForMigrate(rooms.Machines().DB()))
 		var active []room
 		for st, err := range rooms.Active(t.Context()) {
 			require.NoError(t, err)

@@ -32,13 +32,6 @@ type Listed struct {
 
 // Problem describes how h differs from l and how to fix that. It returns "" if h is up to date.
 func (l *Listed) Problem(k *Kind, h *record.Head) string {
-	if k.mayReopen(h) {
-		if k.Final[l.Phase] {
-			return ""
-		}
-		return fmt.Sprintf("a migration reopens the machine in phase %q, but timers and lists of the machines in play "+
-			"treat it as %q, as it was stored: call Migrate", l.Phase, h.Phase)
-	}
 	var found []string
 	remedy := "if Labels was changed, raise the minor version in Kind.Version"
 	if h.Phase != l.Phase {

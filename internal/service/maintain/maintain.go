@@ -28,7 +28,8 @@
 // Five seconds after Register, this check compares a sample of heads with their states. It then
 // does the same for all finished machines whose heads lists trust although an older version wrote
 // them, with a quarter of one processor. If there are 1,000 or more, it does that once per version,
-// and continues after a restart. It does not run on a read-only file.
+// and continues after a restart. Unless the kind has FinalAsStored, it migrates the machines that a
+// migration reopens. It does not run on a read-only file.
 //
 // # The check after a crash
 //
@@ -70,7 +71,7 @@ type Env struct {
 }
 
 // Machines provides the operations that need the states of a kind's machines. None of them loads a
-// machine into the cache, except Correct.
+// machine into the cache, except to write to it.
 type Machines interface {
 	// Recorded reports whether the kind records its states, so that they do not depend on the release.
 	Recorded() bool
@@ -91,7 +92,8 @@ type Machines interface {
 	MayBeStale(h *heads.Stored) bool
 	// CheckHead compares a machine's head with its state, and tells the catalog the result. It
 	// returns a description of the difference, or "" if there is none or the machine cannot be
-	// rebuilt. An error means that the pass cannot continue.
+	// rebuilt. It migrates a machine that a migration reopens, and reports a difference only if that
+	// fails. An error means that the pass cannot continue.
 	CheckHead(ctx context.Context, id string) (problem string, err error)
 
 	// RolledBack reports whether a newer version may have stored the phase in a head.

@@ -170,9 +170,13 @@ func (k *Kind) findBookmark(ctx context.Context, b bookmark) (id string, err err
 	return id, err
 }
 
-// FirstStaleFinished checks the finished machines of a registered kind without pauses, up to the
-// first stale head. It returns that machine and a description, or empty strings if there is none.
+// FirstStaleFinished checks the finished machines of a registered kind with FinalAsStored without
+// pauses, up to the first stale head. It returns that machine and a description, or empty strings if
+// there is none.
 func (m *Maintainer) FirstStaleFinished(ctx context.Context, kind *catalog.Kind) (id, problem string, err error) {
+	if !kind.FinalAsStored {
+		return "", "", nil
+	}
 	if presumed, err := kind.CountPresumed(ctx); err != nil || presumed == 0 {
 		return "", "", err
 	}
