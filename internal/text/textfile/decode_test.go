@@ -129,7 +129,7 @@ func TestDecodeJSON_Rejected(t *testing.T) {
 		start + `"\ud83c": 1}`: `line 3: \ud83c is an unpaired UTF-16 surrogate`,
 		wide + "}":             "line 3: the text is not valid UTF-16",
 		wide + "\x3D\xD8}\x00": "line 3: the text is not valid UTF-16",
-		wide[len("\xFF\xFE"):]: "line 1: character 2: invalid text (a NUL character, as in UTF-16 without a byte order mark): save the file as UTF-8",
+		wide[len("\xFF\xFE"):]: "line 1: character 2: invalid text (a NUL character: the file is not text, or is UTF-16 without a byte order mark): save the file as UTF-8",
 	} {
 		_, err := textfile.DecodeJSON([]byte(file))
 		assert.ErrorContains(t, err, want, "%q", file)

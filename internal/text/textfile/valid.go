@@ -23,7 +23,7 @@ func FirstInvalid(text []byte) (int, error) {
 		c, size := utf8.DecodeRune(text[at:])
 		switch {
 		case c == 0:
-			return at, fmt.Errorf("%w (a NUL character, as in UTF-16 without a byte order mark)", ErrInvalid)
+			return at, fmt.Errorf("%w (a NUL character: the file is not text, or is UTF-16 without a byte order mark)", ErrInvalid)
 		case c == utf8.RuneError && size == 1 && at == 0:
 			return at, ErrInvalid
 		case c == utf8.RuneError && size == 1:
