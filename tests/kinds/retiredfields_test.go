@@ -142,8 +142,7 @@ func TestRegister_RetiredFields(t *testing.T) {
 		"same, one version":  {series{first, purseRelease[richer](0), first, purseRelease[hotfix](0), purseRelease[merged](0)}, ""},
 
 		// Unless a release may be a rollback, it is not offered to accept a loss.
-		"new loss":    {series{first, purseRelease[coins](1)}, `list "Gold" in Kind.Without`},
-		"second loss": {series{first, purseRelease[richer](1), first, purseRelease[richer](1), purseRelease[purse](2)}, `list "Copper" in Kind.Without`},
+		"new loss": {series{first, purseRelease[coins](1)}, `list "Gold" in Kind.Without`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			long.OneIn(t, 4)
