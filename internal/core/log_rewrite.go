@@ -41,10 +41,6 @@ func (db *DB) Rewrite(ctx context.Context, at Address, r Rewriting) error {
 		if ack == nil && !r.DryRun {
 			db.queue.Release()
 		}
-		if r.Long && m.lock.Wanted() {
-			m.Unlock() // Release would evict the machine, and its waiters would lose their order.
-			return
-		}
 		db.Release(m)
 	}()
 	err = db.Callbacks.Run(func() (err error) {

@@ -186,22 +186,31 @@ func TestRedact_DelaysNoOtherMove(t *testing.T) {
 }
 
 func TestRedact_WaitingMovesKeepTheirOrder(t *testing.T) {
-	inParlors(t, savepoint.Options{}, func(s *parlorSite) {
-		finish := s.startRedaction("a")
-		var want, got [50]uint64
-		for i := range got {
-			want[i] = uint64(3 + i)
-			go func() {
-				head, _ := s.Append(s.ctx, "a", guestSip{})
-				got[i] = head.Seq
-			}()
-			synctest.Wait()
-		}
-		require.NoError(s.t, finish())
-		s.requireState("a", "nobody", 1+len(got))
-		synctest.Wait()
-		require.Equal(s.t, want, got)
-	})
+	for name, behindToast := range map[string]bool{"alone": false, "behind a transaction": true} {
+		t.Run(name, func(t *testing.T) {
+			inParlors(t, savepoint.Options{}, func(s *parlorSite) {
+				finish := s.startRedaction("a")
+				var want, got [50]uint64
+				sips := 1 + len(got)
+				if behindToast { // It gives way and waits without loading the game. Its next run comes last.
+					s.startToast("b", "a")
+					sips++
+				}
+				for i := range got {
+					want[i] = uint64(3 + i)
+					go func() {
+						head, _ := s.Append(s.ctx, "a", guestSip{})
+						got[i] = head.Seq
+					}()
+					synctest.Wait()
+				}
+				require.NoError(s.t, finish())
+				time.Sleep(time.Second)
+				s.requireState("a", "nobody", sips)
+				require.Equal(s.t, want, got)
+			})
+		})
+	}
 }
 
 func TestRedact_ReplayDelaysNoOtherGame(t *testing.T) {

@@ -148,9 +148,13 @@ func (l *Lock) leave(t *turn) bool {
 // TryAcquire takes the lock if it is free.
 func (l *Lock) TryAcquire() bool { return l.state.CompareAndSwap(lockFree, lockHeld) }
 
-// Wanted reports whether a call has begun to wait for the lock, which the caller holds. That call
-// may have given up since.
-func (l *Lock) Wanted() bool { return l.state.Load() == lockWanted }
+// Wanted reports whether a call is waiting for the lock, which the caller holds. That call may still
+// give up.
+func (l *Lock) Wanted() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.waiting) > 0
+}
 
 // Release frees the lock, or hands it over to the call that has waited longest.
 func (l *Lock) Release() {
