@@ -62,6 +62,7 @@ func NoteRelease(db *core.DB, k *core.Kind) {
 			return
 		}
 	}
+	recheckAfterRollback(db, k) // NoteStart may remove the rollback from the note.
 	upgrade := kindnote.Upgrade{Version: k.PackedVersion, Time: core.Micros(db.Options.Now())}
 	r, err := kindnote.NoteStart(db.Background, db.Engine, db.Notes, k.StoredName, k.KeyOf(""), k.Number, upgrade, Resumed(db))
 	if err != nil {

@@ -29,7 +29,8 @@
 // does the same for all finished machines whose heads lists trust although an older version wrote
 // them, with a quarter of one processor. If there are 1,000 or more, it does that once per version,
 // and continues after a restart. Unless the kind has FinalAsStored, it migrates the machines that a
-// migration reopens. It does not run on a read-only file.
+// migration reopens, except in a tool or while a rollback is pending. It starts again after a
+// rollback. It does not run on a read-only file.
 //
 // # The check after a crash
 //
@@ -151,9 +152,7 @@ func (k *Kind) Start() {
 		tasks.Start(task.Task{Name: "verify", Stage: task.BeforeWrites, After: firstPass, Every: passEvery, Run: k.of.verify,
 			Failure: "background verification did not finish: some machines were not replayed and compared with their stored states; the check will be retried"})
 	}
-	if !k.IsNew && !env.Catalog.ReadOnly {
-		tasks.Start(task.Task{Name: "check the heads of " + k.Name, Stage: task.BeforeWrites, After: checkAfter, Run: k.checkHeads})
-	}
+	k.startHeadCheck()
 	if env.CheckCrash && (env.Crashed || !k.IsNew) {
 		tasks.Start(task.Task{Name: "rebuild the machines of " + k.Name, Run: k.checkAfterCrash,
 			Failure: "the check for corrupt machines after an unclean close stopped early; no data is lost, but some machines are unchecked: call DB.RecoverAll to check them all"})

@@ -3,6 +3,7 @@ package maintain
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -23,6 +24,13 @@ const (
 	samplePerPhase = 8
 	sampleSize     = 64
 )
+
+// startHeadCheck schedules checkHeads, unless it is scheduled or running.
+func (k *Kind) startHeadCheck() {
+	if db := k.of.env.Catalog; !k.IsNew && !db.ReadOnly {
+		db.Tasks.Start(task.Task{Name: "check the heads of " + k.Name, Stage: task.BeforeWrites, After: checkAfter, Run: k.checkHeads})
+	}
+}
 
 // checkHeads looks for stale heads, so that they are noticed even if their machines are not loaded.
 // It begins with a sample, which soon reveals a change that affects many machines, and then covers
@@ -96,19 +104,39 @@ type bookmark struct {
 
 var finishedNote = notes.Declare[finishedCheck](notes.Spec{Name: record.NoteFinished, What: "the progress of the check of finished machines", IfCorrupt: notes.Ignore})
 
-// checkFinished checks the heads for which PresumesFinished is true. It never moves past a stale
-// head. So one is reported for as long as any exists, also after a restart, and a release that
-// relabels every machine does not fill the memory with reports.
+// RepeatFinishedCheck makes the check of a kind's finished machines start again, because some may
+// have been stored in an older version since it began.
+func (m *Maintainer) RepeatFinishedCheck(ctx context.Context, kind *catalog.Kind) {
+	for _, k := range m.all() {
+		if k.Kind == kind {
+			k.forgetFinishedCheck(ctx)
+			k.startHeadCheck()
+		}
+	}
+}
+
+// forgetFinishedCheck discards the progress of checkFinished. That function notices new machines
+// only by their number, which purges and migrations offset.
+func (k *Kind) forgetFinishedCheck(ctx context.Context) {
+	if db := k.of.env.Catalog; db.Writable() == nil {
+		_ = finishedNote.Of(k.Stored).Write(ctx, db.Notes, finishedCheck{})
+	}
+}
+
+// checkFinished checks the heads for which PresumesFinished is true. Its stored progress never moves
+// past a stale head, so one is found for as long as any exists, also after a restart.
+//
+// With FinalAsStored it waits at that head, so that a release that relabels every machine does not
+// fill the memory with reports. Otherwise it has failed to migrate the machine, and returns to it
+// after the others.
 func (k *Kind) checkFinished(ctx context.Context) error {
 	db, note := k.of.env.Catalog, finishedNote.Of(k.Stored)
 	c, err := note.Read(ctx, db.Notes)
 	if err != nil {
 		return err
 	}
-	if c.Version > k.Version && db.Writable() == nil {
-		// The newer version has to check the machines that this one finishes. It would not notice
-		// them by their number if as many others are purged.
-		_ = note.Write(ctx, db.Notes, finishedCheck{})
+	if c.Version > k.Version { // The newer version has to check the machines that this one finishes.
+		k.forgetFinishedCheck(ctx)
 	}
 	presumed, err := k.CountPresumed(ctx)
 	if err != nil || presumed == 0 {
@@ -125,14 +153,26 @@ func (k *Kind) checkFinished(ctx context.Context) error {
 		return err
 	}
 
+	var missed []string
+	var warn sync.Once
 	saved := time.Now()
 	save := func() {
-		if presumed >= db.LargeKind() && db.Writable() == nil {
+		if len(missed) == 0 && presumed >= db.LargeKind() && db.Writable() == nil {
 			_ = note.Write(ctx, db.Notes, c) // Without it, the next process repeats some work.
 		}
 		saved = time.Now()
 	}
-	p := k.headCheck(k.of.within(task.Steady), func(_, _ string) (bool, error) { return true, pace.Rest(ctx, recheckAfter) })
+	p := k.headCheck(k.of.within(task.Steady), func(id, problem string) (bool, error) {
+		if k.FinalAsStored {
+			return true, pace.Rest(ctx, recheckAfter)
+		}
+		warn.Do(func() {
+			db.Log.Warn("finished machines that a migration reopens are not in play yet, so timers and lists of the machines in play omit them: the attempt will be repeated",
+				"kind", k.Name, "first", id, "problem", problem)
+		})
+		missed = append(missed, id)
+		return false, nil
+	})
 	p.Select = func(h *heads.Stored) bool {
 		if h.Err == nil {
 			c.After = bookmarkOf(h) // It is saved only after its page has passed.
@@ -146,6 +186,16 @@ func (k *Kind) checkFinished(ctx context.Context) error {
 		return nil
 	}); err != nil {
 		return err
+	}
+	for len(missed) > 0 {
+		ids := missed
+		missed = nil
+		if err := pace.Rest(ctx, recheckAfter); err != nil {
+			return err
+		}
+		if err := p.Visit(ctx, ids); err != nil {
+			return err
+		}
 	}
 	c.Done = true
 	save()

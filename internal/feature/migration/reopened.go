@@ -1,0 +1,64 @@
+package migration
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+)
+
+// ErrOlderMayStart means that an older release is expected to start, which a migration would prevent.
+var ErrOlderMayStart = errors.New("a rollback is pending, or this process is only a tool")
+
+// PutInPlay migrates a finished machine if its migration reopens it, because timers and lists of the
+// machines in play go by the stored phase. Like a move, it does not check the machine's history.
+func PutInPlay(ctx context.Context, db *core.DB, k *core.Kind, id string) error {
+	if err := checkNoOlderMayStart(ctx, db, k); err != nil {
+		return err
+	}
+	own := savepoint.NewWriteOptions([]savepoint.WriteOption{savepoint.OriginSystem})
+	_, err := db.Write(ctx, k.At(id), core.OpMigrate, own, func(d *core.Draft) error {
+		if !d.Machine.Exists() || !k.Upcasts(d.Head.Version) { // It may have changed since the caller read it.
+			return nil
+		}
+		if phase, err := db.PhaseOfLoaded(k, id, &d.Machine.Live); err != nil || k.Final[phase] {
+			return err
+		}
+		return d.MigrateHere(savepoint.Because("reopened"))
+	}).Wait(ctx)
+	return err
+}
+
+// checkNoOlderMayStart returns ErrOlderMayStart if the kind has to stay as an older release can read it.
+func checkNoOlderMayStart(ctx context.Context, db *core.DB, k *core.Kind) error {
+	if leavesRollbacks(db) || rollbackOf(k) != nil {
+		return ErrOlderMayStart
+	}
+	if s := core.Attached[kindStart](k).suspended.Load(); s != nil { // Close may repeat the rollback.
+		pos, err := db.Catalog.LastPosition(ctx)
+		if err == nil && pos <= s.pos {
+			err = ErrOlderMayStart
+		}
+		return err
+	}
+	r, err := kindnote.ReadReleases(ctx, db.Notes, k.StoredName) // Another server may have begun one.
+	if err == nil && r.Rollback != nil && r.Rollback.From <= k.PackedVersion {
+		err = ErrOlderMayStart
+	}
+	return err
+}
+
+// recheckAfterRollback repeats the check of finished machines if the kind's version may have been
+// rolled back since it last started, because that finishes the reopened machines again.
+func recheckAfterRollback(db *core.DB, k *core.Kind) {
+	if k.IsNew || len(k.Migrations.Starts) == 0 {
+		return
+	}
+	r, err := kindnote.ReadReleases(db.Background, db.Notes, k.StoredName)
+	if last := cmp.Or(r.Rollback, r.Handed); err != nil || (last != nil && last.From <= k.PackedVersion) {
+		db.Maintainer.RepeatFinishedCheck(db.Background, k.Catalog)
+	}
+}
