@@ -89,7 +89,7 @@ func (db *DB) Pause(ctx context.Context, fn func() error) error {
 	return result
 }
 
-// backuper returns the engine's Backuper. It fails if the database is closed or has no file.
+// backuper returns the engine as an engine.File. It fails if the database is closed or has no file.
 func (db *DB) backuper() (engine.File, error) {
 	if db.Closed.Load() {
 		return nil, savepoint.ErrClosed

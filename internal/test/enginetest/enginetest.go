@@ -35,7 +35,7 @@ type Config struct {
 	// Cut makes e lose the next response from its database, at random either before or after the
 	// database has executed the request. Leave it nil if there is no network between them.
 	Cut func(t *testing.T, e engine.Engine)
-	// Event returns the event with its Terms encoded in its Bytes, for a Querier that reads terms
+	// Event returns the event with its Terms encoded in its Bytes, for an engine that reads terms
 	// from Bytes. If it is nil, events are used unchanged.
 	Event func(engine.Event) engine.Event
 	// Head returns a head that encodes a phase and whether the machine is deleted, for an engine
