@@ -137,7 +137,8 @@ func TestRegister_NamesTheCommand(t *testing.T) {
 	require.NoError(t, games.DB().Close())
 	_, err := sp.Register(open(t, path, tallies).DB(), older)
 	assert.ErrorIs(t, err, sp.ErrNewer)
-	assert.ErrorContains(t, err, "migrate <file.db> -kind dice -to 1.0.0")
+	assert.ErrorContains(t, err, `run "rollback <file.db>" with this binary`)
+	assert.ErrorContains(t, err, "Store.Migrate with To 1.0.0")
 }
 
 func TestRegister_SaysToKeepTheSetting(t *testing.T) {

@@ -66,7 +66,7 @@ func NoteRelease(db *core.DB, k *core.Kind) {
 	upgrade := kindnote.Upgrade{Version: k.PackedVersion, Time: core.Micros(db.Options.Now())}
 	r, err := kindnote.NoteStart(db.Background, db.Engine, db.Notes, k.StoredName, k.KeyOf(""), k.Number, upgrade, Resumed(db))
 	if err != nil {
-		db.Log.Warn("cannot record the start of a kind's version: if it was being rolled back, run migrate without -to",
+		db.Log.Warn("cannot record the start of a kind's version: if it was being rolled back, run migrate",
 			"kind", k.Name, "error", err)
 	}
 	if r == nil || db.Options.Shared || leavesRollbacks(db) {

@@ -100,7 +100,7 @@ func TestDice_Deploys(t *testing.T) {
 		func() { deploy("dice-v1"); bob.raise() },
 		func() { deploy("dice-v2"); bob.raise() },
 		func() {
-			out, err := exec.Command(filepath.Join(programs, "dice-v2"), "migrate", "dice.db", "-to", "1.1.0", "-yes").CombinedOutput()
+			out, err := exec.Command(filepath.Join(programs, "dice-v1"), "rollback", "dice.db", "-yes").CombinedOutput()
 			require.NoError(t, err, "%s", out)
 			bob.raise()
 			bob.until(allAnswered)

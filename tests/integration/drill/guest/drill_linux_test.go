@@ -59,7 +59,7 @@ func TestDrill(t *testing.T) {
 		{"configure", handover("dicectl configure changed.env"), "dice-v2", "changed.env"},
 		{"refused deploys", refusedDeploys, "dice-v2", "changed.env"},
 		{"crash", crash, "dice-v2", "changed.env"},
-		{"rollback across a migration", handover("dicectl rollback -to 1.1.0 -yes"), "dice-v1", "changed.env"},
+		{"rollback across a migration", handover("dicectl rollback"), "dice-v1", "changed.env"},
 		{"interrupted deploy", interruptedDeploy, "dice-patched", "good.env"},
 		{"rollback", handover("dicectl rollback"), "dice-v1", "good.env"},
 		{"stopped writing", stoppedWriting, "dice-v1", "good.env"},
