@@ -48,6 +48,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/run/task"
@@ -117,6 +118,7 @@ type Kind struct {
 	*catalog.Kind
 	of       *Maintainer
 	machines Machines
+	recheck  atomic.Bool // the running checkFinished is out of date; see RepeatFinishedCheck
 
 	// Only the verification's task uses these.
 	verified cursor

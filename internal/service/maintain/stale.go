@@ -39,7 +39,14 @@ func (k *Kind) checkHeads(ctx context.Context) error {
 	if k.of.env.Verify && k.headsMayBeStale() {
 		_ = k.checkSample(ctx) // The verification reports a failing database.
 	}
-	return k.checkFinished(ctx)
+	for {
+		if k.recheck.Swap(false) { // An earlier round may have stored its progress in the meantime.
+			k.forgetFinishedCheck(ctx)
+		}
+		if err := k.checkFinished(ctx); err != nil || !k.recheck.Load() {
+			return err
+		}
+	}
 }
 
 // headCheck returns a Pass that compares heads with their states. For a stale head it calls stale,
@@ -109,6 +116,7 @@ var finishedNote = notes.Declare[finishedCheck](notes.Spec{Name: record.NoteFini
 func (m *Maintainer) RepeatFinishedCheck(ctx context.Context, kind *catalog.Kind) {
 	for _, k := range m.all() {
 		if k.Kind == kind {
+			k.recheck.Store(true)
 			k.forgetFinishedCheck(ctx)
 			k.startHeadCheck()
 		}
@@ -157,7 +165,7 @@ func (k *Kind) checkFinished(ctx context.Context) error {
 	var warn sync.Once
 	saved := time.Now()
 	save := func() {
-		if len(missed) == 0 && presumed >= db.LargeKind() && db.Writable() == nil {
+		if len(missed) == 0 && !k.recheck.Load() && presumed >= db.LargeKind() && db.Writable() == nil {
 			_ = note.Write(ctx, db.Notes, c) // Without it, the next process repeats some work.
 		}
 		saved = time.Now()
@@ -187,7 +195,7 @@ func (k *Kind) checkFinished(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	for len(missed) > 0 {
+	for len(missed) > 0 && !k.recheck.Load() {
 		ids := missed
 		missed = nil
 		if err := pace.Rest(ctx, recheckAfter); err != nil {
