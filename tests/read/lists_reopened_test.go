@@ -133,7 +133,7 @@ func TestReopened_NotWhileARollbackIsPending(t *testing.T) {
 	}
 }
 
-// A server cancels a Restore for good with its first move.
+// The process that cancels a Restore may repeat it at Close, so it leaves the bouts to the next one.
 func TestReopened_AfterACanceledRestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := releases(t, largeBouts, boutKind())
@@ -143,7 +143,64 @@ func TestReopened_AfterACanceledRestore(t *testing.T) {
 		s = start(reopeningWithDown())
 		time.Sleep(time.Minute)
 		dbtest.AppendAll(t, s, "open-1", boutMoved{})
-		assert.Equal(t, reopenedLobby(), lobbyAfterTheCheck(t, s))
+		assert.Equal(t, reopenedLobby(), lobbyAfterTheCheck(t, start(reopeningWithDown())))
+	})
+}
+
+func registerDuels(t *testing.T, s *savepoint.Store[bout], k savepoint.Kind[bout]) *savepoint.Store[bout] {
+	t.Helper()
+	k.Name = "duel"
+	return dbtest.Succeeds[*savepoint.Store[bout]](t)(savepoint.Register(s.DB(), k))
+}
+
+// Register cancels the Restore of each kind, and Close repeats it. The records with which the second
+// kind is reinstated are no moves of the first.
+func TestReopened_NotWhileTwoKindsAreRestored(t *testing.T) {
+	for name, runs := range map[string]time.Duration{"before the check": time.Second, "after the check": time.Minute} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := agedBouts(t, boutKind())
+				b.run(t, noPasses, boutKind(), func(s *savepoint.Store[bout]) {
+					dbtest.AppendAll(t, registerDuels(t, s, boutKind()), "open-1", boutBegun{Player: "ann"})
+				})
+				b.run(t, noPasses, reopeningWithDown(), func(s *savepoint.Store[bout]) {
+					for _, s := range []*savepoint.Store[bout]{s, registerDuels(t, s, reopeningWithDown())} {
+						dbtest.AppendAll(t, s, "open-1", boutMoved{})
+						rollBackBouts(t, s, savepoint.MigrateOptions{Restore: true, TakeBack: true})
+					}
+				})
+				b.run(t, noPasses, reopeningWithDown(), func(s *savepoint.Store[bout]) { // It only reads.
+					registerDuels(t, s, reopeningWithDown())
+					time.Sleep(runs)
+				})
+				assert.Equal(t, openBoutIDs, lobbyOf(t, b.start(t, noPasses, boutKind())))
+			})
+		})
+	}
+}
+
+// The check is still running, because one bout cannot be migrated.
+func TestReopened_AfterAnInterruptedRollbackDuringTheCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := agedBouts(t, boutKind())
+		e := b.connect()
+		s := openBouts(t, "", largeBouts, savepoint.Options{Engine: e, NoVerify: true}, reopeningWithDown())
+		until := time.Now().Add(150 * time.Second)
+		e.Inject(faulty.RejectSteps(func(_, _ int, s engine.Step) error {
+			if strings.HasSuffix(s.Writes[0].Machine, finishedBout(70)) && time.Now().Before(until) {
+				return engine.ErrTooLarge
+			}
+			return nil
+		}))
+		require.Equal(t, reopenedLobbyWithout(finishedBout(70)), lobbyAfterTheCheck(t, s))
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		_, err := s.Migrate(ctx, savepoint.MigrateOptions{To: savepoint.V(1, 0, 0), Workers: 1, Progress: func(int, int) { cancel() }})
+		require.ErrorIs(t, err, context.Canceled)
+		time.Sleep(time.Hour)
+		assert.Equal(t, reopenedLobby(), lobbyOf(t, s), "this process")
+		require.NoError(t, s.DB().Close())
+		assert.Equal(t, reopenedLobby(), lobbyAfterTheCheck(t, b.start(t, noPasses, reopeningWithDown())), "the next process")
 	})
 }
 

@@ -34,15 +34,9 @@ func PutInPlay(ctx context.Context, db *core.DB, k *core.Kind, id string) error 
 
 // checkNoOlderMayStart returns ErrOlderMayStart if the kind has to stay as an older release can read it.
 func checkNoOlderMayStart(ctx context.Context, db *core.DB, k *core.Kind) error {
-	if leavesRollbacks(db) || rollbackOf(k) != nil {
+	suspended := core.Attached[kindStart](k).suspended.Load() != nil // Close may repeat the rollback.
+	if suspended || leavesRollbacks(db) || rollbackOf(k) != nil {
 		return ErrOlderMayStart
-	}
-	if s := core.Attached[kindStart](k).suspended.Load(); s != nil { // Close may repeat the rollback.
-		pos, err := db.Catalog.LastPosition(ctx)
-		if err == nil && pos <= s.pos {
-			err = ErrOlderMayStart
-		}
-		return err
 	}
 	r, err := kindnote.ReadReleases(ctx, db.Notes, k.StoredName) // Another server may have begun one.
 	if err == nil && r.Rollback != nil && r.Rollback.From <= k.PackedVersion {
