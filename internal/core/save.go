@@ -40,8 +40,7 @@ func (db *DB) saveStateOnce(
 			return fmt.Errorf("encode the state: %w", err)
 		}
 		done, err := d.beginRecord(ctx, nil, enc)
-		var c *savepoint.ConflictError
-		if errors.As(err, &c) {
+		if c, ok := errors.AsType[*savepoint.ConflictError](err); ok {
 			enc, err = base.resolve(d, c, enc)
 		}
 		if err != nil || done || enc == nil {

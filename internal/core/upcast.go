@@ -159,8 +159,7 @@ func (u *Upcaster) Downcast(seq uint64, to savepoint.Version, b []byte) ([]byte,
 	}
 	c := course{down, (*upcast.Migration).CallDown, []string{kindnote.ShapeOf(u.Kind.StateType)}}
 	b, err = u.run(seq, c, b, shape)
-	var m *savepoint.MigrationError
-	if errors.As(err, &m) {
+	if m, ok := errors.AsType[*savepoint.MigrationError](err); ok {
 		m.From, m.To = m.To, m.From
 	}
 	return b, err

@@ -122,8 +122,7 @@ func TestContinuous_Kill(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "restored.db")
 		when := backup.Moment{}
 		r, err := backup.Restore(t.Context(), target, path, when)
-		var moment *backup.MomentError
-		if errors.As(err, &moment) { // the first full copy after a gap was not complete
+		if moment, ok := errors.AsType[*backup.MomentError](err); ok { // the first full copy after a gap was not complete
 			refused++
 			if moment.Nearest == nil {
 				continue

@@ -148,8 +148,7 @@ func TestRecover_GivenUpComesBack(t *testing.T) {
 	assert.Equal(t, []any{uint64(3), uint64(4), uint64(10), 6}, []any{rep.Seq, rep.LostFrom, rep.LostTo, rep.TakenBack})
 	seqs := func(givenUp bool) (seqs []uint64, gaps []savepoint.GapError) {
 		for rec, err := range s.Events(ctx, "g", savepoint.EventRange{GivenUp: givenUp}) {
-			var gap *savepoint.GapError
-			if errors.As(err, &gap) {
+			if gap, ok := errors.AsType[*savepoint.GapError](err); ok {
 				gaps = append(gaps, savepoint.GapError{From: gap.From, To: gap.To})
 				continue
 			}

@@ -168,8 +168,7 @@ func readsRight(t *testing.T, path string, k savepoint.Kind[ledger.State], bucke
 		}
 		want := uint64(1)
 		for rec, err := range s.Events(ctx, id, savepoint.EventRange{}) {
-			var gap *savepoint.GapError
-			if errors.As(err, &gap) {
+			if gap, ok := errors.AsType[*savepoint.GapError](err); ok {
 				right = false
 				assert.Equal(t, want, gap.From)
 				want = gap.To + 1
@@ -470,8 +469,7 @@ func TestDamage_EveryValue(t *testing.T) {
 					assert.EqualValues(t, want[rep.Seq]+1000, st.Value.Sum)
 					gaps := 0
 					for _, err := range s.Events(ctx, "g", savepoint.EventRange{}) {
-						var gap *savepoint.GapError
-						if errors.As(err, &gap) {
+						if gap, ok := errors.AsType[*savepoint.GapError](err); ok {
 							gaps++
 							assert.Equal(t, []uint64{bad, 14}, []uint64{gap.From, gap.To})
 						} else {
