@@ -8,7 +8,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-eslint_packages=(eslint@10.17.0 @eslint/js@10.0.1 eslint-plugin-html@8.2.1 globals@17.15.1 typescript@7.1.2)
+eslint_packages=(eslint@10.17.0 @eslint/js@10.0.1 eslint-plugin-html@8.2.1 globals@17.16.0 typescript@7.1.2)
 actionlint_version=v1.7.12
 
 # The directory names depend on the versions, so changing a version causes a new installation.
@@ -43,7 +43,7 @@ if command -v node >/dev/null && { [ -d "$eslint_dir" ] || install_eslint; }; th
 		"$eslint_dir/node_modules/.bin/tsc" --project "$project" </dev/null || status=1
 	done < <(find . \( -path ./bin -o -path ./.git \) -prune -o -name jsconfig.json -print)
 else
-	echo "not done: ESLint and tsc: they could not be installed (they need npm and a recent Node.js)"
+	echo "not done: ESLint and tsc: they could not be installed (they need npm and Node.js 26)"
 fi
 
 if command -v shellcheck >/dev/null; then

@@ -18,7 +18,6 @@ step() {
 
 step installable
 step cover
-step newer-go PACKAGES=./...
 step codec
 step bench-short
 step cross

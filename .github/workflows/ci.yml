@@ -44,14 +44,12 @@ jobs:
           - { target: lint, packages: shellcheck }
           - { target: test, packages: sqlite3 prometheus }
           - { target: slow, packages: sqlite3 }
-          - { target: newer-go, packages: sqlite3, tests: ./... }
           - { target: modules, packages: postgresql pgbouncer etcd-server strace }
           - { target: browser, packages: nginx fonts-inter }
           - { target: crash-short, packages: strace }
     env:
       TARGET: ${{ matrix.target }}
       INSTALL: ${{ matrix.packages }}
-      PACKAGES: ${{ matrix.tests }} # a variable of the Makefile
       CHROMIUM: /usr/bin/google-chrome # preinstalled on the runner
     steps:
       - uses: actions/checkout@v5
@@ -59,8 +57,11 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x # go.mod names the first patch release
+          go-version: 1.27.x # go.mod names the first patch release
           cache-dependency-path: '**/go.sum'
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26.x
       - name: Install packages
         if: matrix.packages
         run: |
@@ -91,6 +92,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x # go.mod names the first patch release
+          go-version: 1.27.x # go.mod names the first patch release
       - name: Run the tests
         run: go test -tags slow -timeout 40m ./...

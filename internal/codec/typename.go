@@ -24,8 +24,8 @@ func withPublicPaths(name string) string {
 	return strings.ReplaceAll(name, root+"/internal/savepoint.", root+".")
 }
 
-// Since Go 1.27, json.RawMessage is an alias, so reflection gives it another name. A name is stored
-// as the running version of Go spells it, so both spellings are read.
+// Since Go 1.27, json.RawMessage is an alias, so reflection gives it another name. Files that were
+// written with Go 1.26 have the old name, so both spellings are read.
 const (
 	rawMessageInGo126 = "encoding/json.RawMessage"
 	rawMessageInGo127 = "encoding/json/jsontext.Value"

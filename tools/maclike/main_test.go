@@ -17,7 +17,7 @@ func TestRun(t *testing.T) {
 	root, out := t.TempDir(), t.TempDir()
 	says := func(word string) string { return "package main\n\nfunc init() { print(\"" + word + " \") }\n" }
 	for name, text := range map[string]string{
-		"go.mod":         "module example.org/m\n\ngo 1.26\n",
+		"go.mod":         "module example.org/m\n\ngo 1.27\n",
 		"a_linux.go":     says("linux"),
 		"b.go":           "//go:build linux || freebsd\n\n" + says("tagged"),
 		"c.go":           "//go:build unix && !linux\n\n" + says("other"),

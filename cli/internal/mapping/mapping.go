@@ -94,7 +94,7 @@ func ReadFile(path string) (*Mapping, error) {
 
 // decode sets the exported fields of m from the text of a mapping file.
 func (m *Mapping) decode(text []byte) error {
-	// The offset of a type error includes leading white space in Go 1.26, but not in Go 1.27.
+	// The offset of a type error does not count leading white space.
 	value := bytes.TrimLeft(text, jsonerr.Space)
 	d := json.NewDecoder(bytes.NewReader(value))
 	d.DisallowUnknownFields()
@@ -131,7 +131,7 @@ func mappingError(text []byte, start int, err error) error {
 }
 
 // mistypedField returns the name of the field that e is about, such as "events.actor". It omits the
-// list indexes and map keys that Go 1.27 includes.
+// list indexes and map keys in e.Field.
 func mistypedField(e *json.UnmarshalTypeError) string {
 	field, inner, _ := strings.Cut(strings.ToLower(e.Field), ".")
 	inner = strings.TrimLeft(inner, "0123456789.")

@@ -8,7 +8,7 @@
 # Docker restarts only a server that exits, so restart the container when /livez fails.
 
 # Go compiles for the other processor, so nothing is emulated.
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

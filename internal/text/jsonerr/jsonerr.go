@@ -1,8 +1,8 @@
-// Package jsonerr diagnoses invalid JSON in the same way with every version of Go.
+// Package jsonerr diagnoses invalid JSON.
 //
-// Go 1.27 reimplements encoding/json. The offsets and texts of syntax errors differ from those of
-// Go 1.26, and so does the error that Decoder.Token returns at the end of the input. This package
-// relies only on Decoder.Decode to distinguish invalid input from incomplete input.
+// The offsets and texts of the syntax errors of encoding/json change between versions of Go, and
+// Decoder.Token reports the end of the input as such an error. This package relies only on
+// Decoder.Decode to distinguish invalid input from incomplete input.
 package jsonerr
 
 import (
