@@ -247,8 +247,8 @@ func TestPreset(t *testing.T) {
 // TestFromFile_BadFiles checks that each error names the file, the line and what is expected.
 func TestFromFile_BadFiles(t *testing.T) {
 	for text, want := range map[string][]string{
-		"{\n\"snapshots\": {\"interval\": 3}}": {"line 2", "snapshots.interval", "did you mean snapshot.interval?"},
-		`{"colour": 1}`:                        {"line 1", "use one of", "strategy"},
+		"{\n\"snapshots\": {\"interval\": 3}}":                                  {"line 2", "snapshots.interval", "did you mean snapshot.interval?"},
+		`{"colour": 1}`:                                                         {"line 1", "use one of", "strategy"},
 		"{\"strategy\": \"hybrid\",\n\"cache\": {\"size\": \"big\"}}":           {"line 2", "cache.size", `"big"`, "integer"},
 		`{"cache": {"size": [{}]}}`:                                             {"cache.size", "single value"},
 		`{"recovery": {"strategies": [{}]}}`:                                    {"use a list"},

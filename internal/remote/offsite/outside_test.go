@@ -118,9 +118,9 @@ func TestURL_BadInput(t *testing.T) {
 		"s3://AKIA:wJalr@bucket/games":                 "contains credentials",
 		"gs://bucket/games?secret=" + secret:           "gs:// is unknown",
 		"gs://b/g?endpoint=http://u:" + secret + "@h/": "gs:// is unknown",
-		"/mnt/backup":       "use one such as",
-		"file://mnt/backup": "three slashes",
-		fileURL(file):       "is a file",
+		"/mnt/backup":                                  "use one such as",
+		"file://mnt/backup":                            "three slashes",
+		fileURL(file):                                  "is a file",
 	} {
 		dir := t.TempDir()
 		for _, o := range []*savepoint.Options{{Backup: backup.Options{URL: url}}, {KeyStoreURL: url}} {
