@@ -133,7 +133,7 @@ func TestReopened_NotWhileARollbackIsPending(t *testing.T) {
 	}
 }
 
-// The process that cancels a Restore may repeat it at Close, so it leaves the bouts to the next one.
+// A server cancels a Restore for good with its first move.
 func TestReopened_AfterACanceledRestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := releases(t, largeBouts, boutKind())
@@ -143,7 +143,7 @@ func TestReopened_AfterACanceledRestore(t *testing.T) {
 		s = start(reopeningWithDown())
 		time.Sleep(time.Minute)
 		dbtest.AppendAll(t, s, "open-1", boutMoved{})
-		assert.Equal(t, reopenedLobby(), lobbyAfterTheCheck(t, start(reopeningWithDown())))
+		assert.Equal(t, reopenedLobby(), lobbyAfterTheCheck(t, s))
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -34,15 +35,39 @@ func PutInPlay(ctx context.Context, db *core.DB, k *core.Kind, id string) error 
 
 // checkNoOlderMayStart returns ErrOlderMayStart if the kind has to stay as an older release can read it.
 func checkNoOlderMayStart(ctx context.Context, db *core.DB, k *core.Kind) error {
-	suspended := core.Attached[kindStart](k).suspended.Load() != nil // Close may repeat the rollback.
-	if suspended || leavesRollbacks(db) || rollbackOf(k) != nil {
+	if leavesRollbacks(db) || rollbackOf(k) != nil {
 		return ErrOlderMayStart
+	}
+	if err := endSuspended(ctx, db, k); err != nil {
+		return err
 	}
 	r, err := kindnote.ReadReleases(ctx, db.Notes, k.StoredName) // Another server may have begun one.
 	if err == nil && r.Rollback != nil && r.Rollback.From <= k.PackedVersion {
 		err = ErrOlderMayStart
 	}
 	return err
+}
+
+// rescanAfter limits how often endSuspended reads the heads of a kind.
+const rescanAfter = 30 * time.Second
+
+// endSuspended drops the kind's suspendedRollback if the kind has been written to. It returns
+// ErrOlderMayStart if one remains, because Close will repeat that.
+func endSuspended(ctx context.Context, db *core.DB, k *core.Kind) error {
+	suspended := &core.Attached[kindStart](k).suspended
+	s := suspended.Load()
+	if s == nil {
+		return nil
+	}
+	if at := s.scanned.Load(); at != nil && time.Since(*at) < rescanAfter {
+		return ErrOlderMayStart
+	}
+	if written, err := s.written(ctx, db, k); !written {
+		s.scanned.Store(new(time.Now()))
+		return cmp.Or(err, ErrOlderMayStart)
+	}
+	suspended.CompareAndSwap(s, nil)
+	return nil
 }
 
 // recheckAfterRollback repeats the check of finished machines if the kind's version may have been

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -48,6 +49,18 @@ func RememberRollbackTime(k *core.Kind, stored int64) {
 type suspendedRollback struct {
 	opt Options
 	pos uint64 // the database's last position after that
+
+	scanned atomic.Pointer[time.Time] // when endSuspended last found no write
+}
+
+// written reports whether a machine of k has been written to since the rollback was canceled.
+func (s *suspendedRollback) written(ctx context.Context, db *core.DB, k *core.Kind) (bool, error) {
+	for h, err := range heads.Scan(ctx, db.Engine, k.KeyOf(""), "", 0) {
+		if err != nil || h.Raw.Pos > s.pos {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 // NoteRelease records that the kind's version starts. If that version was rolled back and no older
@@ -111,11 +124,9 @@ func CloseRollbacks(ctx context.Context, db *core.DB, handsOver bool) {
 func repeatRollback(ctx context.Context, db *core.DB, k *core.Kind, s *suspendedRollback) error {
 	setRollback(db, k, &rollback{to: s.opt.To, noDown: true}) // TakeBack must not discard a late move.
 	_ = db.FlushUnchecked(ctx)                                // See Migrator.rollBack.
-	for h, err := range heads.Scan(ctx, db.Engine, k.KeyOf(""), "", 0) {
-		if err != nil || h.Raw.Pos > s.pos {
-			setRollback(db, k, nil)
-			return err
-		}
+	if written, err := s.written(ctx, db, k); err != nil || written {
+		setRollback(db, k, nil)
+		return err
 	}
 	return (&Migrator{DB: db, Kind: k, Options: s.opt, rep: new(savepoint.MigrateReport)}).run(ctx)
 }
