@@ -320,7 +320,7 @@ func TestNested_Register(t *testing.T) {
 }
 
 // TestNested_Iterator ranges over a machine's records inside an Update of the same machine. The
-// error must name the method, even though the compiler inlines the iterator into its caller.
+// error must name the method, also if the compiler inlines the iterator into its caller.
 func TestNested_Iterator(t *testing.T) {
 	s := table.Register(t, dbtest.Open(t, savepoint.Memory, nil))
 	_, err := s.Update(t.Context(), "g", func(m *savepoint.Machine[table.State]) error {
