@@ -8,7 +8,7 @@ import "github.com/liap-tui/savepoint/internal/remote/continuous"
 
 // positionJump is the number of positions that a file skips if it has lost its counters, as in a
 // salvage without meta pages. The file continues that far beyond the highest position that it
-// finds, so that no position is used twice. positionJump equals counterSlack in package bolt.
+// finds, so that no position is used twice. positionJump equals layout.CounterSlack.
 const positionJump = 1 << 40
 
 // recordsAfter returns the number of records after position pos in the timeline that ends with the

@@ -53,6 +53,6 @@ func FileOf(engine any) File {
 // *bolt.Options, and the result is a *bolt.Engine.
 var OpenReleased func(path string, options any) (engine.Engine, error)
 
-// MarkRestored is like bolt.MarkRestored, and also sets the time that the file reports as
-// engine.Identity.Left. It is a variable, which package bolt sets, because no engine is open.
+// MarkRestored marks the file at path as restored from a backup, and sets the time that it reports
+// as engine.Identity.Left. It is a variable, which package bolt sets, because no engine is open.
 var MarkRestored func(path string, opening, change uint64, taken time.Time) error
