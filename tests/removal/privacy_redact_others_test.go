@@ -206,6 +206,7 @@ func TestRedact_WaitingMovesKeepTheirOrder(t *testing.T) {
 				}
 				require.NoError(s.t, finish())
 				time.Sleep(time.Second)
+				synctest.Wait()
 				s.requireState("a", "nobody", sips)
 				require.Equal(s.t, want, got)
 			})
