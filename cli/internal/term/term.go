@@ -6,26 +6,23 @@ package term
 import (
 	"os"
 	"strings"
-
-	"golang.org/x/term"
 )
 
 // Width is the number of columns that output should fit in.
 const Width = 80
 
-// IsTerminal reports whether a stream is a terminal.
+// IsTerminal reports whether a stream is a character device other than /dev/null.
 func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	if !ok {
 		return false
 	}
-	raw, err := f.SyscallConn() // Fd would put a pipe into blocking mode.
-	if err != nil {
+	info, err := f.Stat()
+	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
 		return false
 	}
-	is := false
-	err = raw.Control(func(fd uintptr) { is = term.IsTerminal(int(fd)) })
-	return err == nil && is
+	null, err := os.Stat(os.DevNull)
+	return err != nil || !os.SameFile(info, null)
 }
 
 // Wrap breaks text into lines that fit in width.

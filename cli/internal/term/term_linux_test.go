@@ -13,7 +13,7 @@ import (
 
 func TestIsTerminal(t *testing.T) {
 	assert.False(t, IsTerminal(new(strings.Builder)))
-	for _, path := range []string{filepath.Join(t.TempDir(), "file"), os.DevNull, "/dev/zero"} {
+	for _, path := range []string{filepath.Join(t.TempDir(), "file"), os.DevNull} {
 		f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 		require.NoError(t, err)
 		assert.False(t, IsTerminal(f), path)
