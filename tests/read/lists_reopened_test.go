@@ -120,6 +120,12 @@ func TestReopened_NotWhileARollbackIsPending(t *testing.T) {
 			})
 			return b.start(t, savepoint.Options{}, reopeningWithDown())
 		},
+		"a reader after a Restore that took back no move": func(t *testing.T, b *boutStore) *savepoint.Store[bout] {
+			b.run(t, noPasses, reopeningWithDown(), func(s *savepoint.Store[bout]) {
+				rollBackBouts(t, s, savepoint.MigrateOptions{Restore: true})
+			})
+			return b.start(t, savepoint.Options{}, reopeningWithDown())
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -91,11 +91,12 @@ func NoteRelease(db *core.DB, k *core.Kind) {
 		db.Log.Error("machines have not got back the moves that a rollback took back",
 			"kind", k.Name, "error", err)
 	}
-	if m.rep.Reinstated == 0 {
+	if m.rep.Reinstated > 0 {
+		db.Log.Warn("the newer version has started again, which cancels its rollback: repeat the rollback before you start the older release",
+			"kind", k.Name, "reinstated", m.rep.Reinstated)
+	} else if !r.Restore {
 		return
 	}
-	db.Log.Warn("the newer version has started again, which cancels its rollback: repeat the rollback before you start the older release",
-		"kind", k.Name, "reinstated", m.rep.Reinstated)
 	if pos, err := db.Catalog.LastPosition(db.Background); err == nil && r.From == k.PackedVersion && !Resumed(db) {
 		opt := Options{
 			To:         savepoint.UnpackVersion(r.To),
