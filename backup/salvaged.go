@@ -1,6 +1,9 @@
 package backup
 
-import "github.com/liap-tui/savepoint/internal/remote/continuous"
+import (
+	"github.com/liap-tui/savepoint/internal/bolt/layout"
+	"github.com/liap-tui/savepoint/internal/remote/continuous"
+)
 
 // This file handles backups of a database that has been salvaged. A salvaged file keeps the
 // database's ID and positions, but may have lost any of its records. Comparing positions therefore
@@ -8,8 +11,8 @@ import "github.com/liap-tui/savepoint/internal/remote/continuous"
 
 // positionJump is the number of positions that a file skips if it has lost its counters, as in a
 // salvage without meta pages. The file continues that far beyond the highest position that it
-// finds, so that no position is used twice. positionJump equals layout.CounterSlack.
-const positionJump = 1 << 40
+// finds, so that no position is used twice.
+const positionJump = layout.CounterSlack
 
 // recordsAfter returns the number of records after position pos in the timeline that ends with the
 // generation end. Skipped positions (see positionJump) do not count.
