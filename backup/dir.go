@@ -76,7 +76,7 @@ func (d dir) makeDirs(path string) error {
 			return err
 		}
 	}
-	return atomicfile.Mkdir(path, 0o700)
+	return atomicfile.Mkdir(path)
 }
 
 // Get implements Target.

@@ -26,6 +26,7 @@ func prepareSideFiles(db *core.DB) {
 			db.Log.Warn("cannot link to the archive, so a command with the file's other path may not find it",
 				"archive", a.Dir(), "error", err)
 		}
+		_ = a.Restrict() // Some file systems have no modes, and Windows ignores them.
 		a.WarnOfLocation(db.Log)
 		if (fills || a.Exists()) && a.OutsideMount() {
 			warnOfMount(db, "archived events in "+a.Dir())

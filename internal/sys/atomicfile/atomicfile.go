@@ -115,14 +115,15 @@ func makeDirs(path string) error {
 	if err := makeDirs(parent); err != nil {
 		return err
 	}
-	return Mkdir(path, 0o777)
+	return Mkdir(path)
 }
 
 // Mkdir durably creates a directory, unless it exists, and gives it to the owner of its parent.
-func Mkdir(path string, mode fs.FileMode) error {
+// No other user may list it, because files and directories are named after machines.
+func Mkdir(path string) error {
 	parent := filepath.Dir(path)
 	return InDir(parent, func() error {
-		if err := os.Mkdir(path, mode); err == nil {
+		if err := os.Mkdir(path, 0o700); err == nil {
 			Belong(path, parent)
 		} else if !errors.Is(err, fs.ErrExist) {
 			return err

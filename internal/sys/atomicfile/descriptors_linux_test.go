@@ -2,7 +2,6 @@ package atomicfile
 
 import (
 	"io"
-	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -34,7 +33,7 @@ func TestWrite_NoDescriptors(t *testing.T) {
 func TestMkdir_NoDescriptors(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games")
 	allow := forbidOpening(t)
-	err := Mkdir(path, os.ModePerm)
+	err := Mkdir(path)
 	allow()
 	require.ErrorIs(t, err, syscall.EMFILE)
 	assert.NoDirExists(t, path)

@@ -21,7 +21,7 @@ func TestWindows_DirectoryHeldByReader(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer syscall.CloseHandle(held)
-	if err := atomicfile.Mkdir(filepath.Join(dir, "keys"), 0o700); err != nil {
+	if err := atomicfile.Mkdir(filepath.Join(dir, "keys")); err != nil {
 		t.Error("Mkdir:", err)
 	}
 	if err := atomicfile.Write(filepath.Join(dir, "key"), func(io.Writer) error { return nil }); err != nil {
