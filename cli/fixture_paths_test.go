@@ -127,8 +127,7 @@ func (s *salonSite) run(verb, id string, args ...string) string {
 func (s *salonSite) search(id, where string) string {
 	s.open()
 	w, query := httptest.NewRecorder(), url.Values{"kind": {"salon"}, "id": {id}, "where": {where}}
-	r := httptest.NewRequest("GET", "http://localhost/api/find?"+query.Encode(), nil)
-	r.RemoteAddr = "127.0.0.1:1"
+	r := httptest.NewRequest("GET", inspect.URL("/api/find?"+query.Encode()), nil)
 	inspect.Handler(s.db, inspect.Options{}).ServeHTTP(w, r)
 	return w.Body.String()
 }

@@ -32,9 +32,9 @@ func pageCommand() *command {
 	address := "localhost:0"
 	return &command{name: "page", args: "<file.db>", group: groupInspect, summary: "browse a database in the web inspector", opens: true, shards: directly, plain: true,
 		text: `
-Serve the web inspector for a browser on this host, until you press Ctrl-C. It
-shows an overview of the database, its machines, and their states at any point
-in time. Only the user who runs the command has access.
+Serve the web inspector until you press Ctrl-C. It shows an overview of the
+database, its machines, and their states at any point in time. The address that
+the command prints contains a random token, without which no one has access.
 
 Rebuilding past states requires your kind's Go types, or a running server with
 an admin socket. Otherwise only the stored states are shown. A server can start
@@ -54,7 +54,7 @@ while the inspector is running; the inspector then reads through that server.`,
 			}
 			defer p.close()
 			p.end()
-			fmt.Fprintf(c.out, "%s is serving %s; press Ctrl-C to stop\n", url, term.Printable(c.args[0]))
+			fmt.Fprintf(c.out, "%s is serving %s; press Ctrl-C to stop\n", inspect.URL(url), term.Printable(c.args[0]))
 			if err := c.out.Flush(); err != nil {
 				return err
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/inspect"
 )
 
 // TestInspector_Tabs checks that a starting server gets the file within its default LockTimeout,
@@ -51,8 +52,7 @@ func TestInspector_Tabs(t *testing.T) {
 func followLive(ctx context.Context, h http.Handler) (updates int) {
 	for ctx.Err() == nil {
 		w := httptest.NewRecorder()
-		r := httptest.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/live", nil)
-		r.RemoteAddr = "127.0.0.1:1"
+		r := httptest.NewRequestWithContext(ctx, http.MethodGet, inspect.URL("/live"), nil)
 		h.ServeHTTP(w, r)
 		if w.Code != http.StatusOK {
 			return 0

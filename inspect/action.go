@@ -151,6 +151,7 @@ func (h *handler) actionOf(w http.ResponseWriter, r *http.Request) (*action, err
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return nil, wrongf("unexpected data after the action: send one action per request")
 	}
+	a.actor, a.Reason = withoutToken(a.actor), withoutToken(a.Reason)
 	return a, nil
 }
 

@@ -25,8 +25,7 @@ func operator(*http.Request) (string, bool) { return "operator", true }
 // post sends the fields of an action as the page does. The action applies to machine "a" unless the
 // fields name another.
 func post(h http.Handler, fields string, headers ...string) *httptest.ResponseRecorder {
-	r := httptest.NewRequest(http.MethodPost, "http://localhost/x/action", strings.NewReader(`{"kind":"tables","id":"a",`+fields+`}`))
-	r.RemoteAddr = "127.0.0.1:9"
+	r := httptest.NewRequest(http.MethodPost, inspect.URL("http://localhost/x/action"), strings.NewReader(`{"kind":"tables","id":"a",`+fields+`}`))
 	r.Header.Set("Content-Type", "application/json")
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
@@ -116,7 +115,7 @@ func TestAction_Refused(t *testing.T) {
 	}
 	assert.Contains(t, get(h, "").Body.String(), `"actions":true`)
 	assert.Equal(t, http.StatusMethodNotAllowed, get(h, "action").Code)
-	for _, headers := range [][]string{{"Origin", "http://localhost:81"}, {"Origin", "null"}, {"Sec-Fetch-Site", "same-site", "Sec-Fetch-Mode", "navigate"}, {"Via", "proxy"}} {
+	for _, headers := range [][]string{{"Origin", "http://localhost:81"}, {"Origin", "null"}, {"Sec-Fetch-Site", "same-site", "Sec-Fetch-Mode", "navigate"}} {
 		assert.Equal(t, http.StatusForbidden, post(h, mark, headers...).Code, headers)
 	}
 	for _, form := range []string{"", "text/plain", "application/x-www-form-urlencoded", "multipart/form-data"} {

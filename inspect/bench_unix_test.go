@@ -132,7 +132,7 @@ func BenchmarkOpenPages(b *testing.B) {
 // the game changes.
 func openPage(ctx context.Context, b *testing.B, server *httptest.Server, view string, id int) {
 	open := func(view, query string) io.ReadCloser {
-		r, err := server.Client().Do(must(http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("%s/%s?kind=tables&id=%d%s", server.URL, view, id, query), nil)))
+		r, err := server.Client().Do(must(http.NewRequestWithContext(ctx, http.MethodGet, inspect.URL(fmt.Sprintf("%s/%s?kind=tables&id=%d%s", server.URL, view, id, query)), nil)))
 		if ctx.Err() == nil && (err != nil || r.StatusCode != http.StatusOK) {
 			b.Error(r, err)
 		}

@@ -12,22 +12,16 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 )
 
-// Options controls who may use the inspector and who may run actions. The zero value is suitable
-// for development on your own computer.
+// Options controls who may use the inspector and who may run actions. With the zero value, it
+// is read-only, and admits only those who have the address that [URL] returns.
 type Options struct {
 	// Allow reports whether a request may use the inspector. An admitted request can see everything
 	// in the games, including what players hide from each other.
 	//
-	// The default accepts only requests from the server's host that are addressed to localhost and
-	// have no proxy header such as X-Forwarded-For. On Linux, the client process must also run as
-	// the server's user or as root. If its user cannot be determined, the request is rejected.
-	//
-	// Always set Allow behind a proxy. A proxy on the same host that adds no proxy header, such as
-	// nginx with its default settings, looks like a local client. The default then admits everyone
-	// who can reach the proxy. On Linux this happens only if the proxy runs as root or as the
-	// server's user; on other systems it always happens.
+	// If Allow is nil, a request needs the random token that [URL] adds to an address, wherever the
+	// request comes from. Set Allow to use your own logins instead.
 	Allow func(*http.Request) bool
-	// Actions reports whether a request that Allow has admitted may also change the database, and
+	// Actions reports whether an admitted request may also change the database, and
 	// identifies who is making it. The actor is stored with the change, along with the reason that
 	// the inspector asks for. If Actions is nil, the inspector is read-only.
 	Actions func(*http.Request) (actor string, ok bool)
@@ -48,7 +42,7 @@ type Options struct {
 // Handler panics if Options.Views contains two [ViewOf] views for the same kind, or two [PictureOf]
 // views for the same state type.
 func Handler(db *savepoint.DB, opts Options) http.Handler {
-	h := &handler{db: db, admit: guardOf(opts.Allow), actor: opts.Actions, backups: opts.BackupDirectory, players: byKind(opts.Views), pictures: picturesOf(opts.Views), streams: make(chan struct{}, maxStreams)}
+	h := &handler{db: db, allow: opts.Allow, actor: opts.Actions, backups: opts.BackupDirectory, players: byKind(opts.Views), pictures: picturesOf(opts.Views), streams: make(chan struct{}, maxStreams)}
 	// All addresses are in one directory and only the last path element is matched, so neither the
 	// handler nor a proxy in front of it needs to know where the handler is mounted.
 	h.views = map[string]address{
@@ -74,7 +68,7 @@ func Handler(db *savepoint.DB, opts Options) http.Handler {
 
 type handler struct {
 	db       *savepoint.DB
-	admit    func(*http.Request) error
+	allow    func(*http.Request) bool           // nil if requests need the token
 	actor    func(*http.Request) (string, bool) // nil if actions are disabled
 	backups  string
 	players  map[string]View // by kind
@@ -102,28 +96,30 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "other sites may link to the inspector, but may not load anything from it", http.StatusForbidden)
 		return
 	}
-	if err := h.admit(r); err != nil {
-		http.Error(w, err.Error(), http.StatusForbidden)
+	name := r.URL.Path[strings.LastIndexByte(r.URL.Path, '/')+1:]
+	v, isView := h.views[name]
+	if isView {
+		w.Header().Set("Vary", "Accept")
+	}
+	if v.page && strings.Contains(r.Header.Get("Accept"), "text/html") && !r.URL.Query().Has("json") {
+		name = "index.html"
+	}
+	f, isFile := files[name]
+	if why := h.refusal(r, isFile); why != "" {
+		http.Error(w, why, http.StatusForbidden)
 		return
 	}
-	name := r.URL.Path[strings.LastIndexByte(r.URL.Path, '/')+1:]
-	if r.Method != http.MethodGet && r.Method != http.MethodHead && !h.views[name].post {
+	if r.Method != http.MethodGet && r.Method != http.MethodHead && !v.post {
 		w.Header().Set("Allow", "GET, HEAD")
 		http.Error(w, "use GET: nothing can be changed here", http.StatusMethodNotAllowed)
 		return
 	}
-	if f, ok := files[name]; ok {
+	if isFile {
 		f.serve(w, r)
 		return
 	}
-	v, ok := h.views[name]
-	if !ok {
+	if !isView {
 		http.Error(w, "there is no page "+strconv.Quote(name)+": use one of "+strings.Join(slices.Sorted(maps.Keys(h.views))[1:], ", "), http.StatusNotFound)
-		return
-	}
-	w.Header().Set("Vary", "Accept")
-	if v.page && strings.Contains(r.Header.Get("Accept"), "text/html") && !r.URL.Query().Has("json") {
-		files["index.html"].serve(w, r)
 		return
 	}
 	w.Header().Set("Cache-Control", "no-store")

@@ -68,14 +68,13 @@ func bet(t testing.TB, s *savepoint.Store[Table], id string, n int) {
 	}
 }
 
-// get returns a handler's response to a request from this host.
+// get returns a handler's response to a request with the token.
 func get(h http.Handler, view string, query ...string) *httptest.ResponseRecorder {
 	q := url.Values{}
 	for i := 0; i < len(query); i += 2 {
 		q.Set(query[i], query[i+1])
 	}
-	r := httptest.NewRequest(http.MethodGet, "http://localhost/debug/savepoint/"+view+"?"+q.Encode(), nil)
-	r.RemoteAddr = "127.0.0.1:1234"
+	r := httptest.NewRequest(http.MethodGet, inspect.URL("http://localhost/debug/savepoint/"+view+"?"+q.Encode()), nil)
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
 	return w
@@ -201,45 +200,10 @@ func TestMachines_Pages(t *testing.T) {
 	}
 }
 
-func TestHandler_OnlyThisMachine(t *testing.T) {
-	db, _ := tables(t)
-	for _, c := range []struct {
-		from, host, header string
-		want               int
-	}{
-		{"127.0.0.1:9", "localhost:8080", "", http.StatusOK},
-		{"[::1]:9", "[::1]:8080", "", http.StatusOK},
-		{"127.0.0.1:9", "127.0.0.1", "", http.StatusOK},
-		{"10.0.0.7:9", "localhost", "", http.StatusForbidden},
-		{"127.0.0.1:9", "games.example", "", http.StatusForbidden}, // a name that resolves to this host
-		{"127.0.0.1:9", "localhost.example", "", http.StatusForbidden},
-		{"127.0.0.1:9", "localhost", "X-Forwarded-For", http.StatusForbidden},
-		{"", "localhost", "", http.StatusForbidden},
-	} {
-		for allow, want := range map[*bool]int{nil: c.want, new(true): http.StatusOK, new(false): http.StatusForbidden} {
-			var o inspect.Options
-			if allow != nil {
-				o.Allow = func(*http.Request) bool { return *allow }
-			}
-			for _, view := range []string{"", "machines", "app.js"} {
-				r := httptest.NewRequest(http.MethodGet, "/x/"+view, nil)
-				r.RemoteAddr, r.Host = c.from, c.host
-				if c.header != "" {
-					r.Header.Set(c.header, "10.0.0.7")
-				}
-				w := httptest.NewRecorder()
-				inspect.Handler(db, o).ServeHTTP(w, r)
-				assert.Equal(t, want, w.Code, "%+v %q", c, view)
-			}
-		}
-	}
-}
-
 func TestHandler_ReadsOnly(t *testing.T) {
 	db, _ := tables(t)
 	for _, method := range []string{http.MethodPost, http.MethodPut, http.MethodDelete, http.MethodPatch} {
-		r := httptest.NewRequest(method, "http://localhost/x/", nil)
-		r.RemoteAddr = "127.0.0.1:9"
+		r := httptest.NewRequest(method, inspect.URL("/x/"), nil)
 		w := httptest.NewRecorder()
 		inspect.Handler(db, inspect.Options{}).ServeHTTP(w, r)
 		assert.Equal(t, http.StatusMethodNotAllowed, w.Code)
@@ -256,7 +220,7 @@ func TestHandler_Mounted(t *testing.T) {
 	defer server.Close()
 	for view, want := range map[string]string{"live": "event: overview", "follow?kind=tables&id=a&after=1": "event: records"} {
 		ctx, cancel := context.WithCancel(t.Context())
-		r, err := http.NewRequestWithContext(ctx, http.MethodGet, server.URL+"/debug/savepoint/"+view, nil)
+		r, err := http.NewRequestWithContext(ctx, http.MethodGet, inspect.URL(server.URL+"/debug/savepoint/"+view), nil)
 		require.NoError(t, err)
 		response, err := server.Client().Do(r)
 		require.NoError(t, err)
@@ -278,7 +242,7 @@ func TestHandler_Shutdown(t *testing.T) {
 	for _, view := range []string{"live", "follow?kind=tables&id=a&after=1"} {
 		server := httptest.NewServer(h)
 		defer server.Close()
-		r, err := server.Client().Get(server.URL + "/" + view)
+		r, err := server.Client().Get(inspect.URL(server.URL + "/" + view))
 		require.NoError(t, err)
 		defer r.Body.Close()
 		_, err = bufio.NewReader(r.Body).ReadString('\n')
@@ -297,7 +261,7 @@ func TestHandler_Closed(t *testing.T) {
 	server := httptest.NewServer(inspect.Handler(db, inspect.Options{}))
 	defer server.Close()
 	for _, view := range []string{"live", "follow?kind=tables&id=a&after=1"} {
-		r, err := server.Client().Get(server.URL + "/" + view)
+		r, err := server.Client().Get(inspect.URL(server.URL + "/" + view))
 		require.NoError(t, err)
 		defer r.Body.Close()
 		lines := bufio.NewReader(r.Body)

@@ -46,7 +46,7 @@ func TestPage_Silence(t *testing.T) {
 	}))
 	defer server.Close()
 	ctx := long.Context(t) // in case the page prints nothing
-	page := exec.CommandContext(ctx, node, filepath.Join(dir, "test.js"), server.URL+"/")
+	page := exec.CommandContext(ctx, node, "--no-experimental-webstorage", filepath.Join(dir, "test.js"), inspect.URL(server.URL+"/"))
 	page.Stderr = os.Stderr
 	out, err := page.StdoutPipe()
 	require.NoError(t, err)

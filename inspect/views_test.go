@@ -249,7 +249,7 @@ func TestLongGame(t *testing.T) {
 	defer server.Close()
 	server.Client().Timeout = time.Minute
 	for i, after := range []string{"1", "20000"} {
-		r := must(server.Client().Get(server.URL + "/follow?kind=tables&id=a&after=" + after))
+		r := must(server.Client().Get(inspect.URL(server.URL + "/follow?kind=tables&id=a&after=" + after)))
 		defer r.Body.Close()
 		lines := bufio.NewReader(r.Body)
 		line := func() string { return must(lines.ReadString('\n')) }
@@ -275,7 +275,7 @@ func TestLive(t *testing.T) {
 	server := httptest.NewServer(inspect.Handler(db, inspect.Options{}))
 	defer server.Close()
 	server.Client().Timeout = time.Minute
-	pages := []*http.Response{must(server.Client().Get(server.URL + "/live")), must(server.Client().Get(server.URL + "/live"))}
+	pages := []*http.Response{must(server.Client().Get(inspect.URL(server.URL + "/live"))), must(server.Client().Get(inspect.URL(server.URL + "/live")))}
 	bet(t, s, "later", 1)
 	for _, r := range pages {
 		defer r.Body.Close()

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"strconv"
 	"strings"
 	"syscall"
@@ -25,8 +26,8 @@ const pagePace = 300 * time.Millisecond
 const inspector = "/debug/savepoint/"
 
 // pageAddress returns the address that -http specifies, which must belong to this host and defaults
-// to localhost. Anyone who can reach it can use the tables, but the inspector is available only on
-// this host.
+// to localhost. Anyone who can reach it can use the tables, but the inspector needs the token in the
+// printed addresses.
 func pageAddress(text string) (string, error) {
 	const use = "use localhost:8080, or 0.0.0.0:8080 to play with others in your network"
 	host, port, err := net.SplitHostPort(text)
@@ -64,9 +65,10 @@ func pageURL(c *config) string {
 }
 
 // printURLs prints where people can play, on this host and on others, and where the inspector is.
+// Both addresses for this host have the inspector's token, because the tables link to it.
 func printURLs(w io.Writer, c *config) {
-	fmt.Fprintf(w, "play at %s\n", pageURL(c))
-	fmt.Fprintf(w, "replay any game in the inspector at %s%s\n", pageURL(c), inspector[1:])
+	fmt.Fprintf(w, "play at %s\n", inspect.URL(pageURL(c)))
+	fmt.Fprintf(w, "replay any game in the inspector at %s\n", inspect.URL(pageURL(c)+inspector[1:]))
 	host, port, _ := net.SplitHostPort(c.http)
 	if !isUnspecified(host) {
 		return
@@ -87,12 +89,12 @@ func isUnspecified(host string) bool {
 
 func urlOf(host, port string) string { return "http://" + net.JoinHostPort(host, port) + "/" }
 
-// routes serves the tables to everyone, and the inspector to the user who runs the server.
+// routes serves the tables to everyone, and the inspector to whoever has its token.
 func routes(store *savepoint.Store[game.Game], clock web.Clock) http.Handler {
 	tables := web.Handler(store, clock)
 	mux := http.NewServeMux()
 	mux.Handle(inspector, inspect.Handler(store.DB(), inspect.Options{
-		Actions: func(*http.Request) (string, bool) { return "operator", true }, // Only the user who runs the server has access.
+		Actions: func(*http.Request) (string, bool) { return "operator", true },
 		Views:   []inspect.View{web.Views(store), inspect.PictureOf(web.Picture)},
 	}))
 	mux.Handle("/", tables)
@@ -101,7 +103,8 @@ func routes(store *savepoint.Store[game.Game], clock web.Clock) http.Handler {
 		if strings.Contains(r.Header.Get("Accept"), "text/html") {
 			tables.ServeHTTP(w, r)
 		} else { // Clients other than browsers get all games as JSON.
-			w.Header().Set("Location", "."+inspector) // Unlike http.Redirect, this keeps a proxy's path prefix.
+			to := url.URL{Path: "." + inspector, RawQuery: r.URL.RawQuery}
+			w.Header().Set("Location", to.String()) // Unlike http.Redirect, this keeps a proxy's path prefix.
 			w.WriteHeader(http.StatusFound)
 		}
 	})

@@ -50,14 +50,14 @@ func TestRun_Page(t *testing.T) {
 			ended := make(chan int)
 			path := file(t)
 			go func() { ended <- run(ctx, append(args, "-db", path, "-http", "localhost:0"), &out, &errs) }()
-			printed := regexp.MustCompile(`play at (http://localhost:\d+/)\n`)
+			printed := regexp.MustCompile(`play at (http://localhost:\d+/\S+)\n`)
 			if name == "over" {
 				printed = regexp.MustCompile(`all games are finished: view them at (\S+) until you press Ctrl-C\n`)
 			}
 			require.Eventually(t, func() bool { return printed.MatchString(out.String()) }, time.Minute, time.Millisecond, "%s%s", &out, &errs)
-			address := printed.FindStringSubmatch(out.String())[1]
+			address, query, _ := strings.Cut(printed.FindStringSubmatch(out.String())[1], "?")
 			get := func(path string) string {
-				r, err := http.Get(address + path)
+				r, err := http.Get(address + path + "?" + query)
 				require.NoError(t, err)
 				defer r.Body.Close()
 				b, err := io.ReadAll(r.Body)

@@ -76,7 +76,7 @@ func TestPeople_Kill(t *testing.T) {
 		cmd.Stdout, cmd.Stderr = &out, os.Stderr
 		require.NoError(t, cmd.Start())
 		t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-		printed := regexp.MustCompile(`(?m)^play at (http://(\S+)/)\n`)
+		printed := regexp.MustCompile(`(?m)^play at (http://(\S+)/)\?`)
 		require.Eventually(t, func() bool { return printed.MatchString(out.String()) }, time.Minute, time.Millisecond)
 		return cmd, printed.FindStringSubmatch(out.String())[1]
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 	"github.com/liap-tui/savepoint/handover"
+	"github.com/liap-tui/savepoint/inspect"
 )
 
 // A server serves the tables where people play, while the bots play at their own.
@@ -115,7 +116,7 @@ func (s *server) start(ctx context.Context, store *savepoint.Store[game.Game]) h
 			s.err = err
 			s.quit()
 		} else if ctx.Err() == nil {
-			fmt.Fprintf(s.stdout, "all games are finished: view them at %s until you press Ctrl-C\n", pageURL(s.c))
+			fmt.Fprintf(s.stdout, "all games are finished: view them at %s until you press Ctrl-C\n", inspect.URL(pageURL(s.c)))
 		}
 	})
 	return h

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"io"
 	"net"
 	"net/http"
@@ -43,7 +44,7 @@ func TestReadme_Page(t *testing.T) {
 	address := l.Addr().String()
 	require.NoError(t, l.Close())
 	text := strings.Replace(string(program), "import (", "import (\n\""+string(said[1])+"\"\n\""+string(said[2])+"\"", 1)
-	text = strings.Replace(text, string(said[3]), strings.Replace(string(said[4]), "localhost:8080", address, 1), 1)
+	text = strings.Replace(text, string(said[3]), strings.ReplaceAll(string(said[4]), "localhost:8080", address), 1)
 
 	dir := t.TempDir()
 	changed, cards := filepath.Join(dir, "main.go"), filepath.Join(dir, "cards.exe") // Windows needs the extension.
@@ -53,11 +54,17 @@ func TestReadme_Page(t *testing.T) {
 
 	server := exec.Command(cards)
 	server.Dir = dir
+	stdout, err := server.StdoutPipe()
+	require.NoError(t, err)
 	require.NoError(t, server.Start())
 	defer func() { _ = server.Process.Kill(); _ = server.Wait() }()
+	lines := bufio.NewScanner(stdout)
+	for !strings.HasPrefix(lines.Text(), "http://") {
+		require.True(t, lines.Scan(), "the program prints the address: %v", lines.Err())
+	}
 	var page string
 	require.Eventually(t, func() bool {
-		r, err := http.Get("http://" + address + "/timeline?kind=cards&id=game-1")
+		r, err := http.Get(strings.Replace(lines.Text(), "?", "timeline?kind=cards&id=game-1&", 1))
 		if err != nil {
 			return false
 		}

@@ -7,6 +7,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log"
 	"log/slog"
 	"net"
@@ -59,7 +60,8 @@ func (s settings) serve(ctx context.Context, database *savepoint.Options) error 
 	if s.privateMayMove && cannotListen(err, s.privateAddr) {
 		slog.Warn("the private address is taken, so the probes and the inspector get a free port; set PRIVATE_ADDR to choose one",
 			"address", s.privateAddr)
-		options.PrivateAddr = "localhost:0"
+		s.privateAddr = "localhost:0"
+		options.PrivateAddr = s.privateAddr
 		err = handover.Serve(ctx, options, register, s.start)
 	}
 	return err
@@ -93,6 +95,9 @@ func (s settings) start(ctx context.Context, games *savepoint.Store[Game]) http.
 	}()
 	go sweep(ctx, games, waitingPhase)
 	public, private := routes(ctx, games, s), privateRoutes(games, s.inspectPassword)
+	if s.inspectPassword == "" {
+		fmt.Println("the inspector is at", inspectorURL(s.privateAddr))
+	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if handover.IsPrivate(r) {
 			private.ServeHTTP(w, r)

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/subtle"
 	"fmt"
+	"net"
 	"net/http"
 
 	"github.com/liap-tui/savepoint"
@@ -24,8 +26,17 @@ func privateRoutes(games *savepoint.Store[Game], password string) http.Handler {
 	return mux
 }
 
+// inspectorURL returns the inspector's address on the private port, with its token.
+func inspectorURL(private string) string {
+	host, port, _ := net.SplitHostPort(private)
+	if port == "0" { // Package handover logs the port that it has got.
+		return inspect.URL("/inspect/") + " on the private port"
+	}
+	return inspect.URL("http://" + net.JoinHostPort(cmp.Or(host, "localhost"), port) + "/inspect/")
+}
+
 // inspector shows hidden state, so reaching the port is not enough: a whole cluster can reach a
-// pod's. Without a password, it admits only root and the server's user, from the same host.
+// pod's. Without a password, it demands the token that the server prints.
 func inspector(games *savepoint.Store[Game], password string) http.Handler {
 	views := []inspect.View{inspect.ViewOf(view.New(games, see), playersByName)}
 	if password == "" {

@@ -1,6 +1,7 @@
 // The page's shell: routing from URL to view, the header, and the keys that all views share.
 import { el, put, clock } from './dom.js';
 import { ask, address, onSilence } from './server.js';
+import { withToken } from './token.js';
 import { overview } from './overview.js';
 import { machines } from './machines.js';
 import { machine } from './machine.js';
@@ -19,13 +20,19 @@ put(document.body,
 			el('svg', { viewBox: '0 0 20 16', width: 20, height: 16, 'aria-hidden': 'true' },
 				el('path', { d: 'M1 8h18', class: 'rail' }), el('circle', { cx: 12, cy: 8, r: 4 })),
 			'savepoint'),
-		nav, el('a', { class: 'json', href: '', target: '_blank', title: 'What this page shows, as JSON', onclick: e => { e.target.href = asJSON(); } }, 'JSON'),
-		el('a', { class: 'download', href: '', download: 'savepoint.json', title: 'Save as JSON', onclick: e => { e.target.href = shown.download?.() || asJSON(); } }, 'Download'), status),
+		nav, el('a', { class: 'json', href: '', target: '_blank', title: 'What this page shows, as JSON', onclick: e => { lend(e.target, asJSON()); } }, 'JSON'),
+		el('a', { class: 'download', href: '', download: 'savepoint.json', title: 'Save as JSON', onclick: e => { lend(e.target, shown.download?.() || asJSON()); } }, 'Download'), status),
 	notice, main, help);
 
 let shown = {}, leaving;
 
 const asJSON = () => location.pathname + (location.search ? location.search + '&' : '?') + 'json';
+
+// lend gives a link the token for one click, so that copying the link does not reveal it.
+function lend(link, to) {
+	link.href = withToken(to);
+	setTimeout(() => { link.href = to; });
+}
 
 // show renders the view for the current URL.
 function show() {

@@ -71,7 +71,7 @@ export function machine(main, query, { name, about, visit }) {
 			if (!signal.aborted) fail(e);
 			return false;
 		}
-		unlisten = listen(() => address('follow', { kind, id, after: game.head.seq }), { records: take, reset: () => again(follow ? undefined : game.seq[at]) }, 100);
+		unlisten = listen(() => address('follow', { kind, id, after: game.head.seq, created: game.head.created }), { records: take, reset: () => again(follow ? undefined : game.seq[at]) }, 100);
 		return true;
 	}
 

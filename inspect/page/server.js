@@ -1,4 +1,5 @@
 // Requests to the server, and tracking of whether it responds.
+import { token } from './token.js';
 
 /** @param {number} [ms] */
 const pause = (ms = 1000) => new Promise(done => setTimeout(done, ms));
@@ -19,23 +20,33 @@ function found() {
 	tell();
 }
 
+/**
+ * send is like fetch, but adds the token. It follows no redirect with it, such as to a login page.
+ * @param {string} to
+ * @param {RequestInit & {headers?: Record<string, string>}} options
+ */
+const send = (to, options) => fetch(to, token() ? { ...options, headers: { ...options.headers, 'Savepoint-Token': token() }, redirect: 'error' } : options);
+
 export function address(view, query = {}) {
 	const q = new URLSearchParams(Object.entries(query).filter(([, v]) => v !== undefined && v !== null && v !== ''));
 	return './' + view + (String(q) ? '?' + q : '');
 }
 
-// ask fetches the JSON of one of the inspector's URLs. It retries while the server is unreachable.
+// ask fetches the JSON of one of the inspector's URLs. It retries while the server is unreachable
+// or refuses access, which ends when another window is given the token.
 export async function ask(view, query = {}, signal) {
-	for (;; await pause()) {
+	for (let refused = false; ; await pause()) {
 		let r, text;
 		try {
-			r = await fetch(address(view, query), { headers: { Accept: 'application/json' }, signal });
+			r = await send(address(view, query), { headers: { Accept: 'application/json' }, signal });
 			text = await r.text();
 		} catch (e) {
 			if (signal?.aborted) throw e;
 			continue;
 		}
-		if (r.status < 502 || r.status > 504) return answer(r, text); // Otherwise the database is closed, or a proxy cannot reach the server.
+		if (r.ok && refused) found();
+		if (![403, 502, 503, 504].includes(r.status)) return answer(r, text); // 503 is a closed database. 502 and 504 come from a proxy.
+		refused = true;
 		try { answer(r, text); } catch (e) { lost(e.message); }
 	}
 }
@@ -44,7 +55,7 @@ export async function ask(view, query = {}, signal) {
 export async function post(action) {
 	let r, text;
 	try {
-		r = await fetch(address('action'), { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(action) });
+		r = await send(address('action'), { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(action) });
 		text = await r.text();
 	} catch {
 		throw new Error('The server did not answer.' + (action.dry_run ? '' : ' The action may have succeeded: check before you retry.'));
@@ -105,7 +116,7 @@ export function listen(to, events, every = 1000) {
 async function poll(to, signal) {
 	const silence = setTimeout(() => lost('', Date.now() - patience), patience);
 	try {
-		const r = await fetch(to + (to.includes('?') ? '&' : '?') + 'poll', { signal });
+		const r = await send(to + (to.includes('?') ? '&' : '?') + 'poll', { signal });
 		const news = answer(r, await r.text());
 		if (news.error !== undefined) throw new Error('unexpected answer; reload the page'); // such as a login form
 		found();

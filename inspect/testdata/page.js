@@ -1,7 +1,9 @@
 // Runs the parts of the page that need no browser. It follows the server given as its argument, and
 // prints what the page would be told.
-import { ask, listen, onSilence, recordAt } from './server.js';
-import { apart } from './timeline.js';
+globalThis.location = new URL(process.argv[2]);
+globalThis.history = { replaceState() {} };
+const { ask, listen, onSilence, recordAt } = await import('./server.js');
+const { apart } = await import('./timeline.js');
 
 const there = fetch;
 globalThis.fetch = (to, options) => there(new URL(to, process.argv[2]), options);

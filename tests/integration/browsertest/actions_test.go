@@ -123,7 +123,7 @@ func TestPage_Example(t *testing.T) {
 	player.move()
 	_, after := next([]*tab{player}, before.Step)
 
-	b.open(fmt.Sprint(address, "debug/savepoint/", gamePath(id), "&at=", at))
+	b.open(withToken(t, fmt.Sprint(address, "debug/savepoint/", gamePath(id), "&at=", at)))
 	b.isAt(at)
 	hand := `[...probe.find('.tree > .pairs > div', 'Hand').querySelectorAll('.list > :not(del)')].map(probe.text)`
 	b.choose("Seen by", "As seen by Maple")

@@ -244,9 +244,9 @@ func TestDice_AfterTheGame(t *testing.T) {
 func TestDice_InspectorNamesPlayers(t *testing.T) {
 	private := lastingAddress(t)
 	t.Setenv("PRIVATE_ADDR", private)
-	_, ann, _ := startDice(t, "60")
+	server, ann, _ := startDice(t, "60")
 	ann.reads("#status", "Your turn")
-	ann.open("http://" + private + "/inspect/machine?kind=dice&at=2&id=" + ann.query("table")) // Bob joins later.
+	ann.open(withToken(t, server.address()+"machine?kind=dice&at=2&id="+ann.query("table"))) // Bob joins later.
 	ann.reads(".row .actor", "Ann", "Ann", "<i>Bob", "Ann")
 	ann.reads(".event h2 small", "Ann")
 	ann.review("dice-inspector")

@@ -58,6 +58,7 @@ func (m *match) playThroughHandovers(url string) *process {
 	deploy := func() (await func()) {
 		old := server
 		server = launch(t, "liaptui", m.args...)
+		m.next = server
 		return func() {
 			require.Equal(t, address, server.address())
 			require.NoError(t, old.wait())

@@ -50,7 +50,7 @@ func (b *tab) move() {
 // seq returns the latest seq of the tab's table, according to the inspector.
 func (b *tab) seq() uint64 {
 	b.t.Helper()
-	return value[uint64](b, `fetch('debug/savepoint/machine' + location.search + '&kind=liaptui').then(r => r.json()).then(m => m.seq)`)
+	return value[uint64](b, script(`fetch(%s).then(r => r.json()).then(m => m.seq)`, withToken(b.t, "debug/savepoint/"+gamePath(b.query("id")))))
 }
 
 // next returns the player who is to move at a step that is not in done, or any player who sees that
@@ -112,6 +112,7 @@ func TestTable_Kill(t *testing.T) {
 		restart(func() {})
 	})
 	last := host.seq()
+	host.admit("debug/savepoint/")
 	host.click("a", "Replay in the inspector")
 	host.reads("h1", m.id)
 	host.isAt(last)

@@ -21,6 +21,7 @@ type match struct {
 	people  []*tab   // the host, then the guest
 	names   map[*tab]string
 	id      string
+	next    *process          // the server that is taking over, if any
 	first   uint64            // the seq before the first move by a person
 	made    map[uint64]string // who made each move, by seq
 }
@@ -45,16 +46,22 @@ func (m *match) sitDown(url string) {
 	host.click("button", "Start with bots")
 }
 
-// seq returns the game's latest seq. It bypasses any proxy, because the inspector rejects requests
-// that come through one.
+// seq returns the game's latest seq. It bypasses any proxy.
 func (m *match) seq() uint64 {
 	m.t.Helper()
-	r, err := http.Get("http://" + m.backend + "/debug/savepoint/machine?kind=liaptui&id=" + m.id)
-	require.NoError(m.t, err)
-	defer r.Body.Close()
-	require.Equal(m.t, http.StatusOK, r.StatusCode)
 	var head struct{ Seq uint64 }
-	require.NoError(m.t, json.NewDecoder(r.Body).Decode(&head))
+	m.people[0].repeat("to read the seq", func() bool {
+		r, err := http.Get(withToken(m.t, "http://"+m.backend+"/debug/savepoint/"+gamePath(m.id)))
+		require.NoError(m.t, err)
+		defer r.Body.Close()
+		if r.StatusCode == http.StatusForbidden && m.next != nil {
+			m.next.address() // It has another token.
+			return false
+		}
+		require.Equal(m.t, http.StatusOK, r.StatusCode)
+		require.NoError(m.t, json.NewDecoder(r.Body).Decode(&head))
+		return true
+	})
 	return head.Seq
 }
 

@@ -171,7 +171,7 @@ func TestNginx_Example(t *testing.T) {
 	_, kill := start(t, "liaptui", args...)
 	id := player.host(p.url, "Maple", "Play with three bots")
 	_, before := next([]*tab{player})
-	operator.open(p.url + "debug/savepoint/" + gamePath(id))
+	operator.open(withToken(t, p.url+"debug/savepoint/"+gamePath(id)))
 	operator.isAt(player.seq())
 
 	kill()
@@ -181,5 +181,6 @@ func TestNginx_Example(t *testing.T) {
 	start(t, "liaptui", args...)
 	next([]*tab{player}, before.Step)
 	player.reads("#notice")
+	operator.admit("./")
 	operator.isAt(player.seq())
 }

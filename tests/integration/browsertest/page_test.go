@@ -195,19 +195,21 @@ func TestPage_Keyboard(t *testing.T) {
 }
 
 // TestPage_Restart checks that an open page reports that its server was killed, and resumes after
-// the restart.
+// the restart, once the new address has been opened.
 func TestPage_Restart(t *testing.T) {
 	b, c := newTab(t), newClub(t)
 	c.play("t0001-g0001", move(30))
 	require.NoError(t, c.db.Close())
 	args := []string{"-db", c.path, "-http", lastingAddress(t), "-tables", "1", "-games", "1", "-pace"}
 	address, kill := start(t, "liaptui", append(args, "1h")...)
-	b.open(address + "debug/savepoint/" + gamePath("t0001-g0001"))
+	b.open(withToken(t, address+"debug/savepoint/"+gamePath("t0001-g0001")))
 	b.isAt(30)
 	kill()
 	b.sees(".notice", "The server has not answered")
 	b.review("page-away")
 	start(t, "liaptui", append(args, "0")...)
+	b.sees(".notice", "open the address that the server has printed")
+	b.admit("./")
 	b.sees(".tree", "game_over")
 	b.until(`!probe.find('.notice', 'server')`)
 }
@@ -220,7 +222,7 @@ func TestPage_Command(t *testing.T) {
 	c.play(id, move(30))
 	require.NoError(t, c.db.Close())
 	address, kill := start(t, "liaptui", "page", c.path)
-	b.open(address)
+	b.open(withToken(t, address))
 	b.click("a", id)
 	b.isAt(30)
 	b.press(kb.ArrowLeft)
@@ -230,7 +232,7 @@ func TestPage_Command(t *testing.T) {
 	kill()
 
 	address, _ = start(t, "savepoint", "page", c.path)
-	b.open(address + gamePath(id))
+	b.open(withToken(t, address+gamePath(id)))
 	b.reads(".controls .of", "of 30")
 	b.sees("section.event h2", "")
 	b.review("page-untyped")

@@ -107,7 +107,7 @@ func TestPicture_ClosedFile(t *testing.T) {
 	g := c.load("t").Value
 	require.NoError(t, c.db.Close())
 	address, kill := start(t, "liaptui", "page", c.path)
-	b.open(address + gamePath("t"))
+	b.open(withToken(t, address+gamePath("t")))
 	assert.Equal(t, web.Picture(&g), value[string](b, shownSVG))
 	b.open(address)
 	b.sees(".quiet", "no running server is attached")

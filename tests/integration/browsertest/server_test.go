@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -23,6 +24,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
+	"github.com/liap-tui/savepoint/inspect"
 )
 
 // A club is a file of games in which only the test moves the bots, so that every run has the same
@@ -110,7 +112,10 @@ func (c *club) load(id string) savepoint.State[game.Game] {
 
 // serve serves a handler and returns its URL, with a trailing slash.
 func serve(t testing.TB, h http.Handler) string {
-	server := httptest.NewServer(h)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.Header.Set("Savepoint-Token", strings.TrimPrefix(inspect.URL(""), "?token=")) // See TestPage_Token for a server without this.
+		h.ServeHTTP(w, r)
+	}))
 	t.Cleanup(func() { _ = server.Config.Close() }) // server.Close would wait for the streams of open tabs
 	return server.URL + "/"
 }
@@ -121,7 +126,7 @@ var build = sync.OnceValues(func() ([]byte, error) {
 
 // A process is a running liaptui or savepoint command.
 type process struct {
-	address func() string               // waits for the first URL that it prints
+	address func() string               // waits for the first URL that it prints, and returns it without the token
 	prints  func(pattern string) string // waits for further output that matches, and returns the match
 	pid     int
 	kill    func()       // ends it as kill -9 does
@@ -157,8 +162,35 @@ func launch(t *testing.T, program string, args ...string) *process {
 		require.NotEmpty(t, match, "%s has not printed %s", program, pattern)
 		return match
 	}
-	p.address = func() string { return p.prints(`http://\S+/`) }
+	var address, token string
+	p.address = func() string {
+		if address == "" {
+			address, token, _ = strings.Cut(p.prints(`http://\S+`), "?token=")
+			tokens.Store(t, token)
+		}
+		return address
+	}
 	return p
+}
+
+// tokens holds, for each test, the token in the latest address that one of its processes has printed.
+var tokens sync.Map
+
+// withToken adds the test's latest token to an address.
+func withToken(t testing.TB, address string) string {
+	token, _ := tokens.Load(t)
+	if strings.Contains(address, "?") {
+		return fmt.Sprint(address, "&token=", token)
+	}
+	return fmt.Sprint(address, "?token=", token)
+}
+
+// admit opens the inspector at an address with the test's latest token, in another window.
+func (b *tab) admit(inspector string) {
+	b.t.Helper()
+	other := b.window()
+	other.open(withToken(b.t, value[string](b, script(`new URL(%s, location.href).href`, inspector))))
+	other.sees(".status .file", "")
 }
 
 // start is like launch, but waits until the process has printed its address.

@@ -6,6 +6,14 @@ import { ask, act, isLocal } from './server.js';
 const names = ['Amber', 'Bamboo', 'Cedar', 'Ginger', 'Indigo', 'Jasmine', 'Lotus', 'Maple', 'Olive', 'Pepper', 'Saffron', 'Willow'];
 const name = at('name');
 
+// The address that the server prints has the inspector's token. Store that where the inspector looks
+// for it, and remove it from the address, which may be sent to friends.
+const token = new URLSearchParams(location.search).get('token');
+if (token) {
+	localStorage.setItem('savepoint token ' + at('history').pathname, token);
+	history.replaceState(null, '', location.pathname);
+}
+
 name.value = localStorage.getItem('name') || names[Math.floor(Math.random() * names.length)];
 put(at('pieces'), [14, 11, 10, 7, 2].map(disc));
 at('history').hidden = !isLocal;

@@ -102,7 +102,7 @@ func install(t *testing.T, _ *bots) {
 
 	const curl = "curl -s --cacert /etc/ssl/dice/fullchain.pem -o /dev/null "
 	require.Equal(t, site+"/", sh(t, curl+"-w %{redirect_url} http://dice.example.com"))
-	for _, path := range []string{"/metrics", "/inspect/", "/livez"} {
+	for _, path := range []string{"/metrics", "/inspect/icon.svg", "/livez"} {
 		require.Equal(t, "404", sh(t, curl+"-w %{http_code} "+site+path), path)
 		require.Equal(t, "200", sh(t, curl+"-w %{http_code} localhost:8081"+path), path)
 	}
