@@ -39,7 +39,7 @@ func traded(t *testing.T) (string, *savepoint.DB) {
 
 const tradeWithBlue = "1 record of a transaction with other machines, including hero/blue"
 
-func TestRecover_WarnsOfATransaction(t *testing.T) {
+func TestRecover_OfOneSideNeedsTakeBack(t *testing.T) {
 	for _, running := range []bool{true, false} {
 		path, db := traded(t)
 		if !running {
@@ -48,8 +48,9 @@ func TestRecover_WarnsOfATransaction(t *testing.T) {
 		assert.NotContains(t, repaired(t, "recover", path, "red", "-to", "2", "-dry-run"), "transaction")
 		assert.Contains(t, repaired(t, "recover", path, "red", "-to", "1", "-dry-run"), tradeWithBlue)
 		assert.Regexp(t, `"Joint": ?1,\s*"Others": ?\[\s*"hero/blue"`, repaired(t, "recover", path, "red", "-to", "1", "-dry-run", "-json"))
-		notRepaired(t, tradeWithBlue, "recover", path, "red", "-to", "1") // It asks.
-		code, out, errs := run(t, "recover", path, "red", "-to", "1", "-yes")
+		notRepaired(t, tradeWithBlue, "recover", path, "red", "-to", "1", "-take-back") // It asks.
+		notRepaired(t, "pass -take-back", "recover", path, "red", "-to", "1", "-yes")
+		code, out, errs := run(t, "recover", path, "red", "-to", "1", "-take-back", "-yes")
 		require.Zero(t, code, errs)
 		assert.Contains(t, out, tradeWithBlue)
 	}

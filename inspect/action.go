@@ -53,6 +53,8 @@ type action struct {
 	At     uint64 `json:"at"`
 	NewID  string `json:"new_id"`
 	Head   uint64 `json:"head"` // for revert: the latest record that the user has seen
+	// TakeBack lets a revert split a transaction.
+	TakeBack bool `json:"take_back"`
 
 	h     *handler
 	actor string
@@ -230,9 +232,11 @@ func (a *action) revert(ctx context.Context) (outcome, error) {
 	if a.Head == 0 {
 		return outcome{}, wrongf("head is missing: pass the head that the dry run returned, so that no unseen move is rolled back")
 	}
-	r, err := a.store.Recover(ctx, a.ID, savepoint.RecoverOptions{To: savepoint.AtSeq(a.At), IfSeq: a.Head, Reason: a.Reason, Actor: a.actor})
+	r, err := a.store.Recover(ctx, a.ID, savepoint.RecoverOptions{To: savepoint.AtSeq(a.At), IfSeq: a.Head, TakeBack: a.TakeBack, Reason: a.Reason, Actor: a.actor})
 	if c, ok := errors.AsType[*savepoint.ConflictError](err); ok {
 		err = refusef(http.StatusConflict, "the game has advanced to move %d, so nothing was changed: review again what would be rolled back", c.Have)
+	} else if _, splits := errors.AsType[*savepoint.LossError](err); splits {
+		err = refusef(http.StatusConflict, "nothing was changed, because that would change only this side in %s: to go back anyway, choose \"Take back only this side\" (take_back)", sides.Records(r.Joint, r.Others))
 	} else if err == nil && !a.keepsRecords(ctx) {
 		err = a.note(ctx, a.ID, "taken back")
 	}

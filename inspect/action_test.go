@@ -55,7 +55,7 @@ func program(t testing.TB, path string, event savepoint.Event[Table]) (*savepoin
 	return must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": event}})), inspect.Handler(db, inspect.Options{Actions: operator})
 }
 
-func TestAction_RevertWarnsOfATransaction(t *testing.T) {
+func TestAction_RevertOfOneSideNeedsTakeBack(t *testing.T) {
 	db, s := tables(t)
 	bet(t, s, "a", 1)
 	require.NoError(t, db.Update(t.Context(), func(tx *savepoint.Tx) error {
@@ -69,7 +69,8 @@ func TestAction_RevertWarnsOfATransaction(t *testing.T) {
 	const want = "1 record of a transaction with other machines, including tables/b"
 	assert.Empty(t, warning(`"at":2,"dry_run":true`))
 	assert.Contains(t, warning(`"at":1,"dry_run":true`), want)
-	assert.Contains(t, warning(`"at":1,"head":3,"reason":"why"`), want)
+	assert.Contains(t, post(h, `"action":"revert","at":1,"head":3,"reason":"why"`).Body.String(), "nothing was changed")
+	assert.Contains(t, warning(`"at":1,"head":3,"reason":"why","take_back":true`), want)
 }
 
 func TestAction_Each(t *testing.T) {

@@ -22,11 +22,12 @@ export function act(move, then, go) {
 	const newID = el('input', { name: 'new_id', value: move && `${move.id}-at-${move.at}`, autocomplete: 'off', spellcheck: false, oninput: () => preview() });
 	const reason = el('input', { name: 'reason', required: true, autocomplete: 'off' });
 	const forked = el('label', { class: 'field' }, 'Id of the new machine', newID), why = el('label', { class: 'field' }, 'Reason, which is stored', reason);
+	const takeBack = el('input', { type: 'checkbox', name: 'take_back' }), oneSide = el('div', {}, el('label', {}, takeBack, 'Take back only this side'));
 	const would = el('div', { class: 'would', role: 'status' }), failed = el('div', { role: 'alert' });
 	const confirm = el('button', { name: 'confirm' }), close = el('button', { name: 'close', type: 'button', onclick: () => dialog.close() }, 'Cancel');
 	const choices = el('div', { class: 'choices', role: 'radiogroup', 'aria-label': 'Action', hidden: !move }, Object.entries(names).map(([value, text]) =>
 		el('label', {}, el('input', { type: 'radio', name: 'action', value, checked: value === action, onchange: () => { action = value; put(failed); preview(); } }), text)));
-	const form = el('form', { onsubmit: submit }, choices, would, forked, why, failed, el('div', { class: 'buttons' }, close, confirm));
+	const form = el('form', { onsubmit: submit }, choices, would, oneSide, forked, why, failed, el('div', { class: 'buttons' }, close, confirm));
 	const dialog = el('dialog', { class: 'action', 'aria-labelledby': 'acting', oncancel: e => busy && e.preventDefault(), onclose: () => { dialog.remove(); if (done) then?.(done); } },
 		el('h2', { id: 'acting' }, move ? [el('span', {}, move.id), el('small', {}, 'at move ' + number(move.at))] : 'Back up now'), form);
 
@@ -37,6 +38,8 @@ export function act(move, then, go) {
 	async function preview() {
 		const mine = ++asked;
 		confirm.disabled = true;
+		oneSide.hidden = true;
+		takeBack.checked = false;
 		forked.hidden = action !== 'fork';
 		put(confirm, names[action] || 'Back up');
 		put(would, el('p', { class: 'none' }, '…'));
@@ -45,6 +48,7 @@ export function act(move, then, go) {
 			const states = action === 'revert' && a.differences && (await Promise.all([a.head, move.at].map(at => ask('machine', { ...move, at, bytes: 'list' }))));
 			if (mine !== asked) return;
 			head = a.head;
+			oneSide.hidden = !a.warning;
 			put(would, el('p', {}, a.text), warning(a), states ? [el('h3', {}, 'What would change'), changeList(changes(states[0].state, states[1].state), 8)]
 				: a.differences && [el('h3', {}, a.differences.length < 10 ? 'What would change' : 'The first changes'), el('ul', {}, a.differences.map(d => el('li', {}, arrow(d))))]);
 			confirm.disabled = false;
@@ -70,11 +74,11 @@ export function act(move, then, go) {
 		lock(true);
 		put(failed);
 		try {
-			const a = await post({ ...request(), reason: reason.value, head });
+			const a = await post({ ...request(), reason: reason.value, head, take_back: takeBack.checked || undefined });
 			done = request();
 			lock(false);
 			put(would, el('p', { class: 'done' }, a.text), warning(a));
-			for (const part of [choices, forked, why, confirm]) part.remove();
+			for (const part of [choices, oneSide, forked, why, confirm]) part.remove();
 			put(close, action === 'fork' ? 'Open it' : 'Close').focus();
 		} catch (error) {
 			lock(false);

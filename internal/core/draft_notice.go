@@ -1,5 +1,7 @@
 package core
 
+import "context"
+
 // WhenQueued makes the draft call fn just before its write is queued, with the machine still locked.
 // fn is never called if the write is rejected before that, or if its callback is run again. It
 // replaces the function of an earlier call.
@@ -13,26 +15,17 @@ func (d *Draft) notifyQueued() {
 	}
 }
 
-// DraftsOfTx returns the drafts of b's transaction, or nil outside of DB.Update.
-func (b *Borrowed) DraftsOfTx() []*Draft {
-	if b.tx == nil {
-		return nil
-	}
-	return b.tx.drafts
+// A Veto can refuse an Update whose callback has succeeded.
+type Veto interface {
+	// Check returns the error of the Update, or nil. drafts are all those of the Update.
+	Check(ctx context.Context, drafts []*Draft) error
 }
 
-// SharedInTx returns the T that all machines share in this run of b's transaction. Outside of
-// DB.Update, it returns a new T.
-func SharedInTx[T any](b *Borrowed) *T {
-	if b.tx == nil {
-		return new(T)
+// Veto returns the variable that holds the Veto for this run of the callback, which is nil at first.
+// All machines of a transaction share it.
+func (b *Borrowed) Veto() *Veto {
+	if b.tx != nil {
+		return &b.tx.veto
 	}
-	for _, v := range b.tx.shared {
-		if t, ok := v.(*T); ok {
-			return t
-		}
-	}
-	t := new(T)
-	b.tx.shared = append(b.tx.shared, t)
-	return t
+	return &b.veto
 }

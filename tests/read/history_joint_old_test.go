@@ -57,14 +57,10 @@ func TestRecover_NamesSimultaneousSidesWithoutAnID(t *testing.T) {
 	}
 }
 
-func TestRevertTo_WarnsOfSidesWithoutAnID(t *testing.T) {
+func TestRevertTo_RefusesOneOfTheSidesWithoutAnID(t *testing.T) {
 	for _, script := range []string{"ab cd ef", "Ab cD eF"} {
 		m := marketWithoutIDs(t, script)
-		require.NoError(t, m.each("ac", undoLast))
+		m.refused(m.each("ac", undoLast), "a", "trail/b")
 		require.NoError(t, m.each("ef", undoLast))
-		assert.Equal(t, []string{
-			"a by=RevertTo records=1 others=[trail/b]",
-			"c by=RevertTo records=1 others=[trail/d]",
-		}, m.warnings(), script)
 	}
 }

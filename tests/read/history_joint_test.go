@@ -77,27 +77,43 @@ func (m *market) each(letters string, fn func(*savepoint.Machine[trail]) error) 
 	})
 }
 
-// recover returns the report's count and names, as in "2 bc". The dry run must agree.
+// recover returns the report's count and names, as in "2 bc". The dry run must agree, and the
+// recovery must need TakeBack exactly if the count is not zero.
 func (m *market) recover(id string, seq uint64) string {
-	var texts []string
-	for _, dry := range []bool{true, false} {
-		rep, err := m.Recover(m.t.Context(), id, savepoint.RecoverOptions{To: savepoint.AtSeq(seq), DryRun: dry})
-		require.NoError(m.t, err)
-		assert.Equal(m.t, rep.Joint > 0, strings.Contains(rep.String(), "transaction"), rep)
-		names := strings.ReplaceAll(strings.Join(rep.Others, ""), "trail/", "")
-		texts = append(texts, strings.TrimSpace(fmt.Sprint(rep.Joint, " ", names)))
+	o := savepoint.RecoverOptions{To: savepoint.AtSeq(seq), DryRun: true}
+	dry, err := m.Recover(m.t.Context(), id, o)
+	require.NoError(m.t, err)
+	o.DryRun = false
+	rep, err := m.Recover(m.t.Context(), id, o)
+	if dry.Joint > 0 {
+		require.ErrorAs(m.t, err, new(*savepoint.LossError))
+		o.TakeBack = true
+		rep, err = m.Recover(m.t.Context(), id, o)
 	}
-	assert.Equal(m.t, texts[0], texts[1])
-	return texts[1]
+	require.NoError(m.t, err)
+	assert.Equal(m.t, rep.Joint > 0, strings.Contains(rep.String(), "transaction"), rep)
+	assert.Equal(m.t, []any{dry.Joint, dry.Others, dry.Head}, []any{rep.Joint, rep.Others, rep.Head})
+	names := strings.ReplaceAll(strings.Join(rep.Others, ""), "trail/", "")
+	return strings.TrimSpace(fmt.Sprint(rep.Joint, " ", names))
 }
 
-// warnings closes the database, and returns the attributes of its warnings about transactions.
+// refused checks that an Update was refused because of a split, and names exactly the given others.
+func (m *market) refused(err error, id, others string) {
+	m.t.Helper()
+	require.ErrorIs(m.t, err, savepoint.ErrRefused)
+	loss, ok := errors.AsType[*savepoint.LossError](err)
+	require.True(m.t, ok, err)
+	_, named, _ := strings.Cut(loss.Why.Error(), "including ")
+	named, _, _ = strings.Cut(named, ", so ")
+	assert.Equal(m.t, []string{id, others}, []string{loss.ID, named})
+}
+
+// warnings closes the database, and returns its warnings about transactions.
 func (m *market) warnings() (all []string) {
 	require.NoError(m.t, m.DB().Close())
 	for line := range strings.Lines(m.log.String()) {
-		if strings.Contains(line, "one side of a transaction") {
-			_, attrs, _ := strings.Cut(strings.TrimSpace(line), " id=")
-			all = append(all, attrs)
+		if strings.Contains(line, "of a transaction") {
+			all = append(all, line)
 		}
 	}
 	return all
@@ -204,7 +220,7 @@ func TestRevertTo_ImportedTransactions(t *testing.T) {
 	require.NoError(t, m.DB().Close())
 	m = openMarket(t, dbtest.FileAt(dbtest.Reimport(t, path, trailKind(1))), 1)
 	require.NoError(t, m.each("ab", undoLast))
-	require.NoError(t, m.each("cd", undoLast))
+	m.refused(m.each("cd", undoLast), "c", "")
 	require.NoError(t, m.each("en", func(g *savepoint.Machine[trail]) error {
 		if g.ID() == "n" {
 			return g.Delete()
@@ -212,11 +228,6 @@ func TestRevertTo_ImportedTransactions(t *testing.T) {
 		return undoLast(g)
 	}))
 	assert.Equal(t, "1", m.recover("x", 1))
-	assert.Equal(t, []string{
-		"c by=RevertTo records=1 others=[]",
-		"d by=RevertTo records=1 others=[]",
-		"x by=recovery records=1 others=[]",
-	}, m.warnings())
 }
 
 // A machine under SnapshotOnly uses positions for its writes, but has no records at them.
@@ -243,11 +254,7 @@ func TestRevertTo_NextToAMachineWithoutRecords(t *testing.T) {
 	require.NoError(t, withBank(tread, tread))
 	require.NoError(t, withBank((*savepoint.Machine[trail]).Delete, undoLast), "all sides")
 	require.NoError(t, withBank(tread, tread))
-	require.NoError(t, m.each("ab", undoLast), "without the bank")
-	assert.Equal(t, []string{
-		"a by=RevertTo records=1 others=[trail/b]",
-		"b by=RevertTo records=1 others=[trail/a]",
-	}, m.warnings())
+	m.refused(m.each("ab", undoLast), "a", "trail/b") // without the bank
 }
 
 func TestRecover_NamesAllSidesOfALargeTransaction(t *testing.T) {
@@ -292,14 +299,13 @@ func TestRecover_OfARecovery(t *testing.T) {
 	assert.Equal(t, "0", m.recover("a", 1), "the trade is already taken back")
 	assert.Equal(t, "0", m.recover("a", 2), "both sides are in effect again")
 	assert.Equal(t, "1 b", m.recover("a", 3), "record 3 has the state from before the trade")
-	assert.Equal(t, "1 a", m.recover("b", 1))
+	assert.Equal(t, "0", m.recover("b", 1), "both sides are taken back")
 	assert.Equal(t, "1 b", m.recover("a", 2), "only this side is in effect again")
 
 	for _, r := range dbtest.Records(t, m.Store, "a") {
 		assert.NotRegexp(t, "Joint|Others", r.Report)
 	}
-	ofA := "a by=recovery records=1 others=[trail/b]"
-	assert.Equal(t, []string{ofA, ofA, "b by=recovery records=1 others=[trail/a]", ofA}, m.warnings())
+	assert.Empty(t, m.warnings())
 }
 
 func TestRecoverAll_CountsTransactions(t *testing.T) {
@@ -325,7 +331,9 @@ func TestRecoverAll_CountsTransactions(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, &report.RecoverAll{Machines: 2, Healthy: 1, Recovered: 1, Joint: 1, Took: rep.Took}, rep)
 	}
-	assert.Equal(t, []string{"a by=recovery records=1 others=[trail/b]"}, m.warnings())
+	warnings := m.warnings()
+	require.Len(t, warnings, 1)
+	assert.Regexp(t, "machine recovered.* id=a .*including trail/b", warnings[0])
 }
 
 func TestRecover_ReadsOnlyAroundTheTransaction(t *testing.T) {
@@ -344,10 +352,10 @@ func TestRecover_ReadsOnlyAroundTheTransaction(t *testing.T) {
 	assert.Equal(t, "0", m.recover("c", 1))
 	assert.Zero(t, read.Load())
 	assert.Equal(t, "1 b", m.recover("a", 1))
-	assert.LessOrEqual(t, read.Load(), int64(2*3), "the record and its neighbors, also for the dry run")
+	assert.LessOrEqual(t, read.Load(), int64(3*3), "the record and its neighbors, for each of the three calls")
 }
 
-func TestRevertTo_WarnsOfOneSide(t *testing.T) {
+func TestRevertTo_RefusesOnlyOneSide(t *testing.T) {
 	undo := func(g *savepoint.Machine[trail]) error { return g.RevertTo(savepoint.BeforeLast()) }
 	failure := errors.New("no")
 	m := openMarket(t, inMemory(), 1)
@@ -362,12 +370,8 @@ func TestRevertTo_WarnsOfOneSide(t *testing.T) {
 	require.NoError(t, err)
 
 	_, err = m.Update(t.Context(), "d", undo)
-	require.NoError(t, err)
-	require.NoError(t, m.each("ex", undo), "x is not the other side")
-	assert.Equal(t, []string{
-		"d by=RevertTo records=1 others=[trail/c]",
-		"e by=RevertTo records=1 others=[trail/y]",
-	}, m.warnings())
+	m.refused(err, "d", "trail/c")
+	m.refused(m.each("ex", undo), "e", "trail/y")
 }
 
 func TestMigrate_RestoreWarnsOfAnotherKind(t *testing.T) {
@@ -391,12 +395,14 @@ func TestMigrate_RestoreWarnsOfAnotherKind(t *testing.T) {
 	dbtest.AppendAll(t, banks, "z", trodden{})
 	_, err = m.Migrate(t.Context(), savepoint.MigrateOptions{To: savepoint.V(1, 0, 0), Restore: true, TakeBack: true})
 	require.NoError(t, err)
-	assert.Equal(t, []string{"c by=rollback records=1 others=[bank/z]"}, m.warnings())
+	warnings := m.warnings()
+	require.Len(t, warnings, 1)
+	assert.Regexp(t, " id=c .*including bank/z", warnings[0])
 }
 
 func undoLast(g *savepoint.Machine[trail]) error { return g.RevertTo(savepoint.BeforeLast()) }
 
-func TestRevertTo_PastAJointUndoDoesNotWarn(t *testing.T) {
+func TestRevertTo_PastAJointUndo(t *testing.T) {
 	m := openMarket(t, inMemory(), 1)
 	m.play("a a b + ab +")
 	require.NoError(t, m.each("ab", undoLast))
@@ -423,21 +429,14 @@ func TestRecover_ReadsTheLogOfAPartnerOnce(t *testing.T) {
 	assert.Less(t, read.Load(), int64(3000))
 }
 
-func TestRecover_SearchesAsLittleForwardAsBack(t *testing.T) {
-	var feeds atomic.Int64
-	counted := faulty.Fault{Feed: func(c faulty.Feed) (uint64, error) {
-		feeds.Add(1)
-		return c.Run()
-	}}
-	m := openMarket(t, dbtest.OnEngine(faulty.NewMemory(counted)), 1)
+func TestRecover_ManyTradesBackAndForward(t *testing.T) {
+	m := openMarket(t, inMemory(), 1)
 	m.play("a" + strings.Repeat(" + ab", 1200))
 	assert.Equal(t, "1200 b", m.recover("a", 1))
-	back := feeds.Swap(0)
-	assert.Equal(t, "200", m.recover("a", 1201), "the trades that were not searched")
-	assert.LessOrEqual(t, feeds.Load(), back+2)
+	assert.Equal(t, "0", m.recover("a", 1201))
 }
 
-func TestRevertTo_ManyTradesOfBothSidesDoNotWarn(t *testing.T) {
+func TestRevertTo_ManyTradesOfBothSides(t *testing.T) {
 	m := openMarket(t, inMemory(), 1)
 	m.play("a b" + strings.Repeat(" + ab", 1010))
 	require.NoError(t, m.each("ab", func(g *savepoint.Machine[trail]) error { return g.RevertTo(savepoint.AtSeq(1)) }))
@@ -462,30 +461,29 @@ func TestRevertTo_OfAllSidesNeedsNoSearch(t *testing.T) {
 	assert.Empty(t, m.warnings())
 }
 
-func TestRevertTo_WarnsOfAnUnknownSideDespiteAnotherWrite(t *testing.T) {
+func TestRevertTo_RefusesAnUnknownSideDespiteAnotherWrite(t *testing.T) {
 	m := openMarket(t, inMemory(), 1)
 	m.play("a xy ab vw -b")
-	require.NoError(t, m.each("az", func(g *savepoint.Machine[trail]) error {
+	m.refused(m.each("az", func(g *savepoint.Machine[trail]) error {
 		if g.Head().ID == "z" {
 			return g.Append(trodden{})
 		}
 		return undoLast(g)
-	}))
-	assert.Equal(t, []string{"a by=RevertTo records=1 others=[]"}, m.warnings())
+	}), "a", "")
 }
 
 // This is what taking everyone back does with a name that was claimed and given up since.
 func TestRevertTo_NeedsNoWriteToAMachineThatCameAndWent(t *testing.T) {
-	for script, warnings := range map[string]int{"a + an +": 0, "n + a + an +": 1} {
+	for script, refused := range map[string]bool{"a + an +": false, "n + a + an +": true} {
 		m := openMarket(t, inMemory(), 1)
 		m.play(script)
 		require.NoError(t, m.each("n", (*savepoint.Machine[trail]).Delete))
-		require.NoError(t, m.each("an", func(g *savepoint.Machine[trail]) error {
+		err := m.each("an", func(g *savepoint.Machine[trail]) error {
 			if g.Head().Deleted {
 				return nil
 			}
 			return undoLast(g)
-		}))
-		assert.Len(t, m.warnings(), warnings, script)
+		})
+		assert.Equal(t, refused, errors.Is(err, savepoint.ErrRefused), script)
 	}
 }

@@ -2,6 +2,7 @@ package history
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -9,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	wording "github.com/liap-tui/savepoint/internal/text/sides"
 )
 
 // A Split describes the transactions of which a machine changes only its own side when it returns
@@ -23,25 +25,49 @@ type Split struct {
 }
 
 // SplitBy returns the transactions that a machine splits if it goes from its state after record now
-// to its state after record then. Those are:
-//
-//   - the transactions that it takes back;
-//   - those that were taken back earlier and that it reinstates, unless all of their other sides
-//     are known to be in effect.
+// to its state after record then. Those are the transactions that it takes back or reinstates,
+// except those whose other sides are all known to have gone the same way already.
 //
 // Records that are corrupt or no longer in the log do not count, and cause no error.
 func SplitBy(ctx context.Context, db *core.DB, k *core.Kind, id string, now, then uint64) (Split, error) {
 	changed, err := changesOf(ctx, db, k, id, now, then)
-	if err != nil || len(changed) == 0 {
+	if err != nil {
 		return Split{}, err
 	}
-	var split Split
-	s := newSplitter(db, nil)
+	return splitOf(ctx, db, changed)
+}
+
+// SplitByReturn is like [SplitBy] for a return from the latest state to s. It also works for a kind
+// that keeps no records.
+func SplitByReturn(ctx context.Context, db *core.DB, k *core.Kind, id string, s *core.LoadedState) (Split, error) {
+	changed, err := changesTo(ctx, db, k, id, s.Stored.Seq, &s.Latest, s)
+	if err != nil {
+		return Split{}, err
+	}
+	return splitOf(ctx, db, changed)
+}
+
+func splitOf(ctx context.Context, db *core.DB, changed []jointChange) (split Split, err error) {
+	if len(changed) == 0 {
+		return split, nil
+	}
+	s := newSplitter(db)
 	for _, c := range changed {
 		s.add(ctx, &split, c)
 	}
 	split.name(db)
 	return split, ctx.Err()
+}
+
+// changesTo is like changesOf, for a return to s. latest is the head after record now. If the kind
+// keeps no records, only the time of its latest transaction is known, and one change stands for all.
+func changesTo(
+	ctx context.Context, db *core.DB, k *core.Kind, id string, now uint64, latest *record.Head, s *core.LoadedState,
+) ([]jointChange, error) {
+	if at := latest.Bounds.Joint; !savepoint.KeepsEvents(k.Strategy) && at != 0 && at > s.Head.Updated {
+		return []jointChange{{key: k.KeyOf(id), time: at, undone: true}}, nil
+	}
+	return changesOf(ctx, db, k, id, now, s.Seq)
 }
 
 // changesOf is like jointChanges, but ignores the errors that concern only this machine.
@@ -53,6 +79,9 @@ func changesOf(ctx context.Context, db *core.DB, k *core.Kind, id string, now, t
 	var changed []jointChange
 	err := log.RetryPruned(ctx, func() (err error) {
 		changed, err = jointChanges(ctx, log.Log, now, then)
+		if err == nil && len(changed) > 0 {
+			err = markCut(ctx, log.Log, then, changed)
+		}
 		return err
 	})
 	if err = core.WrapEngineError(k, id, err); err != nil && !core.IsUnreadable(err) {
@@ -61,47 +90,59 @@ func changesOf(ctx context.Context, db *core.DB, k *core.Kind, id string, now, t
 	return changed, nil
 }
 
-// maxSearched is the number of a machine's transactions whose other sides are looked for, because
-// the caller may hold its lock. A transaction counts once more for every 100 positions that it
-// spans. Further ones count as split. Those that the same Update settles are exempt, so that taking
-// all sides back together never warns.
+// maxSearched is the number of a machine's split transactions whose other sides are looked for,
+// because the caller may hold its lock. A transaction counts once more for every 100 positions that
+// it spans. Further ones count as split too, so the limit never decides whether there is a split.
 const maxSearched = 1000
 
 // A splitter adds changes to Splits. It reads least if they come in the order of their positions.
 type splitter struct {
 	db     *core.DB
-	update *settlement // nil outside of an Update
-	others lineages
+	others lineages // as they will be after the Update, if there is one
+
+	// What the Update does.
+	turned   map[turn][]string // the keys of the sides that it takes back or reinstates
+	going    int               // the machines that it reverts or deletes
+	unlogged int               // those among them that keep no records
 
 	previous uint64 // the ID of the previous change's transaction
 	sides    sides  // of that transaction
 }
 
-func newSplitter(db *core.DB, update *settlement) *splitter {
-	return &splitter{db: db, update: update, others: lineages{}}
+// A turn is the ID of a transaction, and whether it is taken back or reinstated.
+type turn struct {
+	tx     uint64
+	undone bool
+}
+
+func newSplitter(db *core.DB) *splitter {
+	return &splitter{db: db, others: lineages{}, turned: map[turn][]string{}}
 }
 
 // add adds c to split if c splits its transaction.
 func (s *splitter) add(ctx context.Context, split *Split, c jointChange) {
-	if s.update != nil && s.update.revertsAll(c.tx) {
+	turned := len(s.turned[turn{c.tx.ID, c.undone}])
+	if c.tx.ID != 0 && !c.cut && turned >= int(c.tx.Machines) { // That needs no search.
 		return
 	}
 	isNew := c.tx.ID == 0 || c.tx.ID != s.previous
 	if isNew {
 		s.previous, s.sides = c.tx.ID, sides{}
-		if split.searched < maxSearched {
+		if split.searched < maxSearched && c.pos != 0 {
 			s.sides = findSides(ctx, s.db, c)
 		}
 	}
-	if s.update != nil && s.update.settles(c.tx, s.sides) {
+	// A machine that keeps no records may stand for any one side that was not found.
+	allKnown := max(len(s.sides.found), turned)+s.unlogged >= int(c.tx.Machines)
+	if c.tx.ID == 0 { // The number of sides is unknown.
+		allKnown = s.sides.complete || s.going > 1
+	}
+	others := s.sides.without(c.key)
+	if allKnown && !c.cut && s.others.agree(ctx, s.db, others, !c.undone) {
 		return
 	}
 	if isNew {
 		split.searched += 1 + int(c.tx.Span/100)
-	}
-	others := s.sides.without(c.key)
-	if !c.undone && s.sides.complete && s.others.allInEffect(ctx, s.db, others) {
-		return
 	}
 	split.Records++
 	split.incomplete = split.incomplete || !s.sides.complete
@@ -122,14 +163,13 @@ func (s *Split) name(db *core.DB) {
 	slices.Sort(s.Others)
 }
 
-// Warn logs the split, unless it is empty. by names the operation.
-func (s Split) Warn(db *core.DB, k *core.Kind, id, by string) {
-	if s.Records == 0 {
-		return
+// Loss returns the error that refuses the split. The machine would go from record now to then.
+func (s Split) Loss(k *core.Kind, id string, now, then uint64) error {
+	return &savepoint.LossError{
+		Kind: k.Name, ID: id, From: then + 1, To: now, Records: int(now - then),
+		Why: fmt.Errorf("that changes only this side in %s, so what was traded would exist twice or not at all",
+			wording.Records(s.Records, s.Others)),
 	}
-	const maxLogged = 20
-	db.Log.Warn("only one side of a transaction was taken back or reinstated: what was traded may exist twice or not at all, so correct the other machines too",
-		"kind", k.Name, "id", id, "by", by, "records", s.Records, "others", s.Others[:min(len(s.Others), maxLogged)])
 }
 
 // WithinKind reports whether all other sides are known to be machines of kind k.
@@ -145,10 +185,11 @@ func (s Split) WithinKind(db *core.DB, k *core.Kind) bool {
 // A jointChange is a record of a transaction that is in effect in only one of two states.
 type jointChange struct {
 	key    string // of its machine
-	pos    uint64
+	pos    uint64 // 0 if the machine keeps no records
 	time   int64
 	tx     record.Transaction
 	undone bool // it is in effect in the state that the machine leaves
+	cut    bool // the new state has some of the machine's records of tx, but not all
 }
 
 // jointChanges compares the states after the records now and then. Undos and recoveries make the
@@ -169,7 +210,9 @@ func jointChanges(ctx context.Context, log machinelog.Log, now, then uint64) (ch
 			seq, returns := returnsTo(e)
 			stands := returns && next <= seq // The other state also lacks what e has taken back.
 			if e.Record.Joint && e.Record.IsActivity() && !stands {
-				changed = append(changed, jointChange{log.Key, e.Pos, e.Record.Time, e.Record.Transaction, later == &now})
+				changed = append(changed, jointChange{
+					key: log.Key, pos: e.Pos, time: e.Record.Time, tx: e.Record.Transaction, undone: later == &now,
+				})
 			}
 			if returns {
 				next = min(seq, e.Seq-1)
@@ -180,6 +223,28 @@ func jointChanges(ctx context.Context, log machinelog.Log, now, then uint64) (ch
 		*later = next
 	}
 	return changed, err
+}
+
+// markCut marks the changes of the transaction that has made both move then and the next one.
+func markCut(ctx context.Context, log machinelog.Log, then uint64, changed []jointChange) error {
+	if then == 0 {
+		return nil
+	}
+	var ids []uint64
+	_, err := log.Walk(ctx, machinelog.Records(then-1, then+1).DespiteHead(), func(e *machinelog.Entry) error {
+		if e.Record != nil && e.Record.Joint && e.Record.Transaction.ID != 0 && e.Record.IsActivity() {
+			if _, returns := returnsTo(e); !returns {
+				ids = append(ids, e.Record.Transaction.ID)
+			}
+		}
+		return nil
+	})
+	if len(ids) == 2 && ids[0] == ids[1] {
+		for i := range changed {
+			changed[i].cut = changed[i].tx.ID == ids[0]
+		}
+	}
+	return err
 }
 
 // returnsTo returns the seq of the earlier state that a record has restored, if it has.
@@ -200,8 +265,9 @@ type lineage struct {
 // lineages holds the lineage of each machine by key, so that no log is read twice.
 type lineages map[string]*lineage
 
-// allInEffect reports whether the writes are known to count in the latest states of their machines.
-func (ls lineages) allInEffect(ctx context.Context, db *core.DB, writes []side) bool {
+// agree reports whether all of the writes are known to count in the latest states of their machines
+// if inEffect is set, and otherwise whether all are known not to count.
+func (ls lineages) agree(ctx context.Context, db *core.DB, writes []side, inEffect bool) bool {
 	for _, w := range writes {
 		log, l := db.LogAt(w.key), ls[w.key]
 		if l == nil {
@@ -209,7 +275,7 @@ func (ls lineages) allInEffect(ctx context.Context, db *core.DB, writes []side) 
 			l = &lineage{readTo: head.Seq, err: err}
 			ls[w.key] = l
 		}
-		if !l.has(ctx, log, w.seq) {
+		if l.has(ctx, log, w.seq) != inEffect || l.err != nil {
 			return false
 		}
 	}

@@ -3,127 +3,107 @@ package history
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"slices"
 
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/savepoint"
-	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// reverts holds what the calls of RevertTo in one Update change. Their transactions are searched
-// together when the Update is queued, because only then is it known which sides it writes to.
-type reverts map[*core.Draft][]jointChange
+// A reversion is what the calls of RevertTo in one Update do to one machine.
+type reversion struct {
+	to       uint64 // the stored record whose state it returns to
+	changed  []jointChange
+	takeBack bool // the caller accepts a split
+}
 
-// warnOfSplit arranges a warning if a return to the state after the stored record seq splits a
-// transaction, unless the same Update also writes to the other sides.
-func warnOfSplit(b *core.Borrowed, seq uint64) error {
-	ctx, d, m := b.Ctx, b.Draft, b.Draft.Machine
-	changed, err := changesOf(ctx, d.DB, m.Kind, m.ID, m.Seq, seq)
+// reverts holds the reversions of one Update. It is the Update's [core.Veto], because only after
+// the callback is it known which sides go back.
+type reverts map[*core.Draft]reversion
+
+// noteReversion notes that the draft of b returns to the state s. That replaces an earlier call.
+func noteReversion(b *core.Borrowed, s *core.LoadedState) error {
+	d, m := b.Draft, b.Draft.Machine
+	changed, err := changesTo(b.Ctx, d.DB, m.Kind, m.ID, m.Seq, &m.Head, s)
 	if err != nil {
 		return err
 	}
-	all := core.SharedInTx[reverts](b)
-	if *all == nil {
-		*all = reverts{}
+	veto := b.Veto()
+	if *veto == nil {
+		*veto = reverts{}
 	}
-	(*all)[d] = changed // This replaces the changes of an earlier call.
-	d.WhenQueued(func() {
-		drafts := b.DraftsOfTx()
-		if drafts == nil {
-			drafts = []*core.Draft{d}
-		}
-		all.warn(ctx, d.DB, drafts)
-		*all = nil // The first draft reports for all.
-	})
+	(*veto).(reverts)[d] = reversion{s.Seq, changed, d.Options.TakeBack}
 	return nil
 }
 
-// warn logs a warning for each machine that splits a transaction. drafts are all those of the
-// Update.
-func (r reverts) warn(ctx context.Context, db *core.DB, drafts []*core.Draft) {
+// errSplits is the message for a player whose undo or redo would split a transaction.
+var errSplits = errors.New("the game cannot return to that move, because another game is involved")
+
+// Check refuses the Update if one of its machines splits a transaction without TakeBack.
+func (r reverts) Check(ctx context.Context, drafts []*core.Draft) error {
 	var all []jointChange
 	since := int64(math.MaxInt64)
-	for _, changed := range r {
-		for _, c := range changed {
+	splits := map[string]*Split{}
+	for d, rev := range r {
+		if rev.takeBack || len(rev.changed) == 0 {
+			continue
+		}
+		splits[d.Machine.Key] = new(Split)
+		for _, c := range rev.changed {
 			all = append(all, c)
 			since = min(since, c.time)
 		}
 	}
 	if len(all) == 0 {
-		return
+		return nil
 	}
 	slices.SortFunc(all, func(a, b jointChange) int { return cmp.Compare(a.pos, b.pos) })
-	s := newSplitter(db, r.settlement(ctx, drafts, since))
-	splits := map[string]*Split{}
-	for d := range r {
-		splits[d.Machine.Key] = new(Split)
-	}
+	s := r.splitter(ctx, drafts, since)
 	for _, c := range all {
 		s.add(ctx, splits[c.key], c)
 	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	for _, d := range drafts {
-		if split := splits[d.Machine.Key]; split != nil {
-			split.name(db)
-			split.Warn(db, d.Machine.Kind, d.Machine.ID, "RevertTo")
+		if m, split := d.Machine, splits[d.Machine.Key]; split != nil && split.Records > 0 {
+			split.name(d.DB)
+			return savepoint.Refusal(m.Kind.Name, m.ID, "", errSplits, split.Loss(m.Kind, m.ID, m.Seq, r[d].to))
 		}
 	}
+	return nil
 }
 
-// A settlement is what one Update does to the sides of earlier transactions.
-type settlement struct {
-	written   map[string]bool     // the keys of the machines that it corrects in any way
-	reverted  map[uint64][]string // by transaction, the keys of the sides that it reverts or deletes
-	takenBack int                 // the machines that it reverts or deletes
-	unlogged  int                 // those among them that keep no records
-}
-
-// settlement returns what drafts do. since is the time of the earliest record that they take back
-// or reinstate. A machine that was created since then and is deleted again needs no write.
-func (r reverts) settlement(ctx context.Context, drafts []*core.Draft, since int64) *settlement {
-	s := &settlement{written: map[string]bool{}, reverted: map[uint64][]string{}}
+// splitter returns a splitter that knows what drafts do. since is the time of the earliest record
+// that they take back or reinstate. A machine that was created since then and is deleted again
+// needs no write.
+func (r reverts) splitter(ctx context.Context, drafts []*core.Draft, since int64) *splitter {
+	s := newSplitter(drafts[0].DB)
 	for _, d := range drafts {
 		m := d.Machine
+		rev, reverted := r[d]
 		cameAndWent := d.Head.Deleted && d.Head.Created >= since
-		if d.Seq == m.Seq && !cameAndWent {
+		if d.Head.Deleted && (cameAndWent || d.Seq > m.Seq) {
+			rev, reverted = reversion{}, true
+		}
+		if !reverted {
 			continue
 		}
-		s.written[m.Key] = true
-		changed, reverted := r[d]
-		if !reverted && !d.Head.Deleted {
-			continue
+		if cameAndWent { // After an error, its transactions count as split unless they are found.
+			rev.changed, _ = changesOf(ctx, d.DB, m.Kind, m.ID, m.Seq, 0)
 		}
-		s.takenBack++
+		s.others[m.Key] = &lineage{readTo: rev.to, takenBack: [][2]uint64{{rev.to + 1, math.MaxUint64}}}
+		s.going++
 		if !savepoint.KeepsEvents(m.Kind.Strategy) {
 			s.unlogged++
 		}
-		if cameAndWent { // After an error, its transactions count as split unless they are found.
-			changed, _ = changesOf(ctx, d.DB, m.Kind, m.ID, m.Seq, 0)
-		}
-		for _, c := range changed {
-			keys := s.reverted[c.tx.ID]
-			if len(keys) == 0 || keys[len(keys)-1] != m.Key {
-				s.reverted[c.tx.ID] = append(keys, m.Key)
+		for _, c := range rev.changed {
+			t := turn{c.tx.ID, c.undone}
+			if keys := s.turned[t]; len(keys) == 0 || keys[len(keys)-1] != m.Key {
+				s.turned[t] = append(keys, m.Key)
 			}
 		}
 	}
 	return s
-}
-
-// revertsAll reports whether the Update reverts or deletes every side of tx. That needs no search.
-func (s *settlement) revertsAll(tx record.Transaction) bool {
-	return tx.ID != 0 && len(s.reverted[tx.ID]) >= int(tx.Machines)
-}
-
-// settles reports whether the Update writes to every side of tx. A machine that keeps no records
-// cannot show its transactions, so it may stand for any one side that was not found.
-func (s *settlement) settles(tx record.Transaction, sides sides) bool {
-	if slices.ContainsFunc(sides.found, func(other side) bool { return !s.written[other.key] }) {
-		return false
-	}
-	if tx.ID == 0 {
-		return s.settlesUnidentified(sides)
-	}
-	known := max(len(sides.found), len(s.reverted[tx.ID]))
-	return known+s.unlogged >= int(tx.Machines)
 }

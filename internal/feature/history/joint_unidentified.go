@@ -108,7 +108,3 @@ func (n neighborhood) ofOnePair(pos uint64) sides {
 	r.complete = n.ends[r.first-1] && n.ends[r.last+1] && r.machines == 2
 	return r.sides
 }
-
-// settlesUnidentified is settles for a transaction without an ID. If its sides are unknown, it
-// reports whether the Update reverts or deletes another machine too.
-func (s *settlement) settlesUnidentified(sides sides) bool { return sides.complete || s.takenBack > 1 }

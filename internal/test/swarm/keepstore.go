@@ -164,7 +164,7 @@ func (s keepStore[M]) update(id string, cb *callback, opts ...sp.WriteOption) (h
 	err = s.withTable(id, func(r *room[M]) (err error) {
 		st, seen := cb.steps[0], s.program.game(r.table)
 		if p, reverts := st.point(); reverts {
-			head, err = s.tables.Revert(ctx, id, r.table, p, opts...)
+			head, err = s.tables.Revert(ctx, id, r.table, p, cb.options(opts)...)
 			if errors.Is(err, sp.ErrNotFound) && head.Repeated { // The game was deleted since.
 				err = nil
 			}

@@ -30,7 +30,6 @@ func (w *world) checkLimits() {
 	if w.on("reruns") {
 		w.checkReruns(w.stores[k])
 	}
-	w.expectWarning(warnSplit, false)
 	if w.on("manytrades") {
 		w.checkManyTrades(w.stores[k], w.kindName(k))
 	}
@@ -103,10 +102,8 @@ func (w *world) checkManyTrades(s store, kind string) {
 	}
 	recoverTo := func(seq int) (joint int, others []string) {
 		w.now.Add(1)
-		w.forgetWarnings()
-		rep, err := s.Recover(ctx, "trader", sp.RecoverOptions{To: sp.AtSeq(uint64(seq))})
+		rep, err := recoverOneSide(s, "trader", sp.RecoverOptions{To: sp.AtSeq(uint64(seq))})
 		w.must("Recover", err)
-		w.expectWarning(warnSplit, rep.Joint > 0)
 		return rep.Joint, rep.Others
 	}
 
@@ -118,8 +115,8 @@ func (w *world) checkManyTrades(s store, kind string) {
 	joint, others := recoverTo(1)
 	w.same("Recover: many transactions", trades, []any{trades, want}, []any{joint, others})
 
-	// Those that are searched turn out to be whole again.
+	// However many they are, all turn out to be whole again.
 	joint, _ = recoverTo(1 + trades)
-	w.same("Recover: many reinstated transactions", trades, max(0, trades-maxSearched), joint)
+	w.same("Recover: many reinstated transactions", trades, 0, joint)
 	w.use("manytrades")
 }

@@ -45,7 +45,7 @@ func (t *transaction) run(db *sp.DB, stores []store) error {
 			}
 		}
 		return nil
-	}, t.options.list()...)
+	}, append(t.options.list(), sp.TakeBack())...)
 }
 
 // predictTransaction returns a draft for each game that the transaction changes.

@@ -29,8 +29,6 @@ func Records(n int, others []string) string {
 
 // Warning returns the sentences for an operator who takes back such records.
 func Warning(n int, others []string) string {
-	return "This affects " + Records(n, others) + ". " + Advice
+	return "This affects " + Records(n, others) +
+		". Their side is not changed, so what was traded may exist twice or not at all: correct them too, unless that is done."
 }
-
-// Advice says what follows when one side of a transaction is taken back, and what to do.
-const Advice = "Their side is not changed, so what was traded may exist twice or not at all: correct them too, unless that is done."
