@@ -28,7 +28,6 @@ func ExampleDB_Vacuum() {
 	}
 	defer db.Close()
 	kind := document.Kind("game")
-	kind.Recorded = true
 	games, err := savepoint.Register(db, kind)
 	if err != nil {
 		log.Fatal(err)

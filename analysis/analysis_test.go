@@ -34,10 +34,11 @@ func register(t *testing.T, path string, o *savepoint.Options) *savepoint.Store[
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, db.Close()) })
 	s, err := savepoint.Register(db, savepoint.Kind[game]{
-		Name:   "game",
-		Events: savepoint.Events[game]{"moved": moved{}},
-		New:    func() game { return game{Phase: "waiting"} },
-		Phase:  func(g *game) string { return g.Phase },
+		Name:       "game",
+		Events:     savepoint.Events[game]{"moved": moved{}},
+		Unrecorded: true,
+		New:        func() game { return game{Phase: "waiting"} },
+		Phase:      func(g *game) string { return g.Phase },
 	})
 	require.NoError(t, err)
 	return s
@@ -62,7 +63,7 @@ func TestAnalyze_Labels(t *testing.T) {
 	db, err := savepoint.Open(savepoint.Memory, nil)
 	require.NoError(t, err)
 	defer db.Close()
-	s, err := savepoint.Register(db, savepoint.Kind[game]{Name: "game", Events: savepoint.Events[game]{"moved": moved{}, "called": called{}}})
+	s, err := savepoint.Register(db, savepoint.Kind[game]{Name: "game", Events: savepoint.Events[game]{"moved": moved{}, "called": called{}}, Unrecorded: true})
 	require.NoError(t, err)
 	for _, what := range []string{"deal", "play", "play", ""} {
 		_, err = s.Append(t.Context(), "g", called{what})

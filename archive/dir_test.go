@@ -31,7 +31,9 @@ func documents(t *testing.T, a archive.Archive) *savepoint.Store[savepoint.Doc] 
 	db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Now: func() time.Time { return noon }, Archive: a})
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, db.Close()) })
-	s, err := savepoint.Register(db, document.Kind("docs"))
+	kind := document.Kind("docs")
+	kind.Unrecorded = true
+	s, err := savepoint.Register(db, kind)
 	require.NoError(t, err)
 	return s
 }

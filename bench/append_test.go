@@ -29,7 +29,7 @@ func BenchmarkAppend(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			k := reference.Kind()
 			k.Strategy = c.strategy
-			k.Recorded = c.recorded
+			k.Recorded, k.Unrecorded = c.recorded, !c.recorded
 			f := newFile(b, sized(250), 10, k) // A state reaches its full size after ten moves.
 			for _, writers := range []int{1, 64} {
 				b.Run(fmt.Sprint("writers=", writers), func(b *testing.B) {

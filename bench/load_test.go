@@ -84,7 +84,7 @@ func BenchmarkAt(b *testing.B) {
 	for _, name := range []string{"Hybrid", "Recorded"} {
 		b.Run(name, func(b *testing.B) {
 			k := reference.Kind()
-			k.Recorded = name == "Recorded"
+			k.Recorded, k.Unrecorded = name == "Recorded", name != "Recorded"
 			ids := gameIDs(1)
 			withDB(b, filepath.Join(b.TempDir(), "game.db"), savepoint.Options{}, k, func(s *store) {
 				appendMoves(b, s, ids, 1, moves)

@@ -39,7 +39,7 @@ func (e deposit) Apply(b *bank, _ savepoint.Meta) error {
 	return nil
 }
 
-var banks = savepoint.Kind[bank]{Name: "bank", Events: savepoint.Events[bank]{"paid": deposit{}}}
+var banks = savepoint.Kind[bank]{Name: "bank", Events: savepoint.Events[bank]{"paid": deposit{}}, Unrecorded: true}
 
 // openBank returns an open database whose machine "a" has a saved state and one event.
 func openBank(t *testing.T, o *savepoint.Options) (*savepoint.DB, *savepoint.Store[bank]) {

@@ -50,7 +50,7 @@ type salonSite struct {
 }
 
 var (
-	eventSalons = savepoint.Kind[salon]{Name: "salon", Events: savepoint.Events[salon]{"opened": salonOpened{}}}
+	eventSalons = savepoint.Kind[salon]{Name: "salon", Events: savepoint.Events[salon]{"opened": salonOpened{}}, Unrecorded: true}
 	keptSalons  = keep.Kind[salon]{Name: "salon", Repaired: func(string, func(*salon) error) {}}
 )
 

@@ -95,7 +95,7 @@ type (
 func (derbyTick) Apply(d *derby, _ savepoint.Meta) error { d.Ticks++; return nil }
 
 var derbies = savepoint.Kind[derby]{
-	Name: "derby", Events: savepoint.Events[derby]{"tick": derbyTick{}},
+	Name: "derby", Events: savepoint.Events[derby]{"tick": derbyTick{}}, Unrecorded: true,
 	New:   func() derby { return derby{Stage: "on"} },
 	Phase: func(d *derby) string { return d.Stage }, Legal: map[string][]string{"on": {"over"}, "over": {}},
 	Validate: func(d *derby) error {

@@ -47,7 +47,7 @@ func (rolled) Apply(p *purse, m savepoint.Meta) error {
 	return nil
 }
 
-var purses = savepoint.Kind[purse]{Name: "purse", Events: savepoint.Events[purse]{"paid": paid{}, "rolled": rolled{}},
+var purses = savepoint.Kind[purse]{Name: "purse", Events: savepoint.Events[purse]{"paid": paid{}, "rolled": rolled{}}, Unrecorded: true,
 	New: func() purse { return purse{Born: rand.Int64()} }}
 
 // withPurses runs a command in a binary that has the purse kind.
@@ -282,8 +282,8 @@ func (e got) Apply(c *tin, _ savepoint.Meta) error { c.Coins += e.Coins; return 
 var (
 	v1, v2 = savepoint.V(1, 0, 0), savepoint.V(2, 0, 0)
 
-	tins   = savepoint.Kind[tin]{Name: "purse", Version: v1, Events: savepoint.Events[tin]{"got": got{}}}
-	chests = savepoint.Kind[chest]{Name: "purse", Version: v2, Events: savepoint.Events[chest]{"earned": earned{}},
+	tins   = savepoint.Kind[tin]{Name: "purse", Version: v1, Events: savepoint.Events[tin]{"got": got{}}, Unrecorded: true}
+	chests = savepoint.Kind[chest]{Name: "purse", Version: v2, Events: savepoint.Events[chest]{"earned": earned{}}, Unrecorded: true,
 		Migrations: []savepoint.Migration{
 			{From: v1, To: v2, Up: rename("Coins", "Gold"), Down: rename("Gold", "Coins")},
 			{From: v1, To: v2, Event: "got", Rename: "earned", Up: rename("Coins", "Gold")},

@@ -23,7 +23,7 @@ type trickWon struct{ Seat int }
 
 func (e trickWon) Apply(g *rubber, _ savepoint.Meta) error { g.Players[e.Seat].Score++; return nil }
 
-var rubbers = savepoint.Kind[rubber]{Name: "rubber", Events: savepoint.Events[rubber]{"won": trickWon{}}}
+var rubbers = savepoint.Kind[rubber]{Name: "rubber", Events: savepoint.Events[rubber]{"won": trickWon{}}, Unrecorded: true}
 
 func TestLogField_Events(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "r.db")

@@ -109,7 +109,7 @@ func TestLog_Saves(t *testing.T) {
 
 func TestLog_ReplacedState(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "t.db")
-	db, kind := openLogged(t, path, true), savepoint.Kind[talk]{Name: "talk", Events: savepoint.Events[talk]{"said": said{}}}
+	db, kind := openLogged(t, path, true), savepoint.Kind[talk]{Name: "talk", Events: savepoint.Events[talk]{"said": said{}}, Unrecorded: true}
 	s, err := savepoint.Register(db, kind)
 	require.NoError(t, err)
 	for _, text := range []string{"hello", "wrold"} {

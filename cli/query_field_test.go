@@ -60,7 +60,7 @@ func wholeLedger(t *testing.T, options []cli.Option, path, field string, flags .
 }
 
 func recordedIf[S any](on bool, k savepoint.Kind[S]) savepoint.Kind[S] {
-	k.Recorded = on
+	k.Recorded, k.Unrecorded = on, !on
 	return k
 }
 
@@ -148,9 +148,10 @@ func TestQueryField_Paths(t *testing.T) {
 		return path
 	}
 	kind := savepoint.Kind[savepoint.Doc]{
-		Name:   "doc",
-		Events: savepoint.Events[savepoint.Doc]{"put": putValue{}},
-		New:    func() savepoint.Doc { return savepoint.Doc{"other": 1} },
+		Name:       "doc",
+		Events:     savepoint.Events[savepoint.Doc]{"put": putValue{}},
+		Unrecorded: true,
+		New:        func() savepoint.Doc { return savepoint.Doc{"other": 1} },
 	}
 	replayed, recorded := play(kind), play(recordedIf(true, kind))
 	for _, field := range []string{"(state)", "v", ".v", "v.x", `v["x"]`, "v.y", "v.y[1]", "v.y[2]", "v.y[0-1]", "v[1]", "v[1].x"} {

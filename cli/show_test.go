@@ -25,7 +25,7 @@ func TestShow_Damaged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "talks.db")
 	db, err := savepoint.Open(path, nil)
 	require.NoError(t, err)
-	talks, err := savepoint.Register(db, savepoint.Kind[talk]{Name: "talk", Events: savepoint.Events[talk]{"said": said{}}})
+	talks, err := savepoint.Register(db, savepoint.Kind[talk]{Name: "talk", Events: savepoint.Events[talk]{"said": said{}}, Unrecorded: true})
 	require.NoError(t, err)
 	_, err = talks.Save(t.Context(), "a", talk{Said: []string{"stored"}})
 	require.NoError(t, err)

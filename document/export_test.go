@@ -54,6 +54,7 @@ func TestExport_HasSnapshotsOnlyIfRulesCanChange(t *testing.T) {
 			require.NoError(t, err)
 			defer db.Close()
 			kind := document.Kind("room")
+			kind.Unrecorded = true
 			kind.New = func() savepoint.Doc { return savepoint.Doc{"rules": map[string]any{"rounds": 3}} }
 			kind.Events[c.name] = c.event
 			rooms, err := savepoint.Register(db, kind)

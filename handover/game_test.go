@@ -10,6 +10,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -128,6 +129,9 @@ func (r release) register(db *savepoint.DB) (s stores, err error) {
 func (r release) gameKind() savepoint.Kind[game] {
 	k := savepoint.Kind[game]{Name: "game", Version: savepoint.V(cmp.Or(r.Major, 1), 0, 0), Events: savepoint.Events[game]{"move": move{}}}
 	k.Recorded = r.Recorded
+	if f := reflect.ValueOf(&k).Elem().FieldByName("Unrecorded"); f.IsValid() { // See serverFiles.
+		f.SetBool(!r.Recorded)
+	}
 	if r.Ends {
 		endingKind(&k)
 	}

@@ -52,7 +52,7 @@ func everything(db *savepoint.DB) string {
 func program(t testing.TB, path string, event savepoint.Event[Table]) (*savepoint.Store[Table], http.Handler) {
 	db := must(savepoint.Open(path, &savepoint.Options{Strategy: savepoint.EventSourced}))
 	t.Cleanup(func() { _ = db.Close() })
-	return must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": event}})), inspect.Handler(db, inspect.Options{Actions: operator})
+	return must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": event}, Unrecorded: true})), inspect.Handler(db, inspect.Options{Actions: operator})
 }
 
 func TestAction_RevertOfOneSideNeedsTakeBack(t *testing.T) {
@@ -213,8 +213,9 @@ func TestQuarantine_NamesTheLastValidState(t *testing.T) {
 	db := must(savepoint.Open(path, &savepoint.Options{Strategy: savepoint.EventSourced}))
 	defer db.Close()
 	must(savepoint.Register(db, savepoint.Kind[Table]{
-		Name:   "tables",
-		Events: savepoint.Events[Table]{"bet": Bet{}},
+		Name:       "tables",
+		Events:     savepoint.Events[Table]{"bet": Bet{}},
+		Unrecorded: true,
 		Validate: func(table *Table) error {
 			if table.Pot > 1+2+3 {
 				return errors.New("the pot is too large")
@@ -236,7 +237,7 @@ func TestHooks(t *testing.T) {
 		Violations: func(savepoint.State[savepoint.Doc]) []string { return []string{"Pot is even"} },
 	}}}))
 	defer db.Close()
-	bet(t, must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": Bet{}}})), "a", 2)
+	bet(t, must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": Bet{}}, Unrecorded: true})), "a", 2)
 	h := inspect.Handler(db, inspect.Options{Actions: operator})
 	assert.Contains(t, get(h, "").Body.String(), `{"status":"degraded","what":"rules","text":"a breaks a rule"}`)
 	assert.Contains(t, decodeResponse[outcome](t, post(h, `"action":"revert","at":1,"dry_run":true`)).Text, "breaks the rule that Pot is even")
@@ -247,7 +248,7 @@ func TestHooks(t *testing.T) {
 func TestAction_StatesOnly(t *testing.T) {
 	db := must(savepoint.Open(savepoint.Memory, &savepoint.Options{Strategy: savepoint.SnapshotOnly}))
 	defer db.Close()
-	s := must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": Bet{}}}))
+	s := must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": Bet{}}, Unrecorded: true}))
 	bet(t, s, "a", 3)
 	h := inspect.Handler(db, inspect.Options{Actions: operator})
 	for id, fields := range map[string]string{"a": `"action":"revert","at":2,"head":3`, "b": `"action":"fork","at":2,"new_id":"b"`} {

@@ -56,7 +56,7 @@ func tablesIn(t testing.TB, path string) (*savepoint.DB, *savepoint.Store[Table]
 	db, err := savepoint.Open(path, nil)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = db.Close() })
-	s, err := savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": Bet{}}, Phase: func(t *Table) string { return t.Phase }})
+	s, err := savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": Bet{}}, Unrecorded: true, Phase: func(t *Table) string { return t.Phase }})
 	require.NoError(t, err)
 	return db, s
 }
@@ -341,7 +341,7 @@ func TestMachine_Order(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "zones.db")
 	db, err := savepoint.Open(path, nil)
 	require.NoError(t, err)
-	s, err := savepoint.Register(db, savepoint.Kind[zone]{Name: "zone", Events: savepoint.Events[zone]{"built": built{}}})
+	s, err := savepoint.Register(db, savepoint.Kind[zone]{Name: "zone", Events: savepoint.Events[zone]{"built": built{}}, Unrecorded: true})
 	require.NoError(t, err)
 	_, err = s.Append(t.Context(), "a", built{"wall", "ann"})
 	require.NoError(t, err)

@@ -31,7 +31,7 @@ func TestText(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "bank.db")
 	db, err := savepoint.Open(path, nil)
 	require.NoError(t, err)
-	s, err := savepoint.Register(db, savepoint.Kind[bank]{Name: "bank", Events: savepoint.Events[bank]{"paid": paid{}}})
+	s, err := savepoint.Register(db, savepoint.Kind[bank]{Name: "bank", Events: savepoint.Events[bank]{"paid": paid{}}, Unrecorded: true})
 	require.NoError(t, err)
 	_, err = s.Save(t.Context(), "a", bank{Pot: big.NewInt(999)})
 	require.NoError(t, err)

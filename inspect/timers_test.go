@@ -86,7 +86,7 @@ func (a *arena) open() {
 
 func (a *arena) start() {
 	a.open()
-	duels, err := savepoint.Register(a.db, savepoint.Kind[duel]{Name: "duels", Events: savepoint.Events[duel]{"turned": turned{}},
+	duels, err := savepoint.Register(a.db, savepoint.Kind[duel]{Name: "duels", Events: savepoint.Events[duel]{"turned": turned{}}, Unrecorded: true,
 		Version: a.version, Migrations: a.migrations,
 		Timer: func(d *savepoint.State[duel]) (time.Time, savepoint.Event[duel]) {
 			switch {

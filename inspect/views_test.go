@@ -126,7 +126,7 @@ func TestDays(t *testing.T) {
 	var hours atomic.Int64
 	db := must(savepoint.Open(savepoint.Memory, &savepoint.Options{Now: func() time.Time { return time.Date(2020, 1, 1, int(hours.Load()), 0, 0, 0, time.UTC) }}))
 	defer db.Close()
-	s := must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": Bet{}}}))
+	s := must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": Bet{}}, Unrecorded: true}))
 	h := inspect.Handler(db, inspect.Options{})
 	assert.Contains(t, get(h, "days").Body.String(), `"days":[]`)
 	for _, hour := range []int64{0, 1, 2, 52} {
@@ -152,7 +152,7 @@ func TestDays_ReadsOnlyTheRequestedDays(t *testing.T) {
 		Now:    func() time.Time { return time.Date(2020, 1, int(day.Load()), 0, 0, 0, 0, time.UTC) },
 	}))
 	defer db.Close()
-	s := must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": Bet{}}}))
+	s := must(savepoint.Register(db, savepoint.Kind[Table]{Name: "tables", Events: savepoint.Events[Table]{"bet": Bet{}}, Unrecorded: true}))
 	for _, played := range []struct{ day, bets int }{{1, 1000}, {5, 3}, {2, 4}, {5, 2}} { // The clock is set back once.
 		day.Store(int64(played.day))
 		bet(t, s, "a", played.bets)

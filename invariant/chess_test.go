@@ -128,7 +128,7 @@ func TestChess(t *testing.T) {
 		t.Skip("no games of chess: name a file with 2,000 of them in SAVEPOINT_PGN")
 	}
 	text := pgnRemarks.ReplaceAllString(string(must(os.ReadFile(path))), "")
-	kind := savepoint.Kind[board]{Name: "chess", New: newBoard, Events: savepoint.Events[board]{"moved": moved{}}}
+	kind := savepoint.Kind[board]{Name: "chess", New: newBoard, Events: savepoint.Events[board]{"moved": moved{}}, Unrecorded: true}
 	seen, seenGames := open(t, kind)
 	fresh, freshGames := open(t, kind)
 	var moves []savepoint.Event[board]

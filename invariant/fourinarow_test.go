@@ -40,7 +40,7 @@ func (g *rack) run(x, y, dx, dy int) int {
 }
 
 func rackGames(t testing.TB) *savepoint.DB {
-	kind := savepoint.Kind[rack]{Name: "rack", New: func() rack { return rack{Next: 1} }, Events: savepoint.Events[rack]{"dropped": dropped{}}}
+	kind := savepoint.Kind[rack]{Name: "rack", New: func() rack { return rack{Next: 1} }, Events: savepoint.Events[rack]{"dropped": dropped{}}, Unrecorded: true}
 	db, games := openAt(t, savepoint.Memory, kind)
 	r := rand.New(rand.NewPCG(1, 2))
 	for i := range 40 {

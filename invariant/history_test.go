@@ -21,7 +21,7 @@ func (e stakedTwo) Apply(k *kitty, _ savepoint.Meta) error { k.Chips -= 2 * e.Ch
 
 func TestCheck_ContinuesAfterAChangedRule(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
-	k := savepoint.Kind[kitty]{Name: "kitty", Events: savepoint.Events[kitty]{"staked": staked{}}}
+	k := savepoint.Kind[kitty]{Name: "kitty", Events: savepoint.Events[kitty]{"staked": staked{}}, Unrecorded: true}
 	db, s := openAt(t, path, k)
 	play(t, s, "g", staked{1}, staked{1}, staked{1})
 	require.NoError(t, db.Close())
@@ -46,13 +46,13 @@ func TestCheck_ContinuesAfterAChangedRule(t *testing.T) {
 
 func TestCheck_ContinuesAtARecordedState(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
-	k := savepoint.Kind[kitty]{Name: "kitty", Events: savepoint.Events[kitty]{"staked": staked{}}}
+	k := savepoint.Kind[kitty]{Name: "kitty", Events: savepoint.Events[kitty]{"staked": staked{}}, Unrecorded: true}
 	k.Snapshot.OnClose = savepoint.Off
 	db, s := openAt(t, path, k)
 	play(t, s, "g", staked{1}, staked{1})
 	require.NoError(t, db.Close())
 
-	k.Recorded = true
+	k.Recorded, k.Unrecorded = true, false
 	db, s = openAt(t, path, k)
 	play(t, s, "g", staked{-3}, staked{3})
 	require.NoError(t, db.Close())

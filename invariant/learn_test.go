@@ -28,7 +28,9 @@ func bets(t testing.TB, tables *savepoint.Store[Table], games int) {
 
 func TestLearn_Refuses(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "games.db")
-	db, tables := openAt(t, path, tableKind())
+	kind := tableKind()
+	kind.Unrecorded = true // Its states then need the kind.
+	db, tables := openAt(t, path, kind)
 	bets(t, tables, 3)
 	_, err := invariant.Learn(t.Context(), db, "table", all)
 	assert.ErrorIs(t, err, invariant.ErrTooFew)
@@ -140,7 +142,7 @@ func (e fragile) Apply(t *Table, m savepoint.Meta) error {
 
 func TestLearn_Unreadable(t *testing.T) {
 	kind := tableKind()
-	kind.Events["fragile"] = fragile{}
+	kind.Events["fragile"], kind.Unrecorded = fragile{}, true
 	db, tables := open(t, kind)
 	bets(t, tables, 12)
 	play(t, tables, "game-1", fragile{1}, Bet{1}, Bet{1})

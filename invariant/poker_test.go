@@ -92,9 +92,10 @@ type pokerRoom struct {
 // games stores 60 games.
 func (room pokerRoom) games(t testing.TB) (*savepoint.DB, *savepoint.Store[poker]) {
 	db, games := openAt(t, savepoint.Memory, savepoint.Kind[poker]{
-		Name:   "poker",
-		Phase:  func(g *poker) string { return g.Phase },
-		Events: savepoint.Events[poker]{"sat": sat{}, "dealt": dealt{}, "raised": raised{}, "revealed": revealed{}, "paid": paid{}},
+		Name:       "poker",
+		Phase:      func(g *poker) string { return g.Phase },
+		Events:     savepoint.Events[poker]{"sat": sat{}, "dealt": dealt{}, "raised": raised{}, "revealed": revealed{}, "paid": paid{}},
+		Unrecorded: true,
 	})
 	r := rand.New(rand.NewPCG(1, 2))
 	for i := range 60 {

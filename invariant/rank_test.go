@@ -36,9 +36,10 @@ func (e scored) Apply(m *match, _ savepoint.Meta) error {
 // A rule of a valuable form is not a core rule if it rarely applies, or lists too many fields.
 func TestLearn_WeakRulesAreNotCore(t *testing.T) {
 	db, matches := open(t, savepoint.Kind[match]{
-		Name:   "match",
-		Phase:  func(m *match) string { return m.Phase },
-		Events: savepoint.Events[match]{"toggled": toggled{}, "scored": scored{}},
+		Name:       "match",
+		Phase:      func(m *match) string { return m.Phase },
+		Events:     savepoint.Events[match]{"toggled": toggled{}, "scored": scored{}},
+		Unrecorded: true,
 	})
 	for i := range 12 {
 		for n := range 4 {

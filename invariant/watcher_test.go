@@ -98,7 +98,7 @@ func (slow) Apply(t *Table, _ savepoint.Meta) error {
 func TestWatcher_Behind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kind := tableKind()
-		kind.Events["slow"] = slow{}
+		kind.Events["slow"], kind.Unrecorded = slow{}, true
 		w := must(invariant.NewWatcher(written("table", "`Pot` is at most 1004"), nil))
 		db, tables := openAt(t, savepoint.Memory, kind, w.Hooks())
 		play(t, tables, "a", slices.Repeat([]savepoint.Event[Table]{slow{}}, 1005)...)

@@ -90,7 +90,7 @@ func BenchmarkSave(b *testing.B) {
 			b.Run(fmt.Sprintf("%dKB/%s", size/1000, shape), func(b *testing.B) {
 				armies := register(b, open(b, filepath.Join(b.TempDir(), "keep.db"), nil), keep.Kind[army]{Name: "army"})
 				counters, err := savepoint.Register(open(b, filepath.Join(b.TempDir(), "events.db"), nil),
-					savepoint.Kind[counter]{Name: "counter", Events: savepoint.Events[counter]{"counted": counted{}}})
+					savepoint.Kind[counter]{Name: "counter", Events: savepoint.Events[counter]{"counted": counted{}}, Unrecorded: true})
 				require.NoError(b, err)
 				a, units := newArmy(shape, size)
 				r := rand.New(rand.NewPCG(3, 4))

@@ -203,7 +203,7 @@ func (e filledWith[T]) Apply(p *purseOf[T], _ savepoint.Meta) error { p.Gold = e
 func fillPurse[T any](t *testing.T, path string, o *savepoint.Options, purge bool) error {
 	db := open(t, path, o)
 	defer db.Close()
-	s, err := savepoint.Register(db, savepoint.Kind[purseOf[T]]{Name: "game", Events: savepoint.Events[purseOf[T]]{"filled": filledWith[T]{}}})
+	s, err := savepoint.Register(db, savepoint.Kind[purseOf[T]]{Name: "game", Events: savepoint.Events[purseOf[T]]{"filled": filledWith[T]{}}, Unrecorded: true})
 	if err == nil {
 		_, err = s.Append(t.Context(), "g", filledWith[T]{})
 	}

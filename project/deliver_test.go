@@ -43,7 +43,7 @@ func TestRun_HandlerModifiesBatch(t *testing.T) {
 	} {
 		bubble(t, name, func(t *testing.T) {
 			db := openWith(t, savepoint.Memory, savepoint.Options{})
-			s := must(savepoint.Register(db, savepoint.Kind[Score]{Name: "score", Events: savepoint.Events[Score]{"dealt": &Dealt{}}}))
+			s := must(savepoint.Register(db, savepoint.Kind[Score]{Name: "score", Events: savepoint.Events[Score]{"dealt": &Dealt{}}, Unrecorded: true}))
 			for i := range byte(6) {
 				must(s.Append(t.Context(), "m", &Dealt{[]byte{i + 1}}, savepoint.Tag("tag")))
 			}

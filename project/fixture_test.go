@@ -46,7 +46,7 @@ func openOn(t *testing.T, store *memory.Engine, o savepoint.Options) *savepoint.
 }
 
 func scoreKind() savepoint.Kind[Score] {
-	return savepoint.Kind[Score]{Name: "score", Events: savepoint.Events[Score]{"scored": Scored{}}}
+	return savepoint.Kind[Score]{Name: "score", Events: savepoint.Events[Score]{"scored": Scored{}}, Unrecorded: true}
 }
 
 // add appends one event for each number, and returns the position of the last one.

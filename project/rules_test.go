@@ -19,7 +19,7 @@ func (wonByEve) Apply(g *Game, _ savepoint.Meta) error { g.Winner = "eve"; retur
 
 func TestWinnerAt_ChangedRule(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
-	k := savepoint.Kind[Game]{Name: "game", Events: savepoint.Events[Game]{"won": Won{}}, Final: []string{"over"}}
+	k := savepoint.Kind[Game]{Name: "game", Events: savepoint.Events[Game]{"won": Won{}}, Unrecorded: true, Final: []string{"over"}}
 	k.Phase = func(g *Game) string {
 		if g.Winner == "" {
 			return "playing"

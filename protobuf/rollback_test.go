@@ -66,7 +66,7 @@ func (e merged) Apply(b *board, _ savepoint.Meta) error {
 }
 
 func boardKind(without []string) savepoint.Kind[board] {
-	return savepoint.Kind[board]{Name: "board", Without: without, Events: savepoint.Events[board]{"merged": merged{}}}
+	return savepoint.Kind[board]{Name: "board", Without: without, Events: savepoint.Events[board]{"merged": merged{}}, Unrecorded: true}
 }
 
 // boards has a function for each way to store a board. It registers the kind, makes the move unless
@@ -238,7 +238,7 @@ func (counted) Apply(n *int, _ savepoint.Meta) error { *n++; return nil }
 
 func TestRollback_MessageOnlyInAnEvent(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "counts.db")
-	kind := savepoint.Kind[int]{Name: "count", Events: savepoint.Events[int]{"counted": counted{}}}
+	kind := savepoint.Kind[int]{Name: "count", Events: savepoint.Events[int]{"counted": counted{}}, Unrecorded: true}
 	db, s := open(t, path, kind)
 	_, err := s.Append(t.Context(), "g", counted{everything()})
 	require.NoError(t, errors.Join(err, db.Close()))

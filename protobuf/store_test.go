@@ -34,7 +34,7 @@ func (e played) Apply(t *table, _ savepoint.Meta) error {
 	return nil
 }
 
-var tables = savepoint.Kind[table]{Name: "table", Events: savepoint.Events[table]{"played": played{}}}
+var tables = savepoint.Kind[table]{Name: "table", Events: savepoint.Events[table]{"played": played{}}, Unrecorded: true}
 
 func open[S any](t *testing.T, path string, k savepoint.Kind[S]) (*savepoint.DB, *savepoint.Store[S]) {
 	t.Helper()
@@ -160,8 +160,8 @@ func TestStore_RenamedField(t *testing.T) {
 
 // Without the types, the command compares states as they are stored, so it must warn of a rename.
 func TestStore_RenamedFieldInLedger(t *testing.T) {
-	defer func(recorded bool) { tables.Recorded = recorded }(tables.Recorded)
-	tables.Recorded = true
+	defer func(recorded bool) { tables.Recorded, tables.Unrecorded = recorded, !recorded }(tables.Recorded)
+	tables.Recorded, tables.Unrecorded = true, false
 	path := playEarlier(t, func(card object) {
 		delete(card, "suit#2")
 		card["color#2"] = "HEARTS#1"

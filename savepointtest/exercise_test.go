@@ -65,7 +65,7 @@ func (h half) MarshalText() ([]byte, error) { return []byte{byte(h.A)}, nil }
 func (h *half) UnmarshalText(b []byte) error { h.A = int(b[0]) + 1; return nil }
 
 func boardKind() savepoint.Kind[board] {
-	return savepoint.Kind[board]{Name: "board", Strategy: savepoint.SnapshotOnly, Events: savepoint.Events[board]{"act": act{}}}
+	return savepoint.Kind[board]{Name: "board", Strategy: savepoint.SnapshotOnly, Events: savepoint.Events[board]{"act": act{}}, Unrecorded: true}
 }
 
 // acts appends events.
@@ -293,7 +293,7 @@ func (e filledVault) Apply(v *vault, _ savepoint.Meta) error {
 }
 
 func TestExercise_Losses(t *testing.T) {
-	k := savepoint.Kind[vault]{Name: "vault", Events: savepoint.Events[vault]{"filled": filledVault{}},
+	k := savepoint.Kind[vault]{Name: "vault", Events: savepoint.Events[vault]{"filled": filledVault{}}, Unrecorded: true,
 		Timer: func(*savepoint.State[vault]) (time.Time, savepoint.Event[vault]) { return time.Time{}, nil }}
 	full := bag{}
 	for i := range byte(50) {

@@ -61,7 +61,7 @@ type played struct{ Seat int }
 func (e *played) Apply(h *hand, _ savepoint.Meta) error { h.Score += float64(e.Seat); return nil }
 
 func handKind() savepoint.Kind[hand] {
-	return savepoint.Kind[hand]{Name: "hand", Events: savepoint.Events[hand]{"dealt": dealt{}, "played": &played{}},
+	return savepoint.Kind[hand]{Name: "hand", Events: savepoint.Events[hand]{"dealt": dealt{}, "played": &played{}}, Unrecorded: true,
 		Phase: (*hand).phase, Validate: func(h *hand) error { return errors.New("never valid") }}
 }
 
@@ -140,11 +140,11 @@ func (e totalled) Apply(s *total, _ savepoint.Meta) error { s.Points += e.By; re
 
 func TestGolden_States(t *testing.T) {
 	t.Chdir(t.TempDir())
-	old := savepoint.Kind[score]{Name: "Score/1", Events: savepoint.Events[score]{"scored": scored{}}}
+	old := savepoint.Kind[score]{Name: "Score/1", Events: savepoint.Events[score]{"scored": scored{}}, Unrecorded: true}
 	t.Setenv(savepointtest.UpdateVariable, "1")
 	require.Empty(t, errorsOf(t, golden(old)))
 	t.Setenv(savepointtest.UpdateVariable, "")
-	now := savepoint.Kind[total]{Name: "Score/1", Events: savepoint.Events[total]{"scored": totalled{}}}
+	now := savepoint.Kind[total]{Name: "Score/1", Events: savepoint.Events[total]{"scored": totalled{}}, Unrecorded: true}
 	assert.Contains(t, errorsOf(t, golden(now)), "Rounds: stored, but the type has no such field")
 
 	// With a migration the change is intended.
@@ -202,7 +202,7 @@ func (chosen) Apply(*score, savepoint.Meta) error { return nil }
 func TestGolden_Samples(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv(savepointtest.UpdateVariable, "1")
-	k := savepoint.Kind[score]{Name: "picky", Events: savepoint.Events[score]{"chosen": chosen{}}}
+	k := savepoint.Kind[score]{Name: "picky", Events: savepoint.Events[score]{"chosen": chosen{}}, Unrecorded: true}
 	assert.Contains(t, errorsOf(t, golden(k)), "pass a sample of it")
 	assert.Empty(t, errorsOf(t, golden[score](k, chosen{picky{"hearts"}})))
 }

@@ -33,8 +33,9 @@ func (abandoned) Apply(r *race, _ savepoint.Meta) error {
 }
 
 var raceKind = savepoint.Kind[race]{
-	Name:   "race",
-	Events: savepoint.Events[race]{"advanced": advanced{}, "abandoned": abandoned{}},
+	Name:       "race",
+	Events:     savepoint.Events[race]{"advanced": advanced{}, "abandoned": abandoned{}},
+	Unrecorded: true,
 	Timer: func(s *savepoint.State[race]) (time.Time, savepoint.Event[race]) {
 		if s.Value.Abandoned {
 			return time.Time{}, nil

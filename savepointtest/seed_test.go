@@ -36,7 +36,7 @@ type peek [2]int
 func (p peek) Error() string { return fmt.Sprint([2]int(p)) }
 
 func cupKind(name string, strategy savepoint.Strategy) savepoint.Kind[cup] {
-	return savepoint.Kind[cup]{Name: name, Strategy: strategy, Events: savepoint.Events[cup]{"thrown": thrown{}}}
+	return savepoint.Kind[cup]{Name: name, Strategy: strategy, Events: savepoint.Events[cup]{"thrown": thrown{}}, Unrecorded: true}
 }
 
 func openCups(t *testing.T, path string, k savepoint.Kind[cup]) *savepoint.Store[cup] {

@@ -30,7 +30,7 @@ func BenchmarkWatch(b *testing.B) {
 				db, err := savepoint.Open(path, nil)
 				require.NoError(b, err)
 				defer db.Close()
-				games, err := savepoint.Register(db, savepoint.Kind[game]{Name: "game", Events: savepoint.Events[game]{"drawn": drawn{}}})
+				games, err := savepoint.Register(db, savepoint.Kind[game]{Name: "game", Events: savepoint.Events[game]{"drawn": drawn{}}, Unrecorded: true})
 				require.NoError(b, err)
 				_, err = games.Append(b.Context(), "g", drawn{"p", 0})
 				require.NoError(b, err)

@@ -72,9 +72,8 @@ func Example_moveLogAndBots() {
 	}
 	defer db.Close()
 	kind := savepoint.Kind[Draft]{
-		Name:     "draft",
-		Events:   savepoint.Events[Draft]{"drew": Drew{}},
-		Recorded: true,
+		Name:   "draft",
+		Events: savepoint.Events[Draft]{"drew": Drew{}},
 		New: func() Draft {
 			return Draft{
 				Players: []string{"ann", "bot 1", "bot 2"},

@@ -158,7 +158,7 @@ func TestWatch_Maintenance(t *testing.T) {
 				e := memory.New()
 				for _, e := range []*memory.Engine{e, e.Share()} {
 					games, _ := open(t, savepoint.Options{Engine: e, Shared: true, Archive: archive.Dir(dir)})
-					s, err := savepoint.Register(games.DB(), savepoint.Kind[int]{Name: "total", Events: savepoint.Events[int]{"added": added{}}})
+					s, err := savepoint.Register(games.DB(), savepoint.Kind[int]{Name: "total", Events: savepoint.Events[int]{"added": added{}}, Unrecorded: true})
 					require.NoError(t, err)
 					_, err = s.Append(t.Context(), "g", added{len(stores) + 1})
 					require.NoError(t, err)
@@ -189,7 +189,7 @@ func TestWatch_RollbackAndImport(t *testing.T) {
 		require.NoError(t, err)
 		defer db.Close()
 		v1, v2 := savepoint.V(1, 0, 0), savepoint.V(2, 0, 0)
-		games, err := savepoint.Register(db, savepoint.Kind[game]{Name: "game", Version: v2, Events: savepoint.Events[game]{"drawn": drawn{}},
+		games, err := savepoint.Register(db, savepoint.Kind[game]{Name: "game", Version: v2, Events: savepoint.Events[game]{"drawn": drawn{}}, Unrecorded: true,
 			Migrations: []savepoint.Migration{{
 				From: v1, To: v2,
 				Up:   func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil },

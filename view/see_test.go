@@ -88,7 +88,7 @@ func (e piled) Apply(b *board, _ savepoint.Meta) error {
 
 func newBoard(t *testing.T, size int) *savepoint.Store[board] {
 	games, _ := open(t, savepoint.Options{})
-	boards, err := savepoint.Register(games.DB(), savepoint.Kind[board]{Name: "board", Events: savepoint.Events[board]{"piled": piled{}}})
+	boards, err := savepoint.Register(games.DB(), savepoint.Kind[board]{Name: "board", Events: savepoint.Events[board]{"piled": piled{}}, Unrecorded: true})
 	require.NoError(t, err)
 	_, err = boards.Save(t.Context(), "b", board{strings.Repeat("x", size), []int{0}, []byte{0}, map[string]int{"n": 0}})
 	require.NoError(t, err)

@@ -123,7 +123,7 @@ func (tallied) Apply(g *game, m savepoint.Meta) error {
 
 func TestView_States_OneReplayAndPrivateValues(t *testing.T) {
 	r := newReplayed(t, &savepoint.Options{NoVerify: true})
-	games, err := savepoint.Register(r.games.DB(), savepoint.Kind[game]{Name: "tallied", Events: savepoint.Events[game]{"tallied": tallied{}}})
+	games, err := savepoint.Register(r.games.DB(), savepoint.Kind[game]{Name: "tallied", Events: savepoint.Events[game]{"tallied": tallied{}}, Unrecorded: true})
 	require.NoError(t, err)
 	for range 50 {
 		r.must(games.Append(t.Context(), "g", tallied{}))

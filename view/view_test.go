@@ -45,7 +45,7 @@ func see(g *game, viewer string) table {
 }
 
 func register(t *testing.T, db *savepoint.DB) (*savepoint.Store[game], *view.View[game, table]) {
-	games, err := savepoint.Register(db, savepoint.Kind[game]{Name: "game", Events: savepoint.Events[game]{"drawn": drawn{}}})
+	games, err := savepoint.Register(db, savepoint.Kind[game]{Name: "game", Events: savepoint.Events[game]{"drawn": drawn{}}, Unrecorded: true})
 	require.NoError(t, err)
 	return games, view.New(games, see)
 }

@@ -420,7 +420,7 @@ func (e *awayEngine) commit(c faulty.Commit) error {
 // of the application, and while that version migrates it.
 func TestWatch_NextProgram(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "game.db")
-	kind := savepoint.Kind[game]{Name: "game", Version: savepoint.V(1, 0, 0), Events: savepoint.Events[game]{"drawn": drawn{}}}
+	kind := savepoint.Kind[game]{Name: "game", Version: savepoint.V(1, 0, 0), Events: savepoint.Events[game]{"drawn": drawn{}}, Unrecorded: true}
 	for version := 1; version < 3; version++ {
 		db, err := savepoint.Open(path, nil)
 		require.NoError(t, err)

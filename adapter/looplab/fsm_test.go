@@ -285,7 +285,7 @@ func TestRegister_Refused(t *testing.T) {
 	db, err := savepoint.Open(savepoint.Memory, nil)
 	require.NoError(t, err)
 	defer db.Close()
-	_, err = looplab.Register(db, savepoint.Kind[looplab.State]{Name: "door", Events: savepoint.Events[looplab.State]{}}, "closed")
+	_, err = looplab.Register(db, savepoint.Kind[looplab.State]{Name: "door", Events: savepoint.Events[looplab.State]{}, Unrecorded: true}, "closed")
 	assert.ErrorContains(t, err, "leave them empty")
 	_, err = looplab.Register(db, savepoint.Kind[looplab.State]{}, "closed")
 	assert.ErrorAs(t, err, new(*savepoint.KindError))

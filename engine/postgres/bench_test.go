@@ -142,7 +142,7 @@ func openBench(b *testing.B, shard *postgres.Owned, o savepoint.Options) (*savep
 	db, err := savepoint.Open(path, &o)
 	require.NoError(b, err)
 	b.Cleanup(func() { db.Close() })
-	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}})
+	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}, Unrecorded: true})
 	require.NoError(b, err)
 	return s, db
 }

@@ -18,7 +18,7 @@ func labeled(t *testing.T, e engine.Engine, o savepoint.Options, strategy savepo
 	require.NoError(t, err)
 	t.Cleanup(func() { db.Close() })
 	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Strategy: strategy,
-		Events: savepoint.Events[tally]{"added": added{}}, Labels: func(t *tally) []string { return []string{t.Last} }})
+		Events: savepoint.Events[tally]{"added": added{}}, Unrecorded: true, Labels: func(t *tally) []string { return []string{t.Last} }})
 	require.NoError(t, err)
 	return s
 }

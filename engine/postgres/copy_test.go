@@ -32,7 +32,7 @@ func serveGame(path string) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}})
+	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}, Unrecorded: true})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -21,7 +21,7 @@ func TestHeadReads(t *testing.T) {
 		db, err := savepoint.Open(shard, &savepoint.Options{Engine: open(t, postgres.Options{Shard: shard, Shared: true})})
 		require.NoError(t, err)
 		defer db.Close()
-		servers[i], err = savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}})
+		servers[i], err = savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}, Unrecorded: true})
 		require.NoError(t, err)
 	}
 	var players sync.WaitGroup

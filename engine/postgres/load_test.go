@@ -37,7 +37,7 @@ func tallies(t testing.TB, e engine.Engine, o savepoint.Options) (*savepoint.DB,
 	db, err := savepoint.Open("postgres", &o)
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, db.Close()) })
-	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}})
+	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}, Unrecorded: true})
 	require.NoError(t, err)
 	return db, s
 }

@@ -50,7 +50,7 @@ func TestLoadMany_Days(t *testing.T) {
 		}
 		db, plain = tallies(t, e, o)
 		var err error
-		erasable, err = savepoint.Register(db, savepoint.Kind[tally]{Name: "erasable", Erasable: true, Events: savepoint.Events[tally]{"added": added{}}})
+		erasable, err = savepoint.Register(db, savepoint.Kind[tally]{Name: "erasable", Erasable: true, Events: savepoint.Events[tally]{"added": added{}}, Unrecorded: true})
 		require.NoError(t, err)
 	}
 	days := func(query string) (body string, trips int64) {

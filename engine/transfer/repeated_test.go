@@ -27,7 +27,7 @@ func TestCopy_Repeated(t *testing.T) {
 	db, err := savepoint.Open("chats", &savepoint.Options{Engine: store, NoVerify: true})
 	require.NoError(t, err)
 	defer db.Close()
-	chats, err := savepoint.Register(db, savepoint.Kind[chat]{Name: "chat", Events: savepoint.Events[chat]{"said": said{}}})
+	chats, err := savepoint.Register(db, savepoint.Kind[chat]{Name: "chat", Events: savepoint.Events[chat]{"said": said{}}, Unrecorded: true})
 	require.NoError(t, err)
 	ok := func(_ any, err error) {
 		t.Helper()

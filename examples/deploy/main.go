@@ -47,9 +47,8 @@ func start(ctx context.Context, games *savepoint.Store[Game]) http.Handler {
 
 func kind(db *savepoint.DB) savepoint.Kind[Game] {
 	return savepoint.Kind[Game]{
-		Name:     "game",
-		Events:   savepoint.Events[Game]{"passed": Passed{}},
-		Recorded: true,
+		Name:   "game",
+		Events: savepoint.Events[Game]{"passed": Passed{}},
 		Timer: func(s *savepoint.State[Game]) (time.Time, savepoint.Event[Game]) {
 			return s.Updated.Add(30*time.Second + db.Downtime(s.Updated)), Passed{}
 		},

@@ -54,7 +54,7 @@ func TestVerify_FindsAnotherApply(t *testing.T) {
 	})
 	code, out, errs := command(t, "-db", path, "-verify")
 	assert.Equal(t, 1, code)
-	assert.Regexp(t, `^t0001-g0001: record 2 \(joined\): a replay differs from the stored snapshot 2`, out)
+	assert.Regexp(t, `^t0001-g0001: record 1 \(joined\): a replay differs from the recorded state`, out)
 	m := lastLine.FindStringSubmatch(out)
 	require.NotNil(t, m, out)
 	assert.Equal(t, []string{"1", "2"}, m[1:3])

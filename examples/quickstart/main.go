@@ -39,9 +39,8 @@ func main() {
 	db, err := savepoint.Open("cards.db", opts)
 	must(err)
 	games, err := savepoint.Register(db, savepoint.Kind[Game]{
-		Name:     "cards",
-		Events:   savepoint.Events[Game]{"played": Played{}},
-		Recorded: true, // Replays survive changed rules.
+		Name:   "cards",
+		Events: savepoint.Events[Game]{"played": Played{}},
 	})
 	must(err)
 

@@ -138,7 +138,6 @@ func main() {
 	games, err := savepoint.Register(db, savepoint.Kind[Game]{Name: "tricks", Events: savepoint.Events[Game]{"joined": Joined{}, "played": Played{}},
 		Version: savepoint.V(1, 1, 0), // 1.0 stored labels without the prefix
 		Phase:   (*Game).phase, Final: []string{"over"}, FinalAsStored: true, Labels: (*Game).labels,
-		Recorded:   true,
 		TimerActor: func(g *Game) string { return g.Players[g.turn()] },
 		Timer: func(s *savepoint.State[Game]) (time.Time, savepoint.Event[Game]) {
 			if g := &s.Value; g.phase() == "playing" {

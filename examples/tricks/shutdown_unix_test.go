@@ -26,7 +26,7 @@ func TestServer_DowntimeAndSIGTERM(t *testing.T) {
 		db, err := savepoint.Open(path, &savepoint.Options{Now: func() time.Time { return time.Now().Add(-ago) }})
 		require.NoError(t, err)
 		games, err := savepoint.Register(db, savepoint.Kind[Game]{Name: "tricks", Events: savepoint.Events[Game]{"joined": Joined{}, "played": Played{}},
-			Version: savepoint.V(1, 1, 0), Recorded: true, Phase: (*Game).phase, Final: []string{"over"}, FinalAsStored: true, Labels: (*Game).labels})
+			Version: savepoint.V(1, 1, 0), Phase: (*Game).phase, Final: []string{"over"}, FinalAsStored: true, Labels: (*Game).labels})
 		require.NoError(t, err)
 		for _, player := range []string{"ann", "bob", "cat", "dan"} {
 			_, err = games.Append(t.Context(), id, Joined{player})

@@ -72,7 +72,6 @@ func kind(db *savepoint.DB) savepoint.Kind[Game] {
 		Validate:      validate,
 		Final:         []string{"over"},
 		FinalAsStored: true,
-		Recorded:      true,
 		Timer: func(s *savepoint.State[Game]) (time.Time, savepoint.Event[Game]) {
 			return deadline(db, s.Head, s.Value.Began, s.Value.Seconds), TimedOut{}
 		},

@@ -44,7 +44,7 @@ func registerReleased(db *savepoint.DB) (*savepoint.Store[Game], error) {
 		}
 	}
 	k := kind(db)
-	k.Recorded = false
+	k.Recorded, k.Unrecorded = false, true
 	k.Events["started"] = releasedStarted{}
 	k.Events["raised"] = releasedRaised{}
 	k.Events["called"] = releasedCalled{}

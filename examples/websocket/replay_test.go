@@ -76,7 +76,7 @@ func afterChangedRule(t *testing.T, recorded bool) http.Handler {
 	require.NoError(t, err)
 	earlier := kind(db)
 	if !recorded {
-		earlier.Recorded = false
+		earlier.Recorded, earlier.Unrecorded = false, true
 	}
 	earlier.Version, earlier.Events["opened"] = savepoint.V(1, 0, 0), shortOpened{}
 	games, err := savepoint.Register(db, earlier)

@@ -134,11 +134,12 @@ type stores struct {
 // registerKinds registers the kinds of the running release.
 func registerKinds(db *savepoint.DB) (s stores, err error) {
 	games := savepoint.Kind[game]{
-		Name:    "game",
-		Version: version(running.Schema),
-		Events:  savepoint.Events[game]{"move": move{}},
-		Phase:   func(g *game) string { return phase(g.Over) },
-		Final:   []string{phase(true)},
+		Name:       "game",
+		Version:    version(running.Schema),
+		Events:     savepoint.Events[game]{"move": move{}},
+		Unrecorded: true,
+		Phase:      func(g *game) string { return phase(g.Over) },
+		Final:      []string{phase(true)},
 		Validate: func(g *game) error {
 			if running.Fault == stricterValidate && g.Total > running.Schema {
 				return errors.New("the total is too high")

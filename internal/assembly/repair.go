@@ -169,7 +169,7 @@ func repairAll(ctx context.Context, db *core.DB, q *repair.Request) (r repair.Re
 		}
 	}
 	// One worker leaves the other processors to the players.
-	rep, err := recovery.RecoverAll(ctx, db, recovery.AllOptions{Partial: q.Partial, DryRun: q.DryRun, Workers: 1})
+	rep, err := recovery.RecoverAll(ctx, db, recovery.AllOptions{Partial: q.Partial, AcceptReplays: q.AcceptReplays, DryRun: q.DryRun, Workers: 1})
 	if err == nil {
 		r.RecoverAll = *rep
 	}

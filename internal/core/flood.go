@@ -7,7 +7,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// This file warns if Kind.Recorded floods the disk. It looks for a simulation with a fixed tick:
+// This file warns if recording floods the disk. It looks for a simulation with a fixed tick:
 // one machine that keeps storing heavy records, at the pace of a game loop. Totals for the kind
 // would prove nothing, because many card games together write just as much.
 
@@ -80,7 +80,7 @@ func (w *floodWatch) add(id string, seq uint64, now time.Time, size int) (flood 
 	return flood, w.found
 }
 
-// noteDelta warns, once per kind, if Kind.Recorded stores much of the state at every tick of a game.
+// noteDelta warns, once per kind, if recording stores much of the state at every tick of a game.
 // env is the draft's next record, for which recordState has been called.
 func (d *Draft) noteDelta(env *record.Envelope) {
 	size := len(env.Delta)
@@ -89,7 +89,7 @@ func (d *Draft) noteDelta(env *record.Envelope) {
 	}
 	m := d.Machine
 	if s, ok := m.Kind.flood.add(m.ID, d.Seq+1, TimeOf(env.Time), size); ok {
-		d.DB.Log.Warn("Kind.Recorded stores much of the state at every tick of a game, which floods the disk: leave Recorded off for this kind, so that only the events are stored; see docs/REALTIME.md",
+		d.DB.Log.Warn("recording stores much of the state at every tick of a game, which floods the disk: set Kind.Unrecorded for this kind, so that only the events are stored; see docs/REALTIME.md",
 			"kind", m.Kind.Name, "id", m.ID, "bytes_per_event", s.bytes/s.heavy, "bytes_per_second", s.rate(s.bytes))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal/extract"
+	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/service/processor"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
@@ -108,24 +109,25 @@ func (k *Kind) EncodesDifferently(s *record.Snapshot) bool {
 }
 
 // checkLatest calls checkReplay if r is the machine's latest state, and Apply has computed it.
-func (db *DB) checkLatest(ctx context.Context, k *Kind, id string, r *LoadedState) {
+func (db *DB) checkLatest(ctx context.Context, k *Kind, id string, r *LoadedState) error {
 	if r.FirstApplied == 0 || r.Seq != r.Stored.Seq {
-		return
+		return nil
 	}
 	h := r.Latest
 	if h.StateSeq != r.Seq {
 		db.late.addTo(&h, k.KeyOf(id), r.Seq)
 	}
-	db.checkReplay(ctx, k.At(id), r.State, &h, r.FirstApplied-1, r.Seq)
+	return db.checkReplay(ctx, k.At(id), r.State, &h, r.FirstApplied-1, r.Seq)
 }
 
 // checkReplay compares st, the result of replaying the records in (after, seq], with the digest in
 // h, the machine's head at seq. It reports a difference, and counts a replay that it cannot check.
-func (db *DB) checkReplay(ctx context.Context, at Address, st any, h *record.Head, after, seq uint64) {
+// If the players have certainly seen another state, it returns an error with errs.ErrContradicted.
+func (db *DB) checkReplay(ctx context.Context, at Address, st any, h *record.Head, after, seq uint64) error {
 	k := at.Kind
 	match := SumUnknown
 	if h.Deleted {
-		return
+		return nil
 	}
 	if h.StateSeq == seq {
 		match = db.LogOf(k, at.ID).MatchSum(ctx, seq, st, h.Version, h.State)
@@ -135,9 +137,21 @@ func (db *DB) checkReplay(ctx context.Context, at Address, st any, h *record.Hea
 		what := fmt.Sprintf("the replay from record %d differs from the last stored state%s%s%s",
 			after, k.EncodingCaveat(), db.OtherProcessor(ctx, k, at.ID, after, seq), db.TailAdvice(k, h))
 		db.Maintainer.Diverged(k.Name, at.ID, report.Divergence{Seq: seq, At: seq, What: what})
+		if k.mismatchIsCertain(h) {
+			return &savepoint.ProgramError{Kind: k.Name, ID: at.ID, Part: "state", Seq: seq,
+				Why: fmt.Errorf("%s: %w", what, errs.ErrContradicted)}
+		}
 	case match == SumUnknown && k.Patched == nil:
 		db.Maintainer.Unchecked()
 	}
+	return nil
+}
+
+// mismatchIsCertain reports whether a replay whose digest differs from the one in h has other values
+// than the players saw. Equal values can have another digest after an encoding method or the option
+// omitempty has changed.
+func (k *Kind) mismatchIsCertain(h *record.Head) bool {
+	return k.Patched == nil && !h.DoubtfulSums && !k.SelfCoded() && !codec.HasOmitEmpty(k.StateType)
 }
 
 // OtherProcessor returns text to append to the report of a replay that differs, if another

@@ -28,7 +28,7 @@ func TestReader(t *testing.T) {
 	}
 	assert.Equal(t, object{"Host": address}, state(savepoint.V(1, 0, 0), object{"Host": address}), "there is no note yet")
 
-	s, err := savepoint.Register(db, savepoint.Kind[lobby]{Name: "lobby", Events: savepoint.Events[lobby]{"joined": joined{}}})
+	s, err := savepoint.Register(db, savepoint.Kind[lobby]{Name: "lobby", Events: savepoint.Events[lobby]{"joined": joined{}}, Unrecorded: true})
 	require.NoError(t, err)
 	_, err = s.Append(t.Context(), "a", joined{})
 	require.NoError(t, err)

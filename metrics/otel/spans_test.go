@@ -25,7 +25,7 @@ func TestTraceWrites_OfADatabase(t *testing.T) {
 	db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Hooks: []savepoint.Hooks{savepointotel.TraceWrites(provider)}})
 	require.NoError(t, err)
 	defer db.Close()
-	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}})
+	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}, Unrecorded: true})
 	require.NoError(t, err)
 	before := time.Now()
 	_, err = s.Append(t.Context(), "t-1", added{1})

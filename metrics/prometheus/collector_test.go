@@ -92,7 +92,7 @@ func TestBounds(t *testing.T) {
 		db, err := savepoint.Open(savepoint.Memory, nil)
 		require.NoError(t, err)
 		defer db.Close()
-		s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}})
+		s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}, Unrecorded: true})
 		require.NoError(t, err)
 		for _, bound := range metricset.Bounds() {
 			for _, takes := range []time.Duration{bound * 7 / 8, bound + 1} {

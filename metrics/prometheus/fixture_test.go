@@ -43,7 +43,7 @@ func stillOf(t *testing.T, path string, writes int) still {
 	require.NoError(t, err)
 	require.NoError(t, db.SaveFeedPos(t.Context(), "scores", 0))
 	defer db.Close()
-	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}},
+	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": added{}}, Unrecorded: true,
 		Timer: func(*savepoint.State[tally]) (time.Time, savepoint.Event[tally]) { return time.Time{}, nil }}) // enables the timer metrics
 	require.NoError(t, err)
 	for range writes {

@@ -32,9 +32,10 @@ func (e duelWon) Apply(d *duel, _ savepoint.Meta) error {
 }
 
 var duelKind = savepoint.Kind[duel]{
-	Name:   "duel",
-	Events: savepoint.Events[duel]{"won": duelWon{}},
-	Final:  []string{"over"},
+	Name:       "duel",
+	Events:     savepoint.Events[duel]{"won": duelWon{}},
+	Unrecorded: true,
+	Final:      []string{"over"},
 	Phase: func(d *duel) string {
 		if d.Winner == "" {
 			return "playing"

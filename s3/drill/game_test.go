@@ -39,8 +39,9 @@ func (p played) Apply(g *game, _ savepoint.Meta) error {
 // gameKind returns a kind whose finished games are archived by the second retention pass.
 func gameKind(name string) savepoint.Kind[game] {
 	return savepoint.Kind[game]{
-		Name:   name,
-		Events: savepoint.Events[game]{"played": played{}},
+		Name:       name,
+		Events:     savepoint.Events[game]{"played": played{}},
+		Unrecorded: true,
 		Phase: func(g *game) string {
 			if len(g.Cards) < movesPerGame {
 				return "playing"

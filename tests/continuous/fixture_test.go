@@ -37,7 +37,7 @@ func openGames(t testing.TB, path string, o savepoint.Options) games {
 	o.Health.DiskFree = -1 // Health must not depend on how full the test host's disk is.
 	db, err := savepoint.Open(path, &o)
 	require.NoError(t, err)
-	s, err := savepoint.Register(db, document.Kind("games"))
+	s, err := savepoint.Register(db, gamesKind())
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, db.Close()) })
 	return games{s, db}
@@ -69,7 +69,7 @@ func contents(t testing.TB, path string) map[string]string {
 	db, err := savepoint.Open(path, &savepoint.Options{ReadOnly: true})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close()) }()
-	s, err := savepoint.Register(db, document.Kind("games"))
+	s, err := savepoint.Register(db, gamesKind())
 	require.NoError(t, err)
 	return games{s, db}.contents(t)
 }
@@ -157,4 +157,11 @@ func (g games) fill(t testing.TB, prefix string, kib int) {
 		last = g.Go(context.Background(), fmt.Sprint(prefix, i), document.Transition{Action: "fill", Update: map[string]any{"text": string(text)}})
 	}
 	require.NoError(t, last.Err())
+}
+
+// gamesKind is unrecorded, because some tests write ticks.
+func gamesKind() savepoint.Kind[savepoint.Doc] {
+	k := document.Kind("games")
+	k.Unrecorded = true
+	return k
 }

@@ -161,7 +161,7 @@ func requireComplete(t *testing.T, path string, acked map[string]int, r backup.R
 	db, err := savepoint.Open(path, &savepoint.Options{ReadOnly: true})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close()) }()
-	s, err := savepoint.Register(db, document.Kind("games"))
+	s, err := savepoint.Register(db, gamesKind())
 	require.NoError(t, err)
 	for head, err := range s.List(t.Context(), savepoint.ListOptions{}) {
 		require.NoError(t, err)

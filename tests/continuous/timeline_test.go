@@ -40,9 +40,10 @@ func (w word) Apply(c *chat, _ savepoint.Meta) error {
 // chatKind takes no snapshots by itself, so that only the test changes the file.
 func chatKind() savepoint.Kind[chat] {
 	return savepoint.Kind[chat]{
-		Name:     "chat",
-		Events:   savepoint.Events[chat]{"word": word{}},
-		Snapshot: savepoint.SnapshotPolicy{Events: -1, Every: -1, Keep: -1, OnClose: savepoint.Off},
+		Name:       "chat",
+		Events:     savepoint.Events[chat]{"word": word{}},
+		Unrecorded: true,
+		Snapshot:   savepoint.SnapshotPolicy{Events: -1, Every: -1, Keep: -1, OnClose: savepoint.Off},
 	}
 }
 

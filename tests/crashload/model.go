@@ -303,9 +303,10 @@ func open(path string, o *savepoint.Options) (*world, error) {
 	for _, k := range kinds {
 		kind := savepoint.Kind[game]{
 			Name: k.name, Strategy: k.strategy, Snapshot: k.policy,
-			Events: savepoint.Events[game]{"moved": moved{}, "painted": &painted{}},
-			Phase:  (*game).phase,
-			Legal:  map[string][]string{"deal": {"turn"}, "turn": {"score"}, "score": {"deal"}},
+			Events:     savepoint.Events[game]{"moved": moved{}, "painted": &painted{}},
+			Unrecorded: true,
+			Phase:      (*game).phase,
+			Legal:      map[string][]string{"deal": {"turn"}, "turn": {"score"}, "score": {"deal"}},
 		}
 		if k.strategy == savepoint.Hybrid {
 			kind.SnapshotWhen = func(g *game) bool { return g.Sum%29 == 0 }

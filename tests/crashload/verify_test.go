@@ -216,7 +216,7 @@ func TestVerify_MissingEvent(t *testing.T) {
 		require.NoError(t, err)
 		for _, k := range kinds { // kinds are numbered in the order of registration
 			s, err := savepoint.Register(db, savepoint.Kind[game]{Name: k.name, Strategy: k.strategy, Snapshot: k.policy,
-				Events: savepoint.Events[game]{"moved": lawless{}, "painted": &painted{}}, Phase: (*game).phase})
+				Events: savepoint.Events[game]{"moved": lawless{}, "painted": &painted{}}, Unrecorded: true, Phase: (*game).phase})
 			require.NoError(t, err)
 			if k.name != "events" {
 				continue

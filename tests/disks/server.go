@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"reflect"
 	"sync"
 	"sync/atomic"
 
@@ -74,7 +75,11 @@ func open(path string, o savepoint.Options) (*server, error) {
 }
 
 func register(db *savepoint.DB, erasable bool) (*server, error) {
-	games, err := savepoint.Register(db, savepoint.Kind[game]{Name: "game", Erasable: erasable, Events: savepoint.Events[game]{"move": move{}}})
+	k := savepoint.Kind[game]{Name: "game", Erasable: erasable, Events: savepoint.Events[game]{"move": move{}}}
+	if f := reflect.ValueOf(&k).Elem().FieldByName("Unrecorded"); f.IsValid() { // The previous release lacks it.
+		f.SetBool(true)
+	}
+	games, err := savepoint.Register(db, k)
 	return &server{db, games}, err
 }
 

@@ -67,7 +67,7 @@ func TestRegister_ChecksThatNobodyWouldCall(t *testing.T) {
 	accepted := 0
 	for _, ev := range slices.Concat(checksFor[*table.State](), checksFor[table.State](), checksFor[**table.State](), checksFor[*duel](), checksFor[any]()) {
 		typ := reflect.TypeOf(ev)
-		_, err := savepoint.Register(db, savepoint.Kind[table.State]{Name: fmt.Sprint("k", accepted), Events: savepoint.Events[table.State]{"move": ev}})
+		_, err := savepoint.Register(db, savepoint.Kind[table.State]{Name: fmt.Sprint("k", accepted), Events: savepoint.Events[table.State]{"move": ev}, Unrecorded: true})
 		if _, ok := ev.(savepoint.Checker[table.State]); ok {
 			require.NoError(t, err, "%s", typ)
 			accepted++
@@ -118,14 +118,14 @@ type (
 // event in which one Check shadows another is rejected.
 func TestRegister_InheritedChecks(t *testing.T) {
 	db := dbtest.Open(t, savepoint.Memory, nil)
-	s, err := savepoint.Register(db, savepoint.Kind[table.State]{Name: "good", Events: savepoint.Events[table.State]{"a": inherited{}, "b": &inheritedByPointer{}}})
+	s, err := savepoint.Register(db, savepoint.Kind[table.State]{Name: "good", Events: savepoint.Events[table.State]{"a": inherited{}, "b": &inheritedByPointer{}}, Unrecorded: true})
 	require.NoError(t, err)
 	for _, ev := range []savepoint.Event[table.State]{inherited{}, &inheritedByPointer{}} {
 		_, err = s.Append(t.Context(), "g", ev)
 		require.ErrorIs(t, err, table.ErrNotYourTurn)
 	}
 	for name, ev := range map[string]savepoint.Event[table.State]{"suitRule": inheritedByPointer{}, "turnRule": ambiguous{}, "ruleBook": hidden{}, "ruleBook ": &hidden{}} {
-		_, err := savepoint.Register(db, savepoint.Kind[table.State]{Name: "bad", Events: savepoint.Events[table.State]{"move": ev}})
+		_, err := savepoint.Register(db, savepoint.Kind[table.State]{Name: "bad", Events: savepoint.Events[table.State]{"move": ev}, Unrecorded: true})
 		var ke *savepoint.KindError
 		require.ErrorAs(t, err, &ke, name)
 		dbtest.AssertError(t, err, nil, `event "move"`, "would never be called", "Check(*table.State, savepoint.Meta) error")

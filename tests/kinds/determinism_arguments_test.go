@@ -51,7 +51,7 @@ func (e minuted) Apply(s *minutes, m savepoint.Meta) error {
 	return nil
 }
 
-var minutesKind = savepoint.Kind[minutes]{Name: "k", Events: savepoint.Events[minutes]{"minuted": minuted{}},
+var minutesKind = savepoint.Kind[minutes]{Name: "k", Events: savepoint.Events[minutes]{"minuted": minuted{}}, Unrecorded: true,
 	Labels: func(s *minutes) []string { return []string{"card " + s.Event.Card} }}
 
 func TestReusedStrings(t *testing.T) {

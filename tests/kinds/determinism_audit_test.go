@@ -68,7 +68,7 @@ func (e notation) Apply(m *match, _ savepoint.Meta) error {
 }
 
 func matchKind(s savepoint.Strategy) savepoint.Kind[match] {
-	return savepoint.Kind[match]{Name: "match", Strategy: s, Events: savepoint.Events[match]{"noted": notation{}}}
+	return savepoint.Kind[match]{Name: "match", Strategy: s, Events: savepoint.Events[match]{"noted": notation{}}, Unrecorded: true}
 }
 
 func TestUndecodableState_IsRejected(t *testing.T) {
@@ -294,7 +294,7 @@ func TestLosses_AreReported(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			db, closeAndLog := openLogged(t)
 			s, err := savepoint.Register(db, savepoint.Kind[parlor]{Name: "parlor",
-				Events: savepoint.Events[parlor]{"sketched": sketched{}, "shown": shown{}}})
+				Events: savepoint.Events[parlor]{"sketched": sketched{}, "shown": shown{}}, Unrecorded: true})
 			require.NoError(t, err)
 			for i := range 20 {
 				if ev, ok := c.write.(savepoint.Event[parlor]); ok {
@@ -342,7 +342,7 @@ func TestRegisteredTypes_AreAudited(t *testing.T) {
 	}
 	ctx := t.Context()
 	db, closeAndLog := openLogged(t)
-	s, err := savepoint.Register(db, savepoint.Kind[easel]{Name: "easel", Events: savepoint.Events[easel]{"placed": placedOn{}}})
+	s, err := savepoint.Register(db, savepoint.Kind[easel]{Name: "easel", Events: savepoint.Events[easel]{"placed": placedOn{}}, Unrecorded: true})
 	require.NoError(t, err)
 	savepoint.RegisterType("audit.token", boardToken{})
 	savepoint.RegisterType("audit.page", &ledgerPage{})
@@ -380,7 +380,7 @@ func (pairing) Apply(*match, savepoint.Meta) error { return nil }
 
 func TestSharedPointerInEvent_IsRejected(t *testing.T) {
 	s, err := savepoint.Register(dbtest.Open(t, savepoint.Memory, nil), savepoint.Kind[match]{Name: "match",
-		Events: savepoint.Events[match]{"paired": pairing{}, "by pointer": &pairing{}}})
+		Events: savepoint.Events[match]{"paired": pairing{}, "by pointer": &pairing{}}, Unrecorded: true})
 	require.NoError(t, err)
 	p, m, list := &penStroke{}, map[string]int{}, []int{1, 2}
 	_, err = s.Append(t.Context(), "g", pairing{Players: []*penStroke{p}, First: p})

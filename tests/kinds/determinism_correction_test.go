@@ -25,7 +25,7 @@ func (e overdeposited) Apply(s *savings, _ savepoint.Meta) error { s.Coins += 10
 
 func savingsKind(major uint16, event savepoint.Event[savings]) savepoint.Kind[savings] {
 	return savepoint.Kind[savings]{Name: "savings", Version: savepoint.V(major, 0, 0), Migrations: dbtest.UnchangedUpTo(major),
-		Events: savepoint.Events[savings]{"deposited": event}, Snapshot: savepoint.SnapshotPolicy{Every: 3}}
+		Events: savepoint.Events[savings]{"deposited": event}, Unrecorded: true, Snapshot: savepoint.SnapshotPolicy{Every: 3}}
 }
 
 // TestRebuild_ThenGoingBack plays with a faulty Apply, corrects it, and then goes back and forth.

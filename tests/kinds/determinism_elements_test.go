@@ -31,7 +31,7 @@ func (e surveyed) Apply(w *terrain, _ savepoint.Meta) error {
 	return nil
 }
 
-var terrains = savepoint.Kind[terrain]{Name: "k", Strategy: savepoint.EventSourced, Events: savepoint.Events[terrain]{"surveyed": surveyed{}},
+var terrains = savepoint.Kind[terrain]{Name: "k", Strategy: savepoint.EventSourced, Events: savepoint.Events[terrain]{"surveyed": surveyed{}}, Unrecorded: true,
 	Phase: func(w *terrain) string { return w.Phase }, Final: []string{"over"}}
 
 // TestStateLimits_Finish checks that a game that has passed MaxState between two size checks can

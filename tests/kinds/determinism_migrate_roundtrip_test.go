@@ -80,7 +80,7 @@ func carries[S any](t *testing.T, event func(S) savepoint.Event[S], eventUp func
 			seed := long.Seed(t)
 			r := shaker{Rand: rand.New(rand.NewPCG(seed, 0)), now: time.Unix(1, 0)}
 			at := dbtest.Somewhere(t)
-			k := savepoint.Kind[S]{Name: "k", Version: v1, Events: savepoint.Events[S]{"put": event(*new(S))}, Snapshot: savepoint.SnapshotPolicy{OnClose: savepoint.Off}}
+			k := savepoint.Kind[S]{Name: "k", Version: v1, Events: savepoint.Events[S]{"put": event(*new(S))}, Unrecorded: true, Snapshot: savepoint.SnapshotPolicy{OnClose: savepoint.Off}}
 			var states []S
 			dbtest.Use(t, at, k, func(s *savepoint.Store[S]) {
 				for range long.N(t, 10, 300) {

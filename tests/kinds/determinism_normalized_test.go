@@ -310,6 +310,7 @@ func (docCounted) Apply(*savepoint.Doc, savepoint.Meta) error { return nil }
 // A walk would turn the int that the test plants in the state into an int64.
 func TestNormalized_DocumentEventsNeedNoWalk(t *testing.T) {
 	k := document.Kind("doc")
+	k.Unrecorded = true
 	k.Events["counted"] = docCounted{}
 	s, err := savepoint.Register(dbtest.Open(t, savepoint.Memory, nil), k)
 	require.NoError(t, err)

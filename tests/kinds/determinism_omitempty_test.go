@@ -48,7 +48,7 @@ func (r *errorRecorder) Errorf(format string, args ...any) { r.text += fmt.Sprin
 // TestOmitEmpty checks that each field from which omitempty drops data is logged once, however late
 // that happens, and fails Exercise.
 func TestOmitEmpty(t *testing.T) {
-	k, red := savepoint.Kind[wagers]{Name: "k", Events: savepoint.Events[wagers]{"wagered": wagered{}}}, chipStack{Color: "red"}
+	k, red := savepoint.Kind[wagers]{Name: "k", Events: savepoint.Events[wagers]{"wagered": wagered{}}, Unrecorded: true}, chipStack{Color: "red"}
 	for name, c := range map[string]struct {
 		event wagered
 		saved wagers

@@ -248,7 +248,7 @@ func TestLiveState_IsTheStoredOne(t *testing.T) {
 func shakeBoth[S any](t *testing.T, r *rand.Rand, st savepoint.Strategy, where string, events int) {
 	t.Helper()
 	c := dbtest.NewClock()
-	k := savepoint.Kind[S]{Name: "k", Strategy: st, Events: savepoint.Events[S]{"shaken": shaken[S]{}}}
+	k := savepoint.Kind[S]{Name: "k", Strategy: st, Events: savepoint.Events[S]{"shaken": shaken[S]{}}, Unrecorded: true}
 	live := func(s *savepoint.Store[S]) (state *S) {
 		require.NoError(t, s.View(t.Context(), "g", func(st *savepoint.State[S]) error { state = &st.Value; return nil }))
 		return state
@@ -313,7 +313,7 @@ func (e partnered) Apply(s *cardTable, _ savepoint.Meta) error {
 // again.
 func TestLiveState_ReplayThatShares(t *testing.T) {
 	at := dbtest.Somewhere(t)
-	k := savepoint.Kind[cardTable]{Name: "k", Strategy: savepoint.EventSourced, Events: savepoint.Events[cardTable]{"partnered": partnered{}}}
+	k := savepoint.Kind[cardTable]{Name: "k", Strategy: savepoint.EventSourced, Events: savepoint.Events[cardTable]{"partnered": partnered{}}, Unrecorded: true}
 	dbtest.Use(t, at, k, func(s *savepoint.Store[cardTable]) {
 		_, err := s.Append(t.Context(), "g", partnered{})
 		require.NoError(t, err)

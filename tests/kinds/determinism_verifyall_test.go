@@ -1,6 +1,7 @@
 package kinds_test
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -76,7 +77,7 @@ func TestVerifyAll_Load(t *testing.T) {
 	dbtest.UseWith(t, changedMachines(t, k), savepoint.Options{NoVerify: true}, k, func(s *savepoint.Store[ledger.State]) {
 		for _, id := range []string{"m-006", "m-007", "m-007"} {
 			_, err := s.Load(t.Context(), id)
-			require.NoError(t, err)
+			assert.Equal(t, id == "m-007", errors.Is(err, savepoint.ErrProgram), err)
 		}
 		got := s.DB().Stats().Verification
 		assert.Equal(t, report.VerifyStats{Diverged: 1, Kind: "ledger", ID: "m-007", Seq: 3}, got)

@@ -137,17 +137,19 @@ func duelMigrations() []savepoint.Migration {
 // duelKindV1 returns the kind of version 1, without a snapshot at Close.
 func duelKindV1(st savepoint.Strategy) savepoint.Kind[duelV1] {
 	return savepoint.Kind[duelV1]{Name: "duel", Strategy: st, Snapshot: savepoint.SnapshotPolicy{OnClose: savepoint.Off},
-		Events: savepoint.Events[duelV1]{"played": playedV1{}, "noted": notedV1{}},
-		Phase:  func(g *duelV1) string { return g.Phase }}
+		Events:     savepoint.Events[duelV1]{"played": playedV1{}, "noted": notedV1{}},
+		Unrecorded: true,
+		Phase:      func(g *duelV1) string { return g.Phase }}
 }
 
 // duelKind returns the kind of version 2, with its migrations and without a snapshot at Close.
 func duelKind(st savepoint.Strategy) savepoint.Kind[duel] {
 	return savepoint.Kind[duel]{Name: "duel", Version: savepoint.V(2, 0, 0), Strategy: st,
 		Snapshot: savepoint.SnapshotPolicy{OnClose: savepoint.Off}, Migrations: duelMigrations(),
-		Events: savepoint.Events[duel]{"laid": laid{}},
-		Phase:  func(g *duel) string { return g.Phase },
-		Legal:  map[string][]string{"": {"playing"}, "playing": {"over"}}}
+		Events:     savepoint.Events[duel]{"laid": laid{}},
+		Unrecorded: true,
+		Phase:      func(g *duel) string { return g.Phase },
+		Legal:      map[string][]string{"": {"playing"}, "playing": {"over"}}}
 }
 
 // playV1 appends the first n moves of a duel, with a note before the last one.

@@ -88,7 +88,7 @@ func (e quarried) Apply(q *quarry, _ savepoint.Meta) error {
 }
 
 func quarryKind(size int) savepoint.Kind[quarry] {
-	return savepoint.Kind[quarry]{Name: "quarry", Events: savepoint.Events[quarry]{"quarried": quarried{}}, Normalized: true,
+	return savepoint.Kind[quarry]{Name: "quarry", Events: savepoint.Events[quarry]{"quarried": quarried{}}, Unrecorded: true, Normalized: true,
 		New: func() quarry { return quarry{Rock: strings.Repeat("x", size), Deck: []int{0}, A: new(int)} }}
 }
 

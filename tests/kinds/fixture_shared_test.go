@@ -87,7 +87,7 @@ func (e given[S]) Apply(s *S, _ savepoint.Meta) error { *s = e.To; return nil }
 // givenKind returns a kind with a state of any type.
 func givenKind[S any](version savepoint.Version, without ...string) savepoint.Kind[S] {
 	return savepoint.Kind[S]{Name: "purse", Version: version, Without: without, Snapshot: savepoint.SnapshotPolicy{OnClose: savepoint.Off},
-		Events: savepoint.Events[S]{"given": given[S]{}}}
+		Events: savepoint.Events[S]{"given": given[S]{}}, Unrecorded: true}
 }
 
 // raceV1 and race are the old and new versions of a state. The new one cannot be converted back,
@@ -114,12 +114,12 @@ func (e lap) Apply(r *race, _ savepoint.Meta) error {
 }
 
 func raceKindV1(st savepoint.Strategy) savepoint.Kind[raceV1] {
-	return savepoint.Kind[raceV1]{Name: "race", Strategy: st, Events: savepoint.Events[raceV1]{"lap": lapV1{}}}
+	return savepoint.Kind[raceV1]{Name: "race", Strategy: st, Events: savepoint.Events[raceV1]{"lap": lapV1{}}, Unrecorded: true}
 }
 
 // raceKind returns version 2 of the kind, which prunes every snapshot that it can.
 func raceKind(st savepoint.Strategy) savepoint.Kind[race] {
-	return savepoint.Kind[race]{Name: "race", Strategy: st, Version: v2, Events: savepoint.Events[race]{"lap": lap{}},
+	return savepoint.Kind[race]{Name: "race", Strategy: st, Version: v2, Events: savepoint.Events[race]{"lap": lap{}}, Unrecorded: true,
 		Snapshot: savepoint.SnapshotPolicy{Events: 1, Keep: 1},
 		Migrations: []savepoint.Migration{{From: v1, To: v2, Up: savepoint.StructMigration(func(o raceV1) (r race, _ error) {
 			for _, n := range o.Laps {

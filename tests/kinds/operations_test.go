@@ -17,7 +17,7 @@ import (
 
 // cardsOf is the kind of docs/CHANGING.md with the state S.
 func cardsOf[S any](paid savepoint.Event[S]) savepoint.Kind[S] {
-	return savepoint.Kind[S]{Name: "cards", Events: savepoint.Events[S]{"paid": paid}}
+	return savepoint.Kind[S]{Name: "cards", Events: savepoint.Events[S]{"paid": paid}, Unrecorded: true}
 }
 
 type (

@@ -115,6 +115,7 @@ func TestRegister_Twice_EachFieldCounts(t *testing.T) {
 		k := table.Kind()
 		f := reflect.ValueOf(&k).Elem().Field(i)
 		f.Set(another(t, f))
+		k.Unrecorded = k.Unrecorded && !k.Recorded
 		_, err := savepoint.Register(db, k)
 		dbtest.AssertError(t, err, nil, `"table"`, "a different "+name)
 	}

@@ -249,7 +249,7 @@ func (e wideTwice) Apply(s *wideRally, m savepoint.Meta) error {
 }
 
 func kindOfHits[S any](minor uint16, hit savepoint.Event[S]) savepoint.Kind[S] {
-	return savepoint.Kind[S]{Name: "rally", Version: savepoint.V(1, minor, 0), Events: savepoint.Events[S]{"hit": hit}}
+	return savepoint.Kind[S]{Name: "rally", Version: savepoint.V(1, minor, 0), Events: savepoint.Events[S]{"hit": hit}, Unrecorded: true}
 }
 
 func narrowFile(t *testing.T, undo bool) string {

@@ -50,7 +50,7 @@ func sumAfter(sum uint64, text []byte) uint64 {
 	return sum
 }
 
-var journaledKind = savepoint.Kind[journaled]{Name: "journaled", Events: savepoint.Events[journaled]{"written": written{}}}
+var journaledKind = savepoint.Kind[journaled]{Name: "journaled", Events: savepoint.Events[journaled]{"written": written{}}, Unrecorded: true}
 
 // gameLog writes to games from 64 goroutines at a given rate, and remembers each game's state after
 // every event.

@@ -31,7 +31,7 @@ func openPurses(t *testing.T, path string, o savepoint.Options) *savepoint.Store
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = db.Close() })
 	bridge.Of(db).SetLargeKind(2)
-	s, err := savepoint.Register(db, savepoint.Kind[purse]{Name: "purse", Events: savepoint.Events[purse]{"paid": paid{}},
+	s, err := savepoint.Register(db, savepoint.Kind[purse]{Name: "purse", Events: savepoint.Events[purse]{"paid": paid{}}, Unrecorded: true,
 		Phase: func(p *purse) string { return []string{"open", "full"}[p.Coins/fullPurse] }, Final: []string{"full"}})
 	require.NoError(t, err)
 	return s

@@ -195,7 +195,7 @@ func TestDB_Shutdown_RepeatsTheCheckpoint(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			k := closingKind()
 			k.Name = "recorded"
-			k.Recorded = true
+			k.Recorded, k.Unrecorded = true, false
 			recorded := dbtest.OpenKind(t, dbtest.NewPath(t), savepoint.Options{}, k)
 			db, ctx := recorded.DB(), t.Context()
 			unrecorded, err := savepoint.Register(db, closingKind())

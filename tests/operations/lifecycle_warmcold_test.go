@@ -44,7 +44,7 @@ func (countedBegin) Apply(l *countedLobby, _ savepoint.Meta) error { l.Started =
 // timedLobby returns a kind whose games are labeled with their players, and begin after a minute.
 func timedLobby[S any](strategy savepoint.Strategy, enter, begin savepoint.Event[S], view func(*S) lobby.State) savepoint.Kind[S] {
 	return savepoint.Kind[S]{
-		Name: "lobby", Version: savepoint.V(1, 0, 0), Strategy: strategy, Events: savepoint.Events[S]{"entered": enter, "begun": begin},
+		Name: "lobby", Version: savepoint.V(1, 0, 0), Strategy: strategy, Events: savepoint.Events[S]{"entered": enter, "begun": begin}, Unrecorded: true,
 		Labels: func(s *S) []string { return lobby.Labels(new(view(s))) },
 		Timer: func(s *savepoint.State[S]) (time.Time, savepoint.Event[S]) {
 			if view(&s.Value).Started {

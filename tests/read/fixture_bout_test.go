@@ -53,11 +53,12 @@ func (e boutStaged) Apply(b *bout, _ savepoint.Meta) error {
 // boutKind returns version 1.0. A bout's timer moves it to the stage "late".
 func boutKind() savepoint.Kind[bout] {
 	return savepoint.Kind[bout]{
-		Name:   "bout",
-		Events: savepoint.Events[bout]{"begun": boutBegun{}, "moved": boutMoved{}, "staged": boutStaged{}},
-		Phase:  func(b *bout) string { return b.Stage },
-		Final:  []string{"over", "late"},
-		Labels: func(b *bout) []string { return []string{b.Player} },
+		Name:       "bout",
+		Events:     savepoint.Events[bout]{"begun": boutBegun{}, "moved": boutMoved{}, "staged": boutStaged{}},
+		Unrecorded: true,
+		Phase:      func(b *bout) string { return b.Stage },
+		Final:      []string{"over", "late"},
+		Labels:     func(b *bout) []string { return []string{b.Player} },
 		Timer: func(s *savepoint.State[bout]) (time.Time, savepoint.Event[bout]) {
 			return s.Value.Due, boutStaged{"late"}
 		},

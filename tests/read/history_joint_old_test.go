@@ -26,7 +26,7 @@ func marketWithoutIDs(t *testing.T, script string) *market {
 	open := func() *market {
 		m := &market{t: t}
 		logger := slog.New(slog.NewTextHandler(&m.log, nil))
-		kind := savepoint.Kind[trail]{Name: "trail", Events: savepoint.Events[trail]{"trodden": trodden{}}}
+		kind := savepoint.Kind[trail]{Name: "trail", Events: savepoint.Events[trail]{"trodden": trodden{}}, Unrecorded: true}
 		m.Store = dbtest.OpenKind(t, "", savepoint.Options{Engine: eng, Logger: logger, NoVerify: true}, kind)
 		return m
 	}

@@ -174,7 +174,7 @@ func TestRecover_TransactionsWithoutAnID(t *testing.T) {
 		eng := faulty.NewMemory(faulty.KeepOpen())
 		open := func() *market {
 			m := &market{t: t}
-			kind := savepoint.Kind[trail]{Name: "trail", Events: savepoint.Events[trail]{"trodden": trodden{}}}
+			kind := savepoint.Kind[trail]{Name: "trail", Events: savepoint.Events[trail]{"trodden": trodden{}}, Unrecorded: true}
 			m.Store = dbtest.OpenKind(t, "", savepoint.Options{Engine: eng, NoVerify: true}, kind)
 			return m
 		}

@@ -124,7 +124,7 @@ func (e said) Apply(l *line, _ savepoint.Meta) error { l.Moves = append(l.Moves,
 // RevertTo. With IfSeq, no undo may revert another player's move.
 func TestRecover_IfSeq(t *testing.T) {
 	ctx := t.Context()
-	s, err := savepoint.Register(dbtest.Open(t, savepoint.Memory, nil), savepoint.Kind[line]{Name: "line", Events: savepoint.Events[line]{"said": said{}}})
+	s, err := savepoint.Register(dbtest.Open(t, savepoint.Memory, nil), savepoint.Kind[line]{Name: "line", Events: savepoint.Events[line]{"said": said{}}, Unrecorded: true})
 	require.NoError(t, err)
 	var mu sync.Mutex
 	var stay []string // the moves that were not undone

@@ -109,7 +109,7 @@ func TestBeforeLast_Model(t *testing.T) {
 	ctx, reached, refused := t.Context(), 0, 0
 	for seed := range long.Seeds(t, long.N(t, long.Pick(8, 10), 2000)) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		s, err := savepoint.Register(dbtest.Open(t, savepoint.Memory, nil), savepoint.Kind[slate]{Name: "slate", Events: savepoint.Events[slate]{"chalked": chalked{}}})
+		s, err := savepoint.Register(dbtest.Open(t, savepoint.Memory, nil), savepoint.Kind[slate]{Name: "slate", Events: savepoint.Events[slate]{"chalked": chalked{}}, Unrecorded: true})
 		require.NoError(t, err)
 		past := []turnOfPlay{{}} // by seq
 		var did []string

@@ -39,7 +39,7 @@ func TestReplica_WalksOncePerEvent(t *testing.T) {
 	db, err := savepoint.Open(savepoint.Memory, nil)
 	require.NoError(t, err)
 	defer db.Close()
-	rooms, err := savepoint.Register(db, savepoint.Kind[walkedRoom]{Name: "room", Events: savepoint.Events[walkedRoom]{"ticked": roomTicked{}}})
+	rooms, err := savepoint.Register(db, savepoint.Kind[walkedRoom]{Name: "room", Events: savepoint.Events[walkedRoom]{"ticked": roomTicked{}}, Unrecorded: true})
 	require.NoError(t, err)
 	var r exchange.Replica
 	var walks []int64

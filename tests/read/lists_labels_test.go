@@ -112,7 +112,7 @@ func TestStore_List_Label_Follows(t *testing.T) {
 	db = dbtest.Open(t, path, nil)
 	s, err = savepoint.Register(db, savepoint.Kind[lobby.State]{Name: "lobby", Version: savepoint.V(1, 1, 0),
 		Labels: func(l *lobby.State) []string { return l.Players },
-		Events: savepoint.Events[lobby.State]{"entered": lobby.Entered{}, "left": lobby.Left{}, "begun": lobby.Begun{}}})
+		Events: savepoint.Events[lobby.State]{"entered": lobby.Entered{}, "left": lobby.Left{}, "begun": lobby.Begun{}}, Unrecorded: true})
 	require.NoError(t, err)
 	assert.Equal(t, []string{"a"}, find("ann"))
 	assert.Equal(t, []string{"d"}, find("somebody"))

@@ -253,7 +253,7 @@ func TestReopened_EveryKind(t *testing.T) {
 	for name, change := range map[string]func(*savepoint.Kind[bout]){
 		"EventSourced": func(k *savepoint.Kind[bout]) { k.Strategy = savepoint.EventSourced },
 		"Versioned":    func(k *savepoint.Kind[bout]) { k.Strategy = savepoint.Versioned },
-		"Recorded":     func(k *savepoint.Kind[bout]) { k.Recorded = true },
+		"Recorded":     func(k *savepoint.Kind[bout]) { k.Recorded, k.Unrecorded = true, false },
 		"Legal": func(k *savepoint.Kind[bout]) {
 			k.Legal = map[string][]string{"": {"open"}, "open": {"over", "late"}}
 		},

@@ -395,7 +395,7 @@ func TestSnapshot_Spread(t *testing.T) {
 			var kept []uint64
 			for _, moves := range []int{2500, 1500} {
 				db := dbtest.Open(t, path, &savepoint.Options{Snapshot: savepoint.SnapshotPolicy{Keep: c.options}})
-				s, err := savepoint.Register(db, savepoint.Kind[counter.State]{Name: "counter", Events: savepoint.Events[counter.State]{"counted": counter.Counted{}},
+				s, err := savepoint.Register(db, savepoint.Kind[counter.State]{Name: "counter", Events: savepoint.Events[counter.State]{"counted": counter.Counted{}}, Unrecorded: true,
 					Snapshot: savepoint.SnapshotPolicy{Keep: c.kind}})
 				require.NoError(t, err)
 				for range moves {

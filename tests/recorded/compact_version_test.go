@@ -70,11 +70,11 @@ type site struct {
 // onSite runs version 1.minor.0 with the state type S.
 func onSite[S any](t *testing.T, s site, minor uint16, fn func(*savepoint.Store[S])) {
 	k := savepoint.Kind[S]{
-		Name:     "tower",
-		Version:  savepoint.V(1, minor, 0),
-		Events:   savepoint.Events[S]{"built": built[S]{}},
-		Recorded: s.recorded,
-		Strategy: savepoint.EventSourced,
+		Name:       "tower",
+		Version:    savepoint.V(1, minor, 0),
+		Events:     savepoint.Events[S]{"built": built[S]{}},
+		Unrecorded: !s.recorded,
+		Strategy:   savepoint.EventSourced,
 	}
 	if _, hasMotto := any(new(S)).(*tower); !hasMotto {
 		k.Without = []string{"Motto"}

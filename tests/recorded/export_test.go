@@ -153,7 +153,7 @@ func TestExport_ComputedDigestConfirmsNothing(t *testing.T) {
 func TestRedact_ComputedDigestConfirmsNothing(t *testing.T) {
 	s := newStudio(t).deploy(0, unrecorded).join()
 	newer := rollbackKind(0)
-	newer.Recorded = false
+	newer.Recorded, newer.Unrecorded = false, true
 	moves := slices.Repeat([]savepoint.Event[rollbackDice]{rollbackRolled{}}, 70)
 	require.NoError(t, rollbackPlay(s, newer, moves...).DB().Close())
 	s.deploy(0, unrecorded, func(r *release) { r.kind.Without = []string{"Moves"} })

@@ -38,9 +38,10 @@ func (e exportFilled[V]) Apply(b *exportBox[V], _ savepoint.Meta) error {
 func exportValue[V any](t *testing.T, value V) {
 	t.Run(fmt.Sprintf("%T", value), func(t *testing.T) {
 		k := savepoint.Kind[exportBox[V]]{
-			Name:    "table",
-			Version: savepoint.V(1, 0, 0),
-			Events:  savepoint.Events[exportBox[V]]{"filled": exportFilled[V]{}},
+			Name:       "table",
+			Version:    savepoint.V(1, 0, 0),
+			Events:     savepoint.Events[exportBox[V]]{"filled": exportFilled[V]{}},
+			Unrecorded: true,
 		}
 		read := func(boxes *savepoint.Store[exportBox[V]]) string {
 			defer boxes.DB().Close()

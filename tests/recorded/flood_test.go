@@ -48,7 +48,7 @@ func every(d time.Duration) func(int) time.Duration { return func(int) time.Dura
 
 func always(e stirred) func(int, int) stirred { return func(int, int) stirred { return e } }
 
-// A floodWarning is a line of the log that mentions Kind.Recorded.
+// A floodWarning is a line of the log that reports a flood.
 type floodWarning struct {
 	Level, Msg, Kind, ID string
 	PerEvent             int `json:"bytes_per_event"`
@@ -66,10 +66,10 @@ func (w workload) warnings(t *testing.T) (warnings []floodWarning) {
 	require.NoError(t, err)
 	defer db.Close()
 	s, err := savepoint.Register(db, savepoint.Kind[terrain]{
-		Name:     "terrain",
-		Recorded: !w.unrecorded,
-		Events:   savepoint.Events[terrain]{"stirred": stirred{}},
-		New:      func() terrain { return terrain{make([]byte, max(w.size, 2000))} },
+		Name:       "terrain",
+		Unrecorded: w.unrecorded,
+		Events:     savepoint.Events[terrain]{"stirred": stirred{}},
+		New:        func() terrain { return terrain{make([]byte, max(w.size, 2000))} },
 	})
 	require.NoError(t, err)
 	var acks []*savepoint.Ack
@@ -87,7 +87,7 @@ func (w workload) warnings(t *testing.T) (warnings []floodWarning) {
 	for line := range strings.Lines(log.String()) {
 		var warning floodWarning
 		require.NoError(t, json.Unmarshal([]byte(line), &warning))
-		if strings.Contains(warning.Msg, "Recorded") {
+		if strings.Contains(warning.Msg, "floods the disk") {
 			warnings = append(warnings, warning)
 		}
 	}
@@ -116,7 +116,7 @@ func TestFlood_WarnsOnce(t *testing.T) {
 	assert.Equal(t, "WARN", w.Level)
 	assert.Equal(t, "terrain", w.Kind)
 	assert.Equal(t, "g0", w.ID)
-	assert.Contains(t, w.Msg, "leave Recorded off")
+	assert.Contains(t, w.Msg, "set Kind.Unrecorded")
 	assert.Contains(t, w.Msg, "docs/REALTIME.md")
 	assert.InEpsilon(t, largeChange.N, w.PerEvent, 0.05)
 	assert.InEpsilon(t, 20*largeChange.N, w.PerSecond, 0.05)

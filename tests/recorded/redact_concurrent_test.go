@@ -193,7 +193,7 @@ func TestRedact_BesideTheEndOfTheGame(t *testing.T) {
 	for _, recorded := range []bool{true, false} {
 		for _, end := range []string{"close", "purge", "delete", "restart", "mark"} {
 			t.Run(fmt.Sprint(end, "/recorded=", recorded), func(t *testing.T) {
-				changes := []change{snapshotsEvery(4), func(r *release) { r.kind.Recorded = recorded }}
+				changes := []change{snapshotsEvery(4), func(r *release) { r.kind.Recorded, r.kind.Unrecorded = recorded, !recorded }}
 				s := newStudio(t).deploy(0, changes...).join().roll(10)
 				err, otherErr := s.redactBeside(func() (err error) {
 					switch end {

@@ -128,8 +128,9 @@ func TestRedact_SideEffects_Games(t *testing.T) {
 				long.OneIn(t, 6)
 				redactClubRule, redactClubSeq = c.rule, seq
 				clubs := redactOpen(t, newStudio(t).path, savepoint.Kind[redactClub]{
-					Version: savepoint.V(1, 0, 0),
-					Events:  savepoint.Events[redactClub]{"entered": redactEntry{}},
+					Version:    savepoint.V(1, 0, 0),
+					Events:     savepoint.Events[redactClub]{"entered": redactEntry{}},
+					Unrecorded: true,
 				})
 				load := func(id string) string {
 					st, err := clubs.Load(t.Context(), id)

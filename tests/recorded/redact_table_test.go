@@ -51,15 +51,16 @@ func redactOpen[S any](t *testing.T, path string, k savepoint.Kind[S]) *savepoin
 	require.NoError(t, err)
 	t.Cleanup(func() { db.Close() })
 	k.Name = "table"
-	k.Recorded = true
+	k.Recorded, k.Unrecorded = true, false
 	tables, err := savepoint.Register(db, k)
 	require.NoError(t, err)
 	return tables
 }
 
 var redactKind = savepoint.Kind[redactTable]{
-	Version: savepoint.V(1, 0, 0),
-	Events:  savepoint.Events[redactTable]{"moved": redactMove{}},
+	Version:    savepoint.V(1, 0, 0),
+	Events:     savepoint.Events[redactTable]{"moved": redactMove{}},
+	Unrecorded: true,
 }
 
 // redactPlay stores a game whose first player has the given name, and returns its file.
@@ -140,6 +141,7 @@ func TestRedact_DroppedFieldsAndRollback(t *testing.T) {
 	lobbies := redactOpen(t, path, savepoint.Kind[redactLobby]{
 		Version:    next,
 		Events:     savepoint.Events[redactLobby]{"moved": redactEntered{}},
+		Unrecorded: true,
 		Migrations: []savepoint.Migration{{From: redactKind.Version, To: next, Up: savepoint.StructMigration(up)}},
 	})
 	require.NoError(t, lobbies.Redact(t.Context(), "g", []uint64{1}, func(r *savepoint.Record[redactLobby]) error {

@@ -66,7 +66,7 @@ func TestUnreplayable_FinalScoring(t *testing.T) {
 		for _, recorded := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", recorded: ", recorded), func(t *testing.T) {
 				long.Sample(t, name == "stopped")
-				mode := func(r *release) { r.kind.Recorded = recorded }
+				mode := func(r *release) { r.kind.Recorded, r.kind.Unrecorded = recorded, !recorded }
 				s := deployStudio(t).deploy(0, deployAdmin, mode, finalBonus(10)).join().roll(3)
 				dbtest.AppendAll[dice](t, s.Store, "in play", joined{host}, rolled{})
 				end(s)

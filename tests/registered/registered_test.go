@@ -108,6 +108,7 @@ func boardKind() savepoint.Kind[Board] {
 	return savepoint.Kind[Board]{
 		Name:       "board",
 		Events:     savepoint.Events[Board]{"placed": Placed{}, "haunted": Haunted{}, "raised": &Banner{}},
+		Unrecorded: true,
 		New:        func() Board { return Board{Pieces: map[Square]Piece{}, Seen: map[netip.Addr]int{}} },
 		OnConflict: savepoint.ConflictMerge,
 	}
@@ -318,7 +319,7 @@ type (
 func (Joined) Apply(*Lobby, savepoint.Meta) error { return nil }
 
 func TestKindErrorHasOneLineForEachCause(t *testing.T) {
-	err := problemsOf(t, savepoint.Memory, savepoint.Kind[Lobby]{Name: "lobby", Events: savepoint.Events[Lobby]{"joined": Joined{}}})
+	err := problemsOf(t, savepoint.Memory, savepoint.Kind[Lobby]{Name: "lobby", Events: savepoint.Events[Lobby]{"joined": Joined{}}, Unrecorded: true})
 	lines := strings.Split(err.Error(), "\n\t")
 	require.Len(t, lines, 3)
 	assert.Equal(t, err.Problems, lines[1:])

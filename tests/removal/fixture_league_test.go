@@ -77,7 +77,7 @@ func (e won) Apply(l *league, _ savepoint.Meta) error {
 
 func leagueKind() savepoint.Kind[league] {
 	return savepoint.Kind[league]{
-		Name: "league", Events: savepoint.Events[league]{"joined": joined{}, "won": won{}},
+		Name: "league", Events: savepoint.Events[league]{"joined": joined{}, "won": won{}}, Unrecorded: true,
 		Validate: func(l *league) error {
 			if current.limit > 0 && len(l.Points) == 2 && l.Points[0]+l.Points[1] > current.limit {
 				return errors.New("too many points")

@@ -127,7 +127,7 @@ func eventClubs() map[string]savepoint.Kind[club2] {
 	}
 }
 
-var clubKind1 = savepoint.Kind[club1]{Name: "salon", Events: savepoint.Events[club1]{"joined": joined1{}}}
+var clubKind1 = savepoint.Kind[club1]{Name: "salon", Events: savepoint.Events[club1]{"joined": joined1{}}, Unrecorded: true}
 
 // A droppedCase is a history of saved states. Ann's text in them starts with "secret", and Bob's
 // with "public".

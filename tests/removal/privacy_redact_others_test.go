@@ -75,10 +75,11 @@ func inParlors(t *testing.T, o savepoint.Options, fn func(s *parlorSite)) {
 			path, o.Engine = "", memory.New().Share()
 		}
 		s := &parlorSite{t: t, ctx: ctx, Store: dbtest.OpenKind(t, path, o, savepoint.Kind[parlor]{
-			Name:   "parlor",
-			Events: savepoint.Events[parlor]{"came": guestCame{}, "sat": guestSat{}, "sip": guestSip{}, "went": guestWent{}},
-			Phase:  func(p *parlor) string { return map[bool]string{false: "open", true: "closed"}[p.Left] },
-			Final:  []string{"closed"},
+			Name:       "parlor",
+			Events:     savepoint.Events[parlor]{"came": guestCame{}, "sat": guestSat{}, "sip": guestSip{}, "went": guestWent{}},
+			Unrecorded: true,
+			Phase:      func(p *parlor) string { return map[bool]string{false: "open", true: "closed"}[p.Left] },
+			Final:      []string{"closed"},
 			Timer: func(st *savepoint.State[parlor]) (time.Time, savepoint.Event[parlor]) {
 				return st.Value.Due, guestSip{}
 			},

@@ -41,9 +41,10 @@ func TestRedact_EndsAtCloseAfterACrash(t *testing.T) {
 		crashed := filepath.Join(s.t.TempDir(), "crashed.db")
 		dbtest.Must(s.t)(s.DB().BackupFile(s.ctx, crashed))
 		kind := savepoint.Kind[parlor]{
-			Name:   "parlor",
-			Events: savepoint.Events[parlor]{"came": guestCame{}, "sat": guestSat{}, "sip": guestSip{}, "went": guestWent{}},
-			Phase:  func(p *parlor) string { return map[bool]string{false: "open", true: "closed"}[p.Left] },
+			Name:       "parlor",
+			Events:     savepoint.Events[parlor]{"came": guestCame{}, "sat": guestSat{}, "sip": guestSip{}, "went": guestWent{}},
+			Unrecorded: true,
+			Phase:      func(p *parlor) string { return map[bool]string{false: "open", true: "closed"}[p.Left] },
 		}
 		s.Store = dbtest.OpenKind(s.t, crashed, savepoint.Options{}, kind)
 		s.sipsAtOnce("c")

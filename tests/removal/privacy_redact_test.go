@@ -35,7 +35,7 @@ func (e arrived) Apply(p *party, _ savepoint.Meta) error {
 
 func partyKind() savepoint.Kind[party] {
 	return savepoint.Kind[party]{
-		Name: "party", Events: savepoint.Events[party]{"arrived": arrived{}},
+		Name: "party", Events: savepoint.Events[party]{"arrived": arrived{}}, Unrecorded: true,
 		Strategy: savepoint.EventSourced, // Each start replays the events.
 		Labels:   func(p *party) []string { return p.Guests },
 	}

@@ -307,7 +307,7 @@ func TestReaders_Disturbed(t *testing.T) {
 			t.Run(name+"/"+how, func(t *testing.T) {
 				long.OneIn(t, 16)
 				k := ledger.Kind(5)
-				k.Recorded = strings.HasSuffix(name, "untyped") || strings.HasSuffix(name, "-changes")
+				k.Recorded, k.Unrecorded = strings.HasSuffix(name, "untyped") || strings.HasSuffix(name, "-changes"), !(strings.HasSuffix(name, "untyped") || strings.HasSuffix(name, "-changes"))
 				readWith := func(call int64) (r readResult, disturbed bool) {
 					t.Run(fmt.Sprint("call ", call), func(t *testing.T) {
 						s := newReadScene(t, k, how == "archive all")
@@ -399,7 +399,7 @@ func TestReaders_CompactBehind(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := ledger.Kind(5)
-			k.Recorded = strings.HasSuffix(name, "untyped")
+			k.Recorded, k.Unrecorded = strings.HasSuffix(name, "untyped"), !strings.HasSuffix(name, "untyped")
 			s := newReadScene(t, k, false)
 			s.play("a", readLength+1, records)
 			last := uint64(0)

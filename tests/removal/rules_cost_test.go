@@ -326,7 +326,7 @@ func TestUnarchive_AppliesNothingWithoutNeed(t *testing.T) {
 		change func(*savepoint.Kind[darts])
 	}{
 		"short":        {1000, func(*savepoint.Kind[darts]) {}},
-		"recorded":     {1100, func(k *savepoint.Kind[darts]) { k.Recorded = true }},
+		"recorded":     {1100, func(k *savepoint.Kind[darts]) { k.Recorded, k.Unrecorded = true, false }},
 		"no snapshots": {1100, func(k *savepoint.Kind[darts]) { k.Strategy = savepoint.EventSourced }},
 	}
 	for name, game := range games {

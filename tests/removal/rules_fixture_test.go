@@ -64,7 +64,7 @@ func (e earlyThrow) Apply(g *darts, m savepoint.Meta) error {
 }
 
 func dartsKind(minor uint16, rule savepoint.Event[darts]) savepoint.Kind[darts] {
-	return savepoint.Kind[darts]{Name: "darts", Version: savepoint.V(1, minor, 0), Events: savepoint.Events[darts]{"throw": rule},
+	return savepoint.Kind[darts]{Name: "darts", Version: savepoint.V(1, minor, 0), Events: savepoint.Events[darts]{"throw": rule}, Unrecorded: true,
 		Phase: func(g *darts) string {
 			if g.Over {
 				return "over"

@@ -125,7 +125,7 @@ func (rolled[X]) Apply(g *alley[X], _ savepoint.Meta) error {
 }
 
 func alleyKind[X any]() savepoint.Kind[alley[X]] {
-	return savepoint.Kind[alley[X]]{Name: "alley", Events: savepoint.Events[alley[X]]{"rolled": rolled[X]{}}, Strategy: savepoint.EventSourced}
+	return savepoint.Kind[alley[X]]{Name: "alley", Events: savepoint.Events[alley[X]]{"rolled": rolled[X]{}}, Unrecorded: true, Strategy: savepoint.EventSourced}
 }
 
 // exportedAlley returns the export of three rolls and an undo, whose state has lost the given text.

@@ -139,7 +139,7 @@ func (e tenfoldSilentThrow) Apply(g *silentDarts, _ savepoint.Meta) error {
 
 // silentKind returns a release that drops Status: with Without in version 1, or else by a migration.
 func silentKind(major, minor uint16, rule savepoint.Event[silentDarts]) savepoint.Kind[silentDarts] {
-	k := savepoint.Kind[silentDarts]{Name: "darts", Version: savepoint.V(major, minor, 0), Events: savepoint.Events[silentDarts]{"throw": rule},
+	k := savepoint.Kind[silentDarts]{Name: "darts", Version: savepoint.V(major, minor, 0), Events: savepoint.Events[silentDarts]{"throw": rule}, Unrecorded: true,
 		Phase: func(*silentDarts) string { return "playing" }}
 	k.Snapshot.OnClose = savepoint.Off
 	k.Snapshot.Events = 100

@@ -42,7 +42,7 @@ func (e branchedBet) Apply(p *pot, m sp.Meta) error {
 
 // potRelease has no phases, so a bet's Stage can be any text.
 func potRelease(minor uint16, rule sp.Event[pot]) sp.Kind[pot] {
-	return sp.Kind[pot]{Name: "pot", Version: sp.V(1, minor, 0), Events: sp.Events[pot]{"bet": rule}}
+	return sp.Kind[pot]{Name: "pot", Version: sp.V(1, minor, 0), Events: sp.Events[pot]{"bet": rule}, Unrecorded: true}
 }
 
 func placeBets(t *testing.T, games *sp.Store[pot], bets ...int) {
@@ -129,8 +129,8 @@ func (gemBonusMove) Apply(p *widestPurse, _ sp.Meta) error {
 // Version 1.0 finds only that the rollback's state differs from its replay of the moves of version
 // 1.1. A changed rule would look the same, so it must not return the replayed states.
 func TestPast_NotConfirmedAcrossALossyDown(t *testing.T) {
-	first := sp.Kind[widerPurse]{Name: "purse", Version: v1, Events: sp.Events[widerPurse]{"bonus": bonusMove{}}}
-	minor := sp.Kind[widestPurse]{Name: "purse", Version: sp.V(1, 1, 0), Events: sp.Events[widestPurse]{"bonus": gemBonusMove{}}}
+	first := sp.Kind[widerPurse]{Name: "purse", Version: v1, Events: sp.Events[widerPurse]{"bonus": bonusMove{}}, Unrecorded: true}
+	minor := sp.Kind[widestPurse]{Name: "purse", Version: sp.V(1, 1, 0), Events: sp.Events[widestPurse]{"bonus": gemBonusMove{}}, Unrecorded: true}
 	minor.Strategy = sp.EventSourced
 	t.Setenv("SAVEPOINT_ACCEPT_LOSS_OF", "purse:Gems")
 	for _, c := range []struct{ lossy, deleted bool }{{false, true}, {true, true}, {true, false}} {
@@ -234,7 +234,7 @@ func TestPast_RebuildAfterUncorrectedStates(t *testing.T) {
 
 func TestPast_RebuildAfterRecordedMoves(t *testing.T) {
 	recorded := potRelease(0, bet{})
-	recorded.Recorded = true
+	recorded.Recorded, recorded.Unrecorded = true, false
 	games := served(t, shortPath(t), recorded)
 	placeBets(t, games, 1, 1)
 	games = redeploy(t, games, potRelease(0, bet{}))

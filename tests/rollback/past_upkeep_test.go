@@ -124,7 +124,7 @@ func (e doubleTrumpBet) Apply(p *trumpPot, m sp.Meta) error { return doubleBet(e
 func TestPast_CloseStoresNoResultWithAnUncheckableDigest(t *testing.T) {
 	ctx, path := t.Context(), shortPath(t)
 	start := func(strategy sp.Strategy, rule sp.Event[trumpPot]) *sp.Store[trumpPot] {
-		return served(t, path, sp.Kind[trumpPot]{Name: "pot", Strategy: strategy, Events: sp.Events[trumpPot]{"bet": rule},
+		return served(t, path, sp.Kind[trumpPot]{Name: "pot", Strategy: strategy, Events: sp.Events[trumpPot]{"bet": rule}, Unrecorded: true,
 			Phase: func(p *trumpPot) string { return p.Pot.Stage }, Final: []string{"over"}})
 	}
 	games := start(sp.EventSourced, trumpBet{})

@@ -355,7 +355,7 @@ func TestKeep_ReloadDoesNotUndoAChange(t *testing.T) {
 // A major version that only renames an event has no Down that could remove an added field. Nor
 // does the Down of a later version remove it.
 func TestAddedField_WithoutStateMigration(t *testing.T) {
-	second := sp.Kind[notedGame]{Name: "dice", Version: v2, Events: sp.Events[notedGame]{"bid": noted{}}, Migrations: newer.Migrations[:1:1]}
+	second := sp.Kind[notedGame]{Name: "dice", Version: v2, Events: sp.Events[notedGame]{"bid": noted{}}, Unrecorded: true, Migrations: newer.Migrations[:1:1]}
 	third, same := second, func(d sp.Doc) (sp.Doc, error) { return d, nil }
 	third.Version = sp.V(3, 0, 0)
 	third.Migrations = append(third.Migrations, sp.Migration{From: v2, To: third.Version, Up: same, Down: same})
@@ -387,14 +387,14 @@ func TestAddedField_WithoutStateMigration(t *testing.T) {
 // from one of the new major version. A Down has to tell.
 func TestAddedField_OfASkippedVersion(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
-	skipped := sp.Kind[notedGame]{Name: "dice", Version: sp.V(1, 1, 0), Events: sp.Events[notedGame]{newer.Migrations[0].Event: noted{}}}
+	skipped := sp.Kind[notedGame]{Name: "dice", Version: sp.V(1, 1, 0), Events: sp.Events[notedGame]{newer.Migrations[0].Event: noted{}}, Unrecorded: true}
 	rename := newer.Migrations[0]
 	rename.From = skipped.Version
 	old := open(t, path, older)
 	must(old.Append(ctx, "g", raised{1}))
 	require.NoError(t, old.DB().Close())
 
-	k := sp.Kind[notedGame]{Name: "dice", Version: v2, Events: sp.Events[notedGame]{"bid": noted{}}, Migrations: []sp.Migration{rename}}
+	k := sp.Kind[notedGame]{Name: "dice", Version: v2, Events: sp.Events[notedGame]{"bid": noted{}}, Unrecorded: true, Migrations: []sp.Migration{rename}}
 	games := open(t, path, k)
 	must(games.Append(ctx, "g", noted{1}))
 	_, err := games.Migrate(ctx, sp.MigrateOptions{To: skipped.Version})

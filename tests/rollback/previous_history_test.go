@@ -77,7 +77,7 @@ func cofferKind(strategy sp.Strategy, lenient bool) sp.Kind[coffer] {
 	if lenient {
 		up = sp.StructMigration(func(p jackpot) (coffer, error) { return coffer{p.Stage, p.Chips}, nil })
 	}
-	return sp.Kind[coffer]{Name: "pot", Version: v2, Strategy: strategy, Events: sp.Events[coffer]{"bet": stake{}},
+	return sp.Kind[coffer]{Name: "pot", Version: v2, Strategy: strategy, Events: sp.Events[coffer]{"bet": stake{}}, Unrecorded: true,
 		Migrations: []sp.Migration{{From: v1, To: v2, Up: up}}}
 }
 
@@ -152,9 +152,9 @@ func (e echoRemark) Apply(c *echoChat, _ sp.Meta) error {
 // The fields that only the rolled-back version has are not shown, so they must not keep the text.
 func TestHistory_RedactReachesTheRolledBackFields(t *testing.T) {
 	const secret = "my address"
-	path, previous := shortPath(t), sp.Kind[chat]{Name: "chat", Events: sp.Events[chat]{"said": remark{}}}
+	path, previous := shortPath(t), sp.Kind[chat]{Name: "chat", Events: sp.Events[chat]{"said": remark{}}, Unrecorded: true}
 	finish(t, served(t, path, previous), "g", remark{"hello"})
-	newer := sp.Kind[echoChat]{Name: "chat", Version: sp.V(1, 1, 0), Events: sp.Events[echoChat]{"said": echoRemark{}}}
+	newer := sp.Kind[echoChat]{Name: "chat", Version: sp.V(1, 1, 0), Events: sp.Events[echoChat]{"said": echoRemark{}}, Unrecorded: true}
 	finish(t, served(t, path, newer), "g", echoRemark{secret, secret})
 	rollBack(t, path, cli.Kind(previous))
 	finish(t, served(t, path, previous), "g", remark{"bye"})

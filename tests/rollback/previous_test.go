@@ -60,13 +60,13 @@ func (e doubled) Apply(p *jackpot, _ sp.Meta) error {
 }
 
 func potKind(strategy sp.Strategy) sp.Kind[pot] {
-	return sp.Kind[pot]{Name: "pot", Strategy: strategy, Events: sp.Events[pot]{"bet": bet{}},
+	return sp.Kind[pot]{Name: "pot", Strategy: strategy, Events: sp.Events[pot]{"bet": bet{}}, Unrecorded: true,
 		Phase: func(p *pot) string { return p.Stage }, Legal: map[string][]string{"": {"over"}}, Final: []string{"over"}}
 }
 
 // jackpotKind has a migration if version is a major one.
 func jackpotKind(strategy sp.Strategy, version sp.Version) sp.Kind[jackpot] {
-	k := sp.Kind[jackpot]{Name: "pot", Version: version, Strategy: strategy, Events: sp.Events[jackpot]{"bet": richBet{}, "doubled": doubled{}},
+	k := sp.Kind[jackpot]{Name: "pot", Version: version, Strategy: strategy, Events: sp.Events[jackpot]{"bet": richBet{}, "doubled": doubled{}}, Unrecorded: true,
 		Phase: func(p *jackpot) string { return p.Stage }, Final: []string{"over", "folded"},
 		Legal: map[string][]string{"": {"over", "overtime", "folded"}, "overtime": {"over"}}}
 	if version.Major > 1 {
@@ -336,7 +336,9 @@ func TestPrevious_ClosedFile(t *testing.T) {
 	must(old.Append(t.Context(), "h", bet{N: 1}))
 	assert.Equal(t, 4, must(old.Load(t.Context(), "g")).Value.Chips)
 	afterMove := dbfile.Copied(t, path)
-	assert.Equal(t, 1, must(served(t, afterMove, jackpotKind(sp.Hybrid, v1)).Load(t.Context(), "h")).Value.Jackpot, "only that of the last bet")
+	newer := served(t, afterMove, jackpotKind(sp.Hybrid, v1))
+	assert.Equal(t, 1, must(newer.DB().RecoverAll(t.Context(), sp.RecoverAllOptions{AcceptReplays: true})).Recovered)
+	assert.Equal(t, 1, must(newer.Load(t.Context(), "h")).Value.Jackpot, "only that of the last bet")
 
 	out := rollBack(t, killed, cli.Kind(potKind(sp.Hybrid)))
 	assert.Contains(t, out, `1 machine will not load, because this release lacks a recent move: "g"`)
@@ -516,7 +518,7 @@ func TestPrevious_UntouchedGame(t *testing.T) {
 			"a changed rule": func(path string) *sp.DB { return served(t, path, faultyRule).DB() },
 			"a removed field": func(path string) *sp.DB {
 				return served(t, path, sp.Kind[chipless]{Name: "pot", Strategy: strategy, Without: []string{"Chips", "bet.N", "bet.Stage"},
-					Events: sp.Events[chipless]{"bet": idleMove[chipless]{}}}).DB()
+					Events: sp.Events[chipless]{"bet": idleMove[chipless]{}}, Unrecorded: true}).DB()
 			},
 		} {
 			path := shortPath(t)

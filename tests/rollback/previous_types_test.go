@@ -60,7 +60,7 @@ func (e awarded[A]) Apply(s *shelf[A], _ sp.Meta) error {
 }
 
 func shelfKind[A any]() sp.Kind[shelf[A]] {
-	return sp.Kind[shelf[A]]{Name: "shelf", Events: sp.Events[shelf[A]]{"awarded": awarded[A]{}}}
+	return sp.Kind[shelf[A]]{Name: "shelf", Events: sp.Events[shelf[A]]{"awarded": awarded[A]{}}, Unrecorded: true}
 }
 
 // shelfRolledBack returns the path of a file in which record 3 of "g" hands a goblet back.
@@ -132,7 +132,7 @@ func TestPrevious_ImportOfACopyThatLacksAType(t *testing.T) {
 
 	to := shortPath(t)
 	run(export, "import", to, "-")
-	later := sp.Kind[laterShelf]{Name: "shelf", Events: sp.Events[laterShelf]{"awarded": awardedLater{}}, Strategy: sp.EventSourced}
+	later := sp.Kind[laterShelf]{Name: "shelf", Events: sp.Events[laterShelf]{"awarded": awardedLater{}}, Unrecorded: true, Strategy: sp.EventSourced}
 	games := open(t, to, later)
 	_, err = games.At(ctx, "g", sp.AtSeq(2))
 	require.NoError(t, err, "after a change of the schema")

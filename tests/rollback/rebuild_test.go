@@ -22,7 +22,7 @@ var v11 = sp.V(1, 1, 0)
 
 // jackpotRelease has a migration from version 1.1 if version is v2.
 func jackpotRelease(version sp.Version, recorded bool, rule sp.Event[jackpot]) sp.Kind[jackpot] {
-	k := sp.Kind[jackpot]{Name: "pot", Version: version, Recorded: recorded, Events: sp.Events[jackpot]{"bet": rule}}
+	k := sp.Kind[jackpot]{Name: "pot", Version: version, Unrecorded: !recorded, Events: sp.Events[jackpot]{"bet": rule}}
 	if version == v2 {
 		same := func(d sp.Doc) (sp.Doc, error) { return d, nil }
 		k.Migrations = []sp.Migration{{From: v11, To: v2, Up: same, Down: same}}
@@ -38,7 +38,7 @@ func lostJackpot(t *testing.T, recorded bool, write func(*sp.Store[pot])) string
 	dbtest.AppendAll[jackpot](t, games, "g", countedBet{N: 1}, countedBet{N: 1}, countedBet{N: 1})
 	require.NoError(t, games.DB().Close())
 	previous := potRelease(0, bet{})
-	previous.Recorded = recorded
+	previous.Recorded, previous.Unrecorded = recorded, !recorded
 	rollBack(t, path, cli.Kind(previous))
 	old := served(t, path, previous)
 	write(old)

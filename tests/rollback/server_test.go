@@ -35,11 +35,11 @@ var (
 	v1, v2 = sp.V(1, 0, 0), sp.V(2, 0, 0)
 
 	older = sp.Kind[oldGame]{
-		Name: "dice", Version: v1, Events: sp.Events[oldGame]{"raised": raised{}},
+		Name: "dice", Version: v1, Events: sp.Events[oldGame]{"raised": raised{}}, Unrecorded: true,
 		Phase: func(*oldGame) string { return "raising" },
 	}
 	newer = sp.Kind[newGame]{
-		Name: "dice", Version: v2, Events: sp.Events[newGame]{"bid": bid{}},
+		Name: "dice", Version: v2, Events: sp.Events[newGame]{"bid": bid{}}, Unrecorded: true,
 		Phase: func(*newGame) string { return "bidding" },
 		Migrations: []sp.Migration{{From: v1, To: v2, Event: "raised", Rename: "bid"}, {
 			From: v1, To: v2,

@@ -14,9 +14,9 @@ import (
 // purseKind returns a release. Version 2 migrates only events.
 func purseKind[S any](v sp.Version, more ...sp.Migration) sp.Kind[S] {
 	if v.Major == 1 {
-		return sp.Kind[S]{Name: "dice", Version: v, Events: sp.Events[S]{"raised": idleMove[S]{}}}
+		return sp.Kind[S]{Name: "dice", Version: v, Events: sp.Events[S]{"raised": idleMove[S]{}}, Unrecorded: true}
 	}
-	return sp.Kind[S]{Name: "dice", Version: v, Events: sp.Events[S]{"bid": idleMove[S]{}}, Migrations: append(newer.Migrations[:1:1], more...)}
+	return sp.Kind[S]{Name: "dice", Version: v, Events: sp.Events[S]{"bid": idleMove[S]{}}, Unrecorded: true, Migrations: append(newer.Migrations[:1:1], more...)}
 }
 
 func saveOnce[S any](t *testing.T, path string, v sp.Version, state S) {

@@ -29,12 +29,12 @@ func (e widened) Apply(g *widerGame, _ sp.Meta) error {
 // Down produces Note for 2.1.0, which the database has skipped. 2.0.0 lacks that field.
 func TestTargetField_OfASkippedMiddleVersion(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
-	target := sp.Kind[notedGame]{Name: "dice", Version: v1, Events: sp.Events[notedGame]{"raised": noted{}}}
+	target := sp.Kind[notedGame]{Name: "dice", Version: v1, Events: sp.Events[notedGame]{"raised": noted{}}, Unrecorded: true}
 	playOnce(t, path, target, noted{1})
 	rename, same := newer.Migrations[:1:1], func(d sp.Doc) (sp.Doc, error) { return d, nil }
-	playOnce(t, path, sp.Kind[oldGame]{Name: "dice", Version: v2, Without: []string{"Note"}, Events: sp.Events[oldGame]{"bid": raised{}}, Migrations: rename}, raised{1})
+	playOnce(t, path, sp.Kind[oldGame]{Name: "dice", Version: v2, Without: []string{"Note"}, Events: sp.Events[oldGame]{"bid": raised{}}, Unrecorded: true, Migrations: rename}, raised{1})
 
-	games := open(t, path, sp.Kind[notedGame]{Name: "dice", Version: sp.V(3, 0, 0), Events: sp.Events[notedGame]{"bid": noted{}},
+	games := open(t, path, sp.Kind[notedGame]{Name: "dice", Version: sp.V(3, 0, 0), Events: sp.Events[notedGame]{"bid": noted{}}, Unrecorded: true,
 		Migrations: append(rename, sp.Migration{From: sp.V(2, 1, 0), To: sp.V(3, 0, 0), Up: same, Down: same})})
 	must(games.Append(ctx, "g", noted{1}))
 	must(games.Migrate(ctx, back))
@@ -46,7 +46,7 @@ func TestTargetField_OfASkippedMiddleVersion(t *testing.T) {
 // A release without Note was withdrawn, so the shape that was recorded last is not the one in use.
 func TestTargetField_AfterAWithdrawnRelease(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "games.db")
-	target := sp.Kind[notedGame]{Name: "dice", Version: v1, Events: sp.Events[notedGame]{"raised": noted{}}}
+	target := sp.Kind[notedGame]{Name: "dice", Version: v1, Events: sp.Events[notedGame]{"raised": noted{}}, Unrecorded: true}
 	playOnce(t, path, target, noted{1})
 	withdrawn := older
 	withdrawn.Without = []string{"Note"}
@@ -55,7 +55,7 @@ func TestTargetField_AfterAWithdrawnRelease(t *testing.T) {
 	must(old.Append(ctx, "g", noted{1}))
 	require.NoError(t, old.DB().Close())
 
-	games := open(t, path, sp.Kind[widerGame]{Name: "dice", Version: v2, Events: sp.Events[widerGame]{"bid": widened{}}, Migrations: newer.Migrations[:1:1]})
+	games := open(t, path, sp.Kind[widerGame]{Name: "dice", Version: v2, Events: sp.Events[widerGame]{"bid": widened{}}, Unrecorded: true, Migrations: newer.Migrations[:1:1]})
 	must(games.Append(ctx, "g", widened{1}))
 	must(games.Migrate(ctx, back))
 	require.NoError(t, games.DB().Close())

@@ -22,7 +22,7 @@ func (e aimed) Apply(c *canvas, _ savepoint.Meta) error {
 	return nil
 }
 
-var canvases = savepoint.Kind[canvas]{Name: "canvas", Events: savepoint.Events[canvas]{"aimed": aimed{}}}
+var canvases = savepoint.Kind[canvas]{Name: "canvas", Events: savepoint.Events[canvas]{"aimed": aimed{}}, Unrecorded: true}
 
 // Decoding changes a signaling NaN of type float32 to a quiet one.
 func TestArrayEvent_SameAsInAReplay(t *testing.T) {

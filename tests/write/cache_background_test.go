@@ -29,6 +29,7 @@ func TestCache_BackgroundSnapshotsAreNoPressure(t *testing.T) {
 			return s
 		}
 		earlier := document.Kind("room")
+		earlier.Unrecorded = true
 		earlier.Snapshot.OnClose = savepoint.Off
 		s := open(earlier)
 		for i := range games {
@@ -37,7 +38,9 @@ func TestCache_BackgroundSnapshotsAreNoPressure(t *testing.T) {
 		}
 		require.NoError(t, s.DB().Close())
 
-		s = open(document.Kind("room"))
+		next := document.Kind("room")
+		next.Unrecorded = true
+		s = open(next)
 		time.Sleep(5 * time.Minute)
 		cache := s.DB().Stats().Cache
 		assert.EqualValues(t, games, cache.Evicted)

@@ -381,7 +381,7 @@ func TestCache_EstimatesItsMemory(t *testing.T) {
 		})
 	})
 	t.Run("growing", func(t *testing.T) {
-		k := savepoint.Kind[sliceShape]{Name: "shape", Events: savepoint.Events[sliceShape]{"named": named{}}}
+		k := savepoint.Kind[sliceShape]{Name: "shape", Events: savepoint.Events[sliceShape]{"named": named{}}, Unrecorded: true}
 		estimatesKind(t, k, func(i int) (events []savepoint.Event[sliceShape]) {
 			for k := range 1 + i%40 {
 				events = append(events, named{text(k, i)})
@@ -397,7 +397,7 @@ func TestCache_EstimatesItsMemory(t *testing.T) {
 }
 
 func estimates[S any](t *testing.T, state func(i int) S) {
-	estimatesKind(t, savepoint.Kind[S]{Name: "shape", Events: savepoint.Events[S]{"put": put[S]{}}},
+	estimatesKind(t, savepoint.Kind[S]{Name: "shape", Events: savepoint.Events[S]{"put": put[S]{}}, Unrecorded: true},
 		func(i int) []savepoint.Event[S] { return []savepoint.Event[S]{put[S]{state(i)}} })
 }
 

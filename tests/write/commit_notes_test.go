@@ -27,7 +27,7 @@ func TestNote_DoesNotDelayCommits(t *testing.T) {
 		require.NoError(t, err)
 		defer db.Close()
 		register := func(name string) (*savepoint.Store[counter.State], error) {
-			return savepoint.Register(db, savepoint.Kind[counter.State]{Name: name, Events: savepoint.Events[counter.State]{"counted": counter.Counted{By: 1}}})
+			return savepoint.Register(db, savepoint.Kind[counter.State]{Name: name, Events: savepoint.Events[counter.State]{"counted": counter.Counted{By: 1}}, Unrecorded: true})
 		}
 		store, err := register("first")
 		require.NoError(t, err)

@@ -56,9 +56,9 @@ func TestDraft_BadEvents(t *testing.T) {
 				dbtest.AssertError(t, err, savepoint.ErrBadEvent, c.words...)
 			})
 		}
-		_, err := savepoint.Register(db, savepoint.Kind[table.State]{Name: "pointers", Events: savepoint.Events[table.State]{"moved": &table.Moved{}}})
+		_, err := savepoint.Register(db, savepoint.Kind[table.State]{Name: "pointers", Events: savepoint.Events[table.State]{"moved": &table.Moved{}}, Unrecorded: true})
 		require.NoError(t, err)
-		p, err := savepoint.Register(db, savepoint.Kind[table.State]{Name: "pointers", Events: savepoint.Events[table.State]{"moved": &table.Moved{}}})
+		p, err := savepoint.Register(db, savepoint.Kind[table.State]{Name: "pointers", Events: savepoint.Events[table.State]{"moved": &table.Moved{}}, Unrecorded: true})
 		require.NoError(t, err)
 		_, err = p.Append(ctx, "g", table.Moved{To: "turn"})
 		dbtest.AssertError(t, err, savepoint.ErrBadEvent, "append a pointer")

@@ -34,9 +34,10 @@ func (blitzLost) Apply(g *blitz, m savepoint.Meta) error { g.Lost = m.Time; retu
 // blitzKind returns the kind in a major version, with migrations that change nothing.
 func blitzKind(major uint16) savepoint.Kind[blitz] {
 	k := savepoint.Kind[blitz]{
-		Name:    "blitz",
-		Version: savepoint.V(major, 0, 0),
-		Events:  savepoint.Events[blitz]{"move": blitzMove{}, "chat": blitzChat{}, "lost": blitzLost{}},
+		Name:       "blitz",
+		Version:    savepoint.V(major, 0, 0),
+		Events:     savepoint.Events[blitz]{"move": blitzMove{}, "chat": blitzChat{}, "lost": blitzLost{}},
+		Unrecorded: true,
 		Phase: func(g *blitz) string {
 			if g.Lost.IsZero() {
 				return "playing"

@@ -93,7 +93,7 @@ var nestFunctions = []string{"New", "Phase", "Validate", "SnapshotWhen", "Merge"
 // version 1.
 func nestKind(name string, st savepoint.Strategy, version uint16) savepoint.Kind[nest] {
 	k := savepoint.Kind[nest]{
-		Name: name, Version: savepoint.V(version, 0, 0), Strategy: st, Snapshot: tally.NoPolicy, Events: savepoint.Events[nest]{"egg": egg{}},
+		Name: name, Version: savepoint.V(version, 0, 0), Strategy: st, Snapshot: tally.NoPolicy, Events: savepoint.Events[nest]{"egg": egg{}}, Unrecorded: true,
 		New:          func() nest { nestHook.reached("New"); return nest{} },
 		Phase:        func(*nest) string { nestHook.reached("Phase"); return "" },
 		Validate:     func(*nest) error { nestHook.reached("Validate"); return nil },

@@ -22,7 +22,7 @@ type turnPassed struct{}
 func (turnPassed) Apply(g *passes, _ savepoint.Meta) error { g.Count++; return nil }
 
 func passKind(strategy savepoint.Strategy) savepoint.Kind[passes] {
-	return savepoint.Kind[passes]{Name: "passes", Strategy: strategy, Events: savepoint.Events[passes]{"passed": turnPassed{}}}
+	return savepoint.Kind[passes]{Name: "passes", Strategy: strategy, Events: savepoint.Events[passes]{"passed": turnPassed{}}, Unrecorded: true}
 }
 
 type passStore = *savepoint.Store[passes]

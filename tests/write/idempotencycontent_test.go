@@ -34,7 +34,7 @@ type (
 )
 
 func bidKind(v savepoint.Version, name string, ev savepoint.Event[passes], m ...savepoint.Migration) savepoint.Kind[passes] {
-	return savepoint.Kind[passes]{Name: "dice", Version: v, Events: savepoint.Events[passes]{name: ev}, Migrations: m}
+	return savepoint.Kind[passes]{Name: "dice", Version: v, Events: savepoint.Events[passes]{name: ev}, Unrecorded: true, Migrations: m}
 }
 
 func TestKey_AfterRelease(t *testing.T) {

@@ -33,7 +33,7 @@ func (e piled) Apply(h *heap, _ savepoint.Meta) error {
 }
 
 func heapKind(st savepoint.Strategy) savepoint.Kind[heap] {
-	return savepoint.Kind[heap]{Name: "heap", Strategy: st, Events: savepoint.Events[heap]{"piled": piled{}}}
+	return savepoint.Kind[heap]{Name: "heap", Strategy: st, Events: savepoint.Events[heap]{"piled": piled{}}, Unrecorded: true}
 }
 
 // TestMaxState_Events writes random events that grow and shrink a state, singly and several per

@@ -32,7 +32,7 @@ func (e coated) Apply(m *mural, _ savepoint.Meta) error {
 	return nil
 }
 
-var murals = savepoint.Kind[mural]{Name: "mural", Events: savepoint.Events[mural]{"coated": coated{}, "dried": dried{}}}
+var murals = savepoint.Kind[mural]{Name: "mural", Events: savepoint.Events[mural]{"coated": coated{}, "dried": dried{}}, Unrecorded: true}
 
 // A limit of 64 MiB leaves 18 MiB for the cache, 2 MiB for the queue and 4 MiB for the memtable.
 // The games together outgrow the cache, and the first one's moves are larger than the other two.

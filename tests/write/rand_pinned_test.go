@@ -46,7 +46,7 @@ func (drewAll) Apply(s *drawLog, m savepoint.Meta) error {
 }
 
 var numbersKind = savepoint.Kind[drawLog]{Name: "numbers", Strategy: savepoint.EventSourced,
-	Events: savepoint.Events[drawLog]{"drew all": drewAll{}}}
+	Events: savepoint.Events[drawLog]{"drew all": drewAll{}}, Unrecorded: true}
 
 // pinnedNumbers maps stored seeds to the numbers that they yield. Never change them: if this fails
 // with a new Go release, stored games would replay differently, and the library has to keep the old

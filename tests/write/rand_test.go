@@ -52,7 +52,7 @@ func (peeked) Apply(s *shoe, m savepoint.Meta) error {
 }
 
 func shoes(t *testing.T, db *savepoint.DB) *savepoint.Store[shoe] {
-	s, err := savepoint.Register(db, savepoint.Kind[shoe]{Name: "shoe", Events: savepoint.Events[shoe]{"shuffled": shuffled{}, "peeked": peeked{}},
+	s, err := savepoint.Register(db, savepoint.Kind[shoe]{Name: "shoe", Events: savepoint.Events[shoe]{"shuffled": shuffled{}, "peeked": peeked{}}, Unrecorded: true,
 		Snapshot: savepoint.SnapshotPolicy{Events: 7}})
 	require.NoError(t, err)
 	return s
@@ -129,7 +129,7 @@ var outlived savepoint.Meta // from the latest Apply
 // and that it cannot draw another record's random numbers.
 func TestMeta_InState(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
-	kind := savepoint.Kind[chronicle]{Name: "chronicle", Events: savepoint.Events[chronicle]{"written": chronicled{}}}
+	kind := savepoint.Kind[chronicle]{Name: "chronicle", Events: savepoint.Events[chronicle]{"written": chronicled{}}, Unrecorded: true}
 	db, err := savepoint.Open(path, nil)
 	require.NoError(t, err)
 	s, err := savepoint.Register(db, kind)
@@ -159,7 +159,7 @@ func TestMeta_InState(t *testing.T) {
 func TestMeta_Rand_Travels(t *testing.T) {
 	t.Parallel()
 	ctx, dir := t.Context(), t.TempDir()
-	kind := savepoint.Kind[shoe]{Name: "ledger", Events: savepoint.Events[shoe]{"shuffled": shuffled{}}, // spoil expects this name
+	kind := savepoint.Kind[shoe]{Name: "ledger", Events: savepoint.Events[shoe]{"shuffled": shuffled{}}, Unrecorded: true, // spoil expects this name
 		Snapshot: savepoint.SnapshotPolicy{Events: 8, Every: -1, Keep: -1, OnClose: savepoint.Off}}
 	options := &savepoint.Options{Archive: dbtest.NewShelf(), Mirrors: []mirror.Mirror{mirror.Memory(1 << 20)}, NoVerify: true}
 	in := func(path string) (*savepoint.DB, *savepoint.Store[shoe]) {
@@ -249,7 +249,7 @@ func (late) Apply(s *shoe, m savepoint.Meta) error {
 // application gets an error instead of a different game.
 func TestMeta_Rand_Late(t *testing.T) {
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "game.db")
-	kind := savepoint.Kind[shoe]{Name: "shoe", Events: savepoint.Events[shoe]{"late": late{}}, Snapshot: savepoint.SnapshotPolicy{OnClose: savepoint.Off}}
+	kind := savepoint.Kind[shoe]{Name: "shoe", Events: savepoint.Events[shoe]{"late": late{}}, Unrecorded: true, Snapshot: savepoint.SnapshotPolicy{OnClose: savepoint.Off}}
 	db, err := savepoint.Open(path, nil)
 	require.NoError(t, err)
 	s, err := savepoint.Register(db, kind)

@@ -83,7 +83,7 @@ func (e obeyed) Apply(r *ruled, _ savepoint.Meta) error {
 
 func ruledKind(st savepoint.Strategy) savepoint.Kind[ruled] {
 	return savepoint.Kind[ruled]{
-		Name: "ruled", Strategy: st, Events: savepoint.Events[ruled]{"obeyed": obeyed{}, "armed": armedWith{}},
+		Name: "ruled", Strategy: st, Events: savepoint.Events[ruled]{"obeyed": obeyed{}, "armed": armedWith{}}, Unrecorded: true,
 		New: func() ruled { return ruled{Phase: "play"} }, Phase: func(r *ruled) string { return r.Phase }, Legal: map[string][]string{"play": {"over"}},
 		Validate: func(r *ruled) error { return fail("Validate", r.Break) },
 		Timer: func(s *savepoint.State[ruled]) (time.Time, savepoint.Event[ruled]) {

@@ -316,7 +316,7 @@ type keeper struct {
 // receiving them. Nothing that is stored may change.
 func TestStore_CallersAreIsolated(t *testing.T) {
 	db := dbtest.Open(t, dbtest.Engines["file"](t), nil)
-	s, err := savepoint.Register(db, savepoint.Kind[keeper]{Name: "keeper", Events: savepoint.Events[keeper]{"kept": kept{}}})
+	s, err := savepoint.Register(db, savepoint.Kind[keeper]{Name: "keeper", Events: savepoint.Events[keeper]{"kept": kept{}}, Unrecorded: true})
 	require.NoError(t, err)
 	ctx := t.Context()
 	hand := map[string]any{"ann": 7}

@@ -38,7 +38,7 @@ func TestTime_Borders(t *testing.T) {
 	}
 	var now time.Time
 	db := dbtest.Open(t, dbtest.Engines["file"](t), &savepoint.Options{Now: func() time.Time { return now }})
-	s, err := savepoint.Register(db, savepoint.Kind[calendar]{Name: "calendar", Events: savepoint.Events[calendar]{"dated": dated{}}})
+	s, err := savepoint.Register(db, savepoint.Kind[calendar]{Name: "calendar", Events: savepoint.Events[calendar]{"dated": dated{}}, Unrecorded: true})
 	require.NoError(t, err)
 	refused := 0
 	for i, at := range times {

@@ -22,8 +22,9 @@ func TestKind_TimerActor(t *testing.T) {
 		defer db.Close()
 		due := time.Now().Add(time.Second)
 		s, err := savepoint.Register(db, savepoint.Kind[round]{
-			Name:   "round",
-			Events: savepoint.Events[round]{"timed_out": timedOut{}},
+			Name:       "round",
+			Events:     savepoint.Events[round]{"timed_out": timedOut{}},
+			Unrecorded: true,
 			Timer: func(s *savepoint.State[round]) (time.Time, savepoint.Event[round]) {
 				if s.Value.Turn == 4 {
 					return time.Time{}, nil

@@ -48,8 +48,9 @@ func (countedDown) Check(c *countdown, _ savepoint.Meta) error {
 // countdowns registers the kind. A countdown without Next counts from its last activity.
 func countdowns(t *testing.T, db *savepoint.DB) *savepoint.Store[countdown] {
 	s, err := savepoint.Register(db, savepoint.Kind[countdown]{
-		Name:   "countdown",
-		Events: savepoint.Events[countdown]{"wound": wound{}, "counted": countedDown{}},
+		Name:       "countdown",
+		Events:     savepoint.Events[countdown]{"wound": wound{}, "counted": countedDown{}},
+		Unrecorded: true,
 		Timer: func(s *savepoint.State[countdown]) (time.Time, savepoint.Event[countdown]) {
 			switch c := &s.Value; {
 			case c.Left == 0:

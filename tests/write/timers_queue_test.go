@@ -34,7 +34,7 @@ func (rung) Apply(b *bell, m savepoint.Meta) error {
 }
 
 func registerBell(t *testing.T, db *savepoint.DB, timer func(*savepoint.State[bell]) (time.Time, savepoint.Event[bell])) *savepoint.Store[bell] {
-	s, err := savepoint.Register(db, savepoint.Kind[bell]{Name: "bell", Events: savepoint.Events[bell]{"rung": rung{}}, Timer: timer})
+	s, err := savepoint.Register(db, savepoint.Kind[bell]{Name: "bell", Events: savepoint.Events[bell]{"rung": rung{}}, Unrecorded: true, Timer: timer})
 	require.NoError(t, err)
 	return s
 }

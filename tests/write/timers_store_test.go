@@ -268,7 +268,7 @@ func TestStore_RunTimers_Wrong(t *testing.T) {
 				var log bytes.Buffer
 				db, err := savepoint.Open(savepoint.Memory, &savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, nil)), NoVerify: true})
 				require.NoError(t, err)
-				s, err := savepoint.Register(db, savepoint.Kind[clockwork]{Name: "clockwork", Events: savepoint.Events[clockwork]{"ticked": ticked{}}, Timer: c.timer})
+				s, err := savepoint.Register(db, savepoint.Kind[clockwork]{Name: "clockwork", Events: savepoint.Events[clockwork]{"ticked": ticked{}}, Unrecorded: true, Timer: c.timer})
 				require.NoError(t, err)
 				running, cancel := context.WithCancel(ctx)
 				ran := make(chan error, 1)

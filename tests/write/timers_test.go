@@ -44,8 +44,9 @@ func (e timedOut) Apply(r *round, _ savepoint.Meta) error {
 
 func rounds(t testing.TB, db *savepoint.DB) *savepoint.Store[round] {
 	s, err := savepoint.Register(db, savepoint.Kind[round]{
-		Name:   "round",
-		Events: savepoint.Events[round]{"timed_out": timedOut{}},
+		Name:       "round",
+		Events:     savepoint.Events[round]{"timed_out": timedOut{}},
+		Unrecorded: true,
 		Phase: func(r *round) string {
 			if r.Turn > 1e6 {
 				return "over"
@@ -140,7 +141,7 @@ func TestStore_RunTimers_Stuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := dbtest.NewClock()
 		db := dbtest.Open(t, savepoint.Memory, &savepoint.Options{Now: c.Now})
-		s, err := savepoint.Register(db, savepoint.Kind[round]{Name: "stuck", Events: savepoint.Events[round]{"timed_out": timedOut{}},
+		s, err := savepoint.Register(db, savepoint.Kind[round]{Name: "stuck", Events: savepoint.Events[round]{"timed_out": timedOut{}}, Unrecorded: true,
 			Timer: func(s *savepoint.State[round]) (time.Time, savepoint.Event[round]) {
 				return s.Created, timedOut{s.Value.Turn}
 			}})
@@ -180,8 +181,9 @@ func (rang) Apply(a *alarm, m savepoint.Meta) error {
 }
 
 var alarmKind = savepoint.Kind[alarm]{
-	Name:   "alarm",
-	Events: savepoint.Events[alarm]{"set": alarmSet{}, "off": alarmOff{}, "rang": rang{}},
+	Name:       "alarm",
+	Events:     savepoint.Events[alarm]{"set": alarmSet{}, "off": alarmOff{}, "rang": rang{}},
+	Unrecorded: true,
 	Phase: func(a *alarm) string {
 		if a.Off {
 			return "off"

@@ -102,7 +102,7 @@ func register(db *savepoint.DB) (*savepoint.Store[game], error) {
 		Name:       "tricks",
 		Version:    savepoint.V(migrations+1, 0, 0),
 		Migrations: steps,
-		Recorded:   os.Getenv(recordedVariable) != "",
+		Unrecorded: os.Getenv(recordedVariable) == "",
 		Events:     savepoint.Events[game]{"started": started{}, "played": played{}},
 		Phase: func(g *game) string {
 			if g.Rounds == 0 && g.Players != nil {

@@ -63,8 +63,9 @@ func (ended) Apply(g *cardGame, _ savepoint.Meta) error {
 // cardKind returns version 1.0 of the kind in an aged file. Its timer is never due.
 func cardKind() savepoint.Kind[cardGame] {
 	return savepoint.Kind[cardGame]{
-		Name:   "game",
-		Events: savepoint.Events[cardGame]{"joined": joined{}, "played": played{}, "ended": ended{}},
+		Name:       "game",
+		Events:     savepoint.Events[cardGame]{"joined": joined{}, "played": played{}, "ended": ended{}},
+		Unrecorded: true,
 		Phase: func(g *cardGame) string {
 			if g.Over {
 				return "over"

@@ -167,7 +167,7 @@ func (e arenaMove[T]) Apply(a *arena[T], _ savepoint.Meta) error {
 func typedShape[T any](fill func(bytes int) T, one func(T, int), all func(T)) func(*testing.B, bool) *shapedStore {
 	return func(b *testing.B, normalized bool) *shapedStore {
 		arenaRules = rules[T]{one, all}
-		k := savepoint.Kind[arena[T]]{Name: "arena", Events: savepoint.Events[arena[T]]{"move": arenaMove[T]{}}, Normalized: normalized}
+		k := savepoint.Kind[arena[T]]{Name: "arena", Events: savepoint.Events[arena[T]]{"move": arenaMove[T]{}}, Unrecorded: true, Normalized: normalized}
 		return openShaped(b, k, func(bytes int) arena[T] { return arena[T]{fill(bytes)} },
 			func(a action, i int) savepoint.Event[arena[T]] { return arenaMove[T]{a, i} })
 	}
@@ -192,6 +192,7 @@ func (e documentMove) Apply(d *savepoint.Doc, _ savepoint.Meta) error {
 func documentShape(own bool) func(*testing.B, bool) *shapedStore {
 	return func(b *testing.B, normalized bool) *shapedStore {
 		k := document.Kind("arena")
+		k.Unrecorded = true
 		if k.Normalized = normalized; own {
 			k.Events["move"] = documentMove{}
 		}

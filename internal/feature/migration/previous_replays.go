@@ -34,13 +34,13 @@ func replaysEvent(ctx context.Context, db *core.DB, k *core.Kind, h *heads.Store
 	return found || err != nil
 }
 
-// lastMoveIsRecorded reports whether the latest event of all machines of a kind is a recorded one,
-// and so whether the release that has played last sets Kind.Recorded.
-func lastMoveIsRecorded(ctx context.Context, db *core.DB, k *core.Kind) (recorded bool, _ error) {
+// LastMoveIsRecorded reports whether the latest event of all machines of a kind is a recorded one,
+// and so whether the release that has played last records. found is false if there is no event.
+func LastMoveIsRecorded(ctx context.Context, db *core.DB, k *core.Kind) (recorded, found bool, _ error) {
 	var latest int64
 	for h, err := range heads.Scan(ctx, db.Engine, k.KeyOf(""), "", 0) {
 		if err != nil {
-			return false, err
+			return false, false, err
 		}
 		if h.Err != nil || h.Head.Updated < latest {
 			continue
@@ -50,10 +50,10 @@ func lastMoveIsRecorded(ctx context.Context, db *core.DB, k *core.Kind) (recorde
 			isMove := !e.Whole() && !e.Record.KeepsState()
 			if isMove && e.Record.Time >= latest {
 				latest = e.Record.Time
-				recorded = e.Record.Recorded()
+				recorded, found = e.Record.Recorded(), true
 			}
 			return isMove
 		})
 	}
-	return recorded, nil
+	return recorded, found, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -19,13 +20,14 @@ import (
 // AllOptions configures [RecoverAll]. It mirrors RecoverAllOptions of the root package, which
 // documents the fields.
 type AllOptions struct {
-	Kinds        []string
-	Since, Until time.Time
-	Workers      int
-	Partial      bool
-	DryRun       bool
-	Warm         bool
-	Progress     func(done, total int)
+	Kinds         []string
+	Since, Until  time.Time
+	Workers       int
+	Partial       bool
+	AcceptReplays bool
+	DryRun        bool
+	Warm          bool
+	Progress      func(done, total int)
 }
 
 // RecoverAll implements DB.RecoverAll: it rebuilds every selected machine once, and recovers or
@@ -158,8 +160,11 @@ func (r *AllRecoverer) check(ctx context.Context, k *core.Kind, id string) (*rep
 	if !core.IsUnreadable(err) {
 		return nil, err
 	}
-	if r.Options.Partial && core.IsDamaged(err) {
-		rep, err := Recover(ctx, db, k, id, Options{Partial: true, DryRun: r.Options.DryRun, Reason: record.BecauseRecoverAll})
+	partial := r.Options.Partial && core.IsDamaged(err)
+	accept := r.Options.AcceptReplays && errors.Is(err, errs.ErrContradicted)
+	if partial || accept {
+		o := Options{Partial: partial, DryRun: r.Options.DryRun, Reason: record.BecauseRecoverAll}
+		rep, err := recoverMachine(ctx, db, k, id, o, accept)
 		if err == nil {
 			return rep, nil
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
@@ -37,7 +38,7 @@ func (r *recoverer) search(ctx context.Context) (*core.LoadedState, error) {
 		return nil, first
 	}
 	if r.opt.To.What != history.PointLatest {
-		if _, err := r.db.ReadState(ctx, r.query(engine.All, core.Checked)); err == nil {
+		if _, err := r.db.ReadState(ctx, r.query(engine.All, core.Unchecked)); err == nil {
 			// Nothing needs to be discarded.
 			return nil, first
 		} else if core.IsOutage(err) {
@@ -86,6 +87,11 @@ func (r *recoverer) readAt(ctx context.Context, p history.Point) (state, best *c
 	q := history.Query(r.db, r.kind.At(r.id), p, history.AsReplayed)
 	q.MaxReplay = r.opt.MaxReplay
 	res, err := r.db.ReadState(ctx, q)
+	accepted := r.accept && errors.Is(err, errs.ErrContradicted)
+	if accepted {
+		q.Mode = core.Unchecked
+		res, err = r.db.ReadState(ctx, q)
+	}
 	state, tried := res.LoadedState, res.Tried
 	best = cmp.Or(state, res.Furthest)
 	removedOnPurpose := errors.Is(err, savepoint.ErrNoPoint) || errors.Is(err, savepoint.ErrCompacted)
@@ -104,7 +110,7 @@ func (r *recoverer) readAt(ctx context.Context, p history.Point) (state, best *c
 	}
 	status := report.Restored
 	fromSnapshotOrStart := state.Source != record.SourceReplaced && state.ExternalSource() == ""
-	if p.What == history.PointLatest && (len(tried) == 0 || fromSnapshotOrStart) {
+	if p.What == history.PointLatest && !accepted && (len(tried) == 0 || fromSnapshotOrStart) {
 		status = report.Healthy // An older snapshot gives the same state, so it also counts.
 	}
 	r.report(status, state)

@@ -58,7 +58,7 @@ func openChats(t *testing.T, path string, o savepoint.Options) chats {
 	t.Cleanup(func() { db.Close() })
 	register := func(name string, strategy savepoint.Strategy) *savepoint.Store[chat] {
 		s, err := savepoint.Register(db, savepoint.Kind[chat]{
-			Name: name, Strategy: strategy, Events: savepoint.Events[chat]{"said": said{}},
+			Name: name, Strategy: strategy, Events: savepoint.Events[chat]{"said": said{}}, Unrecorded: true,
 			Snapshot: savepoint.SnapshotPolicy{Events: 3, Every: -1, Keep: -1, OnClose: savepoint.Off},
 		})
 		require.NoError(t, err)

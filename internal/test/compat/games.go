@@ -169,11 +169,12 @@ func (ended) Apply(t *Table, _ savepoint.Meta) error {
 func tableKind(name string, st savepoint.Strategy) savepoint.Kind[Table] {
 	return savepoint.Kind[Table]{
 		Name: name, Strategy: st, Revisions: savepoint.SemanticRevisions,
-		Events:   savepoint.Events[Table]{"joined": joined{}, "played": played{}, "ended": ended{}},
-		Phase:    func(t *Table) string { return t.Phase },
-		Legal:    map[string][]string{"": {"open"}, "open": {"turn"}, "turn": {"over"}},
-		Final:    []string{"over"},
-		Snapshot: savepoint.SnapshotPolicy{Events: 6, Keep: 4},
+		Events:     savepoint.Events[Table]{"joined": joined{}, "played": played{}, "ended": ended{}},
+		Unrecorded: true,
+		Phase:      func(t *Table) string { return t.Phase },
+		Legal:      map[string][]string{"": {"open"}, "open": {"turn"}, "turn": {"over"}},
+		Final:      []string{"over"},
+		Snapshot:   savepoint.SnapshotPolicy{Events: 6, Keep: 4},
 	}
 }
 
@@ -209,10 +210,16 @@ func (e paid) Apply(p *Purse, m savepoint.Meta) error {
 	return nil
 }
 
-var oldPurse = savepoint.Kind[Coins]{Name: "purse", Events: savepoint.Events[Coins]{"earned": earned{}}, Snapshot: savepoint.SnapshotPolicy{Events: 4}}
+func roomKind() savepoint.Kind[savepoint.Doc] {
+	k := document.Kind("room")
+	k.Unrecorded = true
+	return k
+}
+
+var oldPurse = savepoint.Kind[Coins]{Name: "purse", Events: savepoint.Events[Coins]{"earned": earned{}}, Unrecorded: true, Snapshot: savepoint.SnapshotPolicy{Events: 4}}
 
 var newPurse = savepoint.Kind[Purse]{
-	Name: "purse", Version: savepoint.V(2, 0, 0), Events: savepoint.Events[Purse]{"paid": paid{}}, Snapshot: savepoint.SnapshotPolicy{Events: 4},
+	Name: "purse", Version: savepoint.V(2, 0, 0), Events: savepoint.Events[Purse]{"paid": paid{}}, Unrecorded: true, Snapshot: savepoint.SnapshotPolicy{Events: 4},
 	Migrations: []savepoint.Migration{
 		{From: savepoint.V(1, 0, 0), To: savepoint.V(2, 0, 0), Up: savepoint.StructMigration(func(c Coins) (Purse, error) {
 			if c.Owner == "" {
@@ -271,7 +278,7 @@ func Register(db *savepoint.DB, erasable bool) (*Games, error) {
 		return nil, err
 	}
 	var err, err2, err3, err4, err5 error
-	storesOf(g).rooms, err = savepoint.Register(db, document.Kind("room"))
+	storesOf(g).rooms, err = savepoint.Register(db, roomKind())
 	storesOf(g).purses, err2 = savepoint.Register(db, newPurse)
 	storesOf(g).matches, err3 = savepoint.Register(db, matchKind)
 	storesOf(g).realms, err4 = keep.Register(db, realmKind)

@@ -77,7 +77,8 @@ func (k GuildKind) Newer() savepoint.Kind[Guild] {
 	}
 	return savepoint.Kind[Guild]{
 		Name: k.Name, Version: guildV2, Strategy: k.Strategy, Migrations: []savepoint.Migration{m},
-		Events: savepoint.Events[Guild]{"donated": donated{}, "chose": chose{}},
+		Events:     savepoint.Events[Guild]{"donated": donated{}, "chose": chose{}},
+		Unrecorded: true,
 	}
 }
 
@@ -131,7 +132,8 @@ func (k GuildKind) RegisterOlder(db *savepoint.DB) (*Guilds, error) {
 	}
 	s, err := savepoint.Register(db, savepoint.Kind[oldGuild]{
 		Name: k.Name, Version: guildV1, Strategy: k.Strategy,
-		Events: savepoint.Events[oldGuild]{"donated": oldDonated{}},
+		Events:     savepoint.Events[oldGuild]{"donated": oldDonated{}},
+		Unrecorded: true,
 	})
 	if err != nil {
 		return nil, err

@@ -56,6 +56,7 @@ var matchKind = savepoint.Kind[Match]{
 	Events: savepoint.Events[Match]{
 		"seated": seated{}, "rolled": rolled{}, "hurried": hurried{}, "timed out": timedOut{},
 	},
+	Unrecorded: true,
 	Labels: func(s *Match) (labels []string) {
 		for _, name := range s.Players {
 			labels = append(labels, "player:"+name)

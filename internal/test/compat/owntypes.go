@@ -69,8 +69,9 @@ func NewFolder() *Folder {
 // RegisterOwnTypes registers the kinds of Receipt and Folder.
 func RegisterOwnTypes(db *savepoint.DB) (*savepoint.Store[Receipt], *keep.Store[Folder], error) {
 	receipts, err := savepoint.Register(db, savepoint.Kind[Receipt]{
-		Name:   "receipt",
-		Events: savepoint.Events[Receipt]{"signed": Signed{}},
+		Name:       "receipt",
+		Events:     savepoint.Events[Receipt]{"signed": Signed{}},
+		Unrecorded: true,
 	})
 	if err != nil {
 		return nil, nil, err

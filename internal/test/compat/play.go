@@ -54,7 +54,7 @@ func Play(ctx context.Context, db *savepoint.DB, erasable bool) error {
 		return nil
 	}, savepoint.Key("both"), savepoint.By("ann")))
 
-	rooms, err := savepoint.Register(db, document.Kind("room"))
+	rooms, err := savepoint.Register(db, roomKind())
 	if err != nil {
 		return err
 	}

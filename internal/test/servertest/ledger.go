@@ -38,5 +38,5 @@ func after(hash uint64, what string) uint64 {
 }
 
 func kindOf(name string, strategy savepoint.Strategy) savepoint.Kind[ledger] {
-	return savepoint.Kind[ledger]{Name: name, Strategy: strategy, Events: savepoint.Events[ledger]{"added": added{}}}
+	return savepoint.Kind[ledger]{Name: name, Strategy: strategy, Events: savepoint.Events[ledger]{"added": added{}}, Unrecorded: true}
 }

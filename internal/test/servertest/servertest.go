@@ -81,7 +81,7 @@ func (s *servers) serve(k savepoint.Kind[ledger]) server {
 func (s *servers) two() (a, b server) {
 	k := kindOf("ledger", savepoint.Hybrid)
 	a = s.serve(k)
-	k.Recorded = true
+	k.Recorded, k.Unrecorded = true, false
 	return a, s.serve(k)
 }
 

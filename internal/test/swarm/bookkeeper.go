@@ -16,7 +16,7 @@ type bookkeeper struct {
 
 // tallyKind is the kind of the one machine that holds the book of the projection "tally".
 var tallyKind = sp.Kind[book]{
-	Name: "tally", Events: sp.Events[book]{"posting": posting{}}, Strategy: sp.Hybrid,
+	Name: "tally", Events: sp.Events[book]{"posting": posting{}}, Unrecorded: true, Strategy: sp.Hybrid,
 }
 
 const tallyID = "all"

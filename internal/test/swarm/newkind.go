@@ -18,10 +18,13 @@ func (e opened) Apply(a *arena, _ sp.Meta) error {
 	return nil
 }
 
-var arenaKind = sp.Kind[arena]{Name: "arena", Events: sp.Events[arena]{"opened": opened{}}, Strategy: sp.Hybrid}
+var arenaKind = sp.Kind[arena]{Name: "arena", Events: sp.Events[arena]{"opened": opened{}}, Unrecorded: true, Strategy: sp.Hybrid}
 
 func (w *world) registerArenas() {
 	if w.arenas = nil; w.has("newkind") {
+		if w.Arenas > 0 {
+			checkUndecided(w, arenaKind)
+		}
 		var err error
 		w.arenas, err = sp.Register(w.db, arenaKind)
 		w.must("Register", err)

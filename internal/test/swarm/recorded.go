@@ -8,7 +8,7 @@ import (
 	sp "github.com/liap-tui/savepoint"
 )
 
-// With the feature "recorded", the kinds have Kind.Recorded, and with "switched", any restart may
+// With the feature "recorded", the kinds record their moves, and with "switched", any restart may
 // turn that off or on again. None of the exceptions in rules.go applies to a recorded state: it is
 // never refused, it needs no snapshot, and its score is the one that was acknowledged.
 
@@ -21,6 +21,20 @@ func (w *world) switchRecording() {
 	}
 	w.Recorded = recorded
 	w.log("Kind.Recorded becomes %t", recorded)
+}
+
+// mayRecordByDefault reports whether the kinds may leave Kind.Recorded unset.
+func (s *setup) mayRecordByDefault() bool {
+	return !s.on("switched") && !s.on("within") && !s.Normalized
+}
+
+// checkUndecided checks that Register rejects a kind with unrecorded moves that sets neither
+// Recorded nor Unrecorded.
+func checkUndecided[S any](w *world, k sp.Kind[S]) {
+	k.Unrecorded = false
+	_, err := sp.Register(w.db, k)
+	refused := err != nil && strings.Contains(err.Error(), "Kind.Unrecorded")
+	w.same("Register rejects a kind that would begin to record", err, true, refused)
 }
 
 // alwaysRecords reports whether every event of a run is recorded.

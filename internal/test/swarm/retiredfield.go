@@ -48,7 +48,8 @@ func (w *world) tryRetiredField(k int) {
 	}
 	_, err = sp.Register(w.db, sp.Kind[reusingGame]{
 		Name: name, Version: sp.V(2, 1, 0),
-		Events: sp.Events[reusingGame]{"move": reusingMove{}, "earn": reusingEarn{}},
+		Events:     sp.Events[reusingGame]{"move": reusingMove{}, "earn": reusingEarn{}},
+		Unrecorded: true,
 		Migrations: slices.DeleteFunc(migrationsOf[plain[prize]](false), func(m sp.Migration) bool {
 			return m.Event == "" || m.To != schemaVersion(2)
 		}),

@@ -27,7 +27,7 @@ func inspectGame[S any](t testing.TB, events savepoint.Events[S], id string, pla
 	db, err := savepoint.Open(filepath.Join(t.TempDir(), "games.db"), &savepoint.Options{Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, db.Close()) })
-	s, err := savepoint.Register(db, savepoint.Kind[S]{Name: "game", Events: events})
+	s, err := savepoint.Register(db, savepoint.Kind[S]{Name: "game", Events: events, Unrecorded: true})
 	require.NoError(t, err)
 	_, err = s.Update(t.Context(), id, func(m *savepoint.Machine[S]) error { play(m); return nil })
 	require.NoError(t, err)

@@ -36,7 +36,7 @@ func TestPage_LostTurn(t *testing.T) {
 		db, err := savepoint.Open(path, &savepoint.Options{Now: now, Logger: slog.New(slog.DiscardHandler)})
 		require.NoError(t, err)
 		t.Cleanup(func() { assert.NoError(t, db.Close()) })
-		s, err := savepoint.Register(db, savepoint.Kind[auction]{Name: "auction", Events: savepoint.Events[auction]{"raised": raised{}, "forfeited": forfeited{}},
+		s, err := savepoint.Register(db, savepoint.Kind[auction]{Name: "auction", Events: savepoint.Events[auction]{"raised": raised{}, "forfeited": forfeited{}}, Unrecorded: true,
 			Timer: func(a *savepoint.State[auction]) (time.Time, savepoint.Event[auction]) {
 				return a.Updated.Add(8*time.Second + db.Downtime(a.Updated)), forfeited{}
 			}})

@@ -49,7 +49,7 @@ func tallies(t *testing.T, path string, event savepoint.Event[tally]) (*savepoin
 	db, err := savepoint.Open(path, &savepoint.Options{Strategy: savepoint.EventSourced, Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, db.Close()) })
-	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": event}, Phase: func(s *tally) string { return s.Text }})
+	s, err := savepoint.Register(db, savepoint.Kind[tally]{Name: "tally", Events: savepoint.Events[tally]{"added": event}, Unrecorded: true, Phase: func(s *tally) string { return s.Text }})
 	require.NoError(t, err)
 	return s, serve(t, inspect.Handler(db, inspect.Options{Actions: operator}))
 }

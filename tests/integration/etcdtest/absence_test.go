@@ -15,7 +15,7 @@ func TestAbsence_Many(t *testing.T) {
 	db, err := savepoint.Open("shard", &savepoint.Options{Engine: openOn(t, connect(t, single.addr), sharedShard()), Shared: true})
 	require.NoError(t, err)
 	defer db.Close()
-	rooms, err := savepoint.Register(db, savepoint.Kind[room]{Name: "room", Events: savepoint.Events[room]{"moved": moved{}}})
+	rooms, err := savepoint.Register(db, savepoint.Kind[room]{Name: "room", Events: savepoint.Events[room]{"moved": moved{}}, Unrecorded: true})
 	require.NoError(t, err)
 	require.NoError(t, db.Update(t.Context(), func(tx *savepoint.Tx) (err error) {
 		var last *savepoint.Machine[room]

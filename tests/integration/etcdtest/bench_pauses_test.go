@@ -70,7 +70,7 @@ func openServers(b *testing.B, members []*member, shared bool) (servers []*savep
 		db, err := savepoint.Open("shard", &savepoint.Options{Engine: e, Logger: slog.New(slog.DiscardHandler)})
 		require.NoError(b, err)
 		b.Cleanup(func() { db.Close() })
-		games, err := savepoint.Register(db, savepoint.Kind[rally]{Name: "rally", Events: savepoint.Events[rally]{"stroke": stroke{}}})
+		games, err := savepoint.Register(db, savepoint.Kind[rally]{Name: "rally", Events: savepoint.Events[rally]{"stroke": stroke{}}, Unrecorded: true})
 		require.NoError(b, err)
 		servers = append(servers, games)
 	}

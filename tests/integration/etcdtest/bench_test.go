@@ -19,7 +19,7 @@ func BenchmarkAppend(b *testing.B) {
 	client := connect(b, addrsOf(startMembers(b, 3))...)
 	e, err := etcd.Open(b.Context(), client, etcd.Options{})
 	require.NoError(b, err)
-	kind := savepoint.Kind[room]{Name: "room", Strategy: savepoint.EventSourced, Events: savepoint.Events[room]{"moved": moved{}}}
+	kind := savepoint.Kind[room]{Name: "room", Strategy: savepoint.EventSourced, Events: savepoint.Events[room]{"moved": moved{}}, Unrecorded: true}
 	for _, engine := range []string{"etcd", "file"} {
 		path, opt := "rooms", &savepoint.Options{Engine: e}
 		if engine == "file" {

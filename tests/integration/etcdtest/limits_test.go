@@ -156,7 +156,7 @@ func TestLimits_RedactTooLarge(t *testing.T) {
 	db, err := savepoint.Open("chats", &savepoint.Options{Engine: openOn(t, connect(t, single.addr), etcd.Options{Shard: fmt.Sprint("shard ", shards.Add(1))})})
 	require.NoError(t, err)
 	defer db.Close()
-	chats, err := savepoint.Register(db, savepoint.Kind[chat]{Name: "chat", Events: savepoint.Events[chat]{"posted": posted{}}})
+	chats, err := savepoint.Register(db, savepoint.Kind[chat]{Name: "chat", Events: savepoint.Events[chat]{"posted": posted{}}, Unrecorded: true})
 	require.NoError(t, err)
 	random := rand.NewChaCha8([32]byte{})
 	for range 9 {

@@ -33,7 +33,7 @@ func openRooms(t testing.TB, e engine.Engine) (*savepoint.DB, *savepoint.Store[r
 	t.Helper()
 	db, err := savepoint.Open("rooms", &savepoint.Options{Engine: e})
 	require.NoError(t, err)
-	rooms, err := savepoint.Register(db, savepoint.Kind[room]{Name: "room", Events: savepoint.Events[room]{"moved": moved{}}})
+	rooms, err := savepoint.Register(db, savepoint.Kind[room]{Name: "room", Events: savepoint.Events[room]{"moved": moved{}}, Unrecorded: true})
 	require.NoError(t, err)
 	return db, rooms
 }

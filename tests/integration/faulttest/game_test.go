@@ -67,9 +67,10 @@ func (e moved) Apply(g *game, meta savepoint.Meta) error {
 func labelAt(n int) string { return strconv.Itoa(n % 2) }
 
 var gameKind = savepoint.Kind[game]{
-	Name:   "game",
-	Events: savepoint.Events[game]{"moved": moved{}},
-	Labels: func(g *game) []string { return []string{labelAt(g.Moves.N)} },
+	Name:       "game",
+	Events:     savepoint.Events[game]{"moved": moved{}},
+	Unrecorded: true,
+	Labels:     func(g *game) []string { return []string{labelAt(g.Moves.N)} },
 	Timer: func(s *savepoint.State[game]) (time.Time, savepoint.Event[game]) {
 		if len(s.Value.Timers) == 0 {
 			return time.Time{}, nil
@@ -90,4 +91,4 @@ func (e totals) Apply(t *totals, _ savepoint.Meta) error {
 	return nil
 }
 
-var totalsKind = savepoint.Kind[totals]{Name: "totals", Events: savepoint.Events[totals]{"set": totals{}}}
+var totalsKind = savepoint.Kind[totals]{Name: "totals", Events: savepoint.Events[totals]{"set": totals{}}, Unrecorded: true}

@@ -48,7 +48,7 @@ func (move) Apply(g *game, _ savepoint.Meta) error {
 }
 
 func register(db *savepoint.DB) (*savepoint.Store[game], error) {
-	return savepoint.Register(db, savepoint.Kind[game]{Name: "game", Events: savepoint.Events[game]{"move": move{}}})
+	return savepoint.Register(db, savepoint.Kind[game]{Name: "game", Events: savepoint.Events[game]{"move": move{}}, Unrecorded: true})
 }
 
 type service struct {

@@ -37,7 +37,7 @@ var LongNote = strings.Repeat("the seat plays and the others look on; ", 2)
 
 // Register registers the kind of counter.
 func Register(tb testing.TB, db *savepoint.DB) *savepoint.Store[State] {
-	s, err := savepoint.Register(db, savepoint.Kind[State]{Name: "counter", Events: savepoint.Events[State]{"counted": Counted{}}})
+	s, err := savepoint.Register(db, savepoint.Kind[State]{Name: "counter", Events: savepoint.Events[State]{"counted": Counted{}}, Unrecorded: true})
 	require.NoError(tb, err)
 	return s
 }

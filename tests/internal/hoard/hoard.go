@@ -63,10 +63,11 @@ var V1 = savepoint.V(1, 0, 0)
 // Kind returns version 1 of the kind.
 func Kind() savepoint.Kind[State] {
 	return savepoint.Kind[State]{
-		Name:   "hoard",
-		Events: savepoint.Events[State]{"dug": Dug{}},
-		Phase:  func(h *State) string { return []string{"open", "over"}[min(h.Gold/Full, 1)] },
-		Legal:  map[string][]string{"open": {"over"}},
+		Name:       "hoard",
+		Events:     savepoint.Events[State]{"dug": Dug{}},
+		Unrecorded: true,
+		Phase:      func(h *State) string { return []string{"open", "over"}[min(h.Gold/Full, 1)] },
+		Legal:      map[string][]string{"open": {"over"}},
 	}
 }
 
@@ -75,8 +76,9 @@ func Kind2() savepoint.Kind[State2] {
 	v2 := savepoint.V(2, 0, 0)
 	return savepoint.Kind[State2]{
 		Name: "hoard", Version: v2,
-		Events: savepoint.Events[State2]{"dug": Dug2{}},
-		Phase:  func(h *State2) string { return []string{"lobby", "done"}[min(h.Coins/Full, 1)] },
+		Events:     savepoint.Events[State2]{"dug": Dug2{}},
+		Unrecorded: true,
+		Phase:      func(h *State2) string { return []string{"lobby", "done"}[min(h.Coins/Full, 1)] },
 		Migrations: []savepoint.Migration{{From: V1, To: v2,
 			Up:   savepoint.StructMigration(func(h State) (State2, error) { return State2{h.Gold, h.Names}, nil }),
 			Down: savepoint.StructMigration(func(h State2) (State, error) { return State{h.Coins, h.Names}, nil }),

@@ -44,9 +44,10 @@ func Entry(i int) Booked {
 // is negative. It takes no snapshot at Close.
 func Kind(every int) savepoint.Kind[State] {
 	return savepoint.Kind[State]{
-		Name:     "ledger",
-		Events:   savepoint.Events[State]{"booked": Booked{}},
-		Snapshot: savepoint.SnapshotPolicy{Events: every, Every: -1, Keep: -1, OnClose: savepoint.Off},
+		Name:       "ledger",
+		Events:     savepoint.Events[State]{"booked": Booked{}},
+		Unrecorded: true,
+		Snapshot:   savepoint.SnapshotPolicy{Events: every, Every: -1, Keep: -1, OnClose: savepoint.Off},
 	}
 }
 

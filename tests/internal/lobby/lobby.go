@@ -64,7 +64,7 @@ func Labels(l *State) (labels []string) {
 // Kind returns the kind lobby with phases and labels.
 func Kind(strategy savepoint.Strategy) savepoint.Kind[State] {
 	return savepoint.Kind[State]{Name: "lobby", Strategy: strategy, Labels: Labels, Phase: (*State).Phase,
-		Events: savepoint.Events[State]{"entered": Entered{}, "left": Left{}, "begun": Begun{}}}
+		Events: savepoint.Events[State]{"entered": Entered{}, "left": Left{}, "begun": Begun{}}, Unrecorded: true}
 }
 
 // Expiring returns a kind whose games start by themselves after being idle for wait.

@@ -49,6 +49,7 @@ func (a Acted) Apply(d *savepoint.Doc, m savepoint.Meta) error {
 // Kind returns the kind of a room.
 func Kind(st savepoint.Strategy) savepoint.Kind[savepoint.Doc] {
 	k := document.Kind("room")
+	k.Unrecorded = true
 	k.Events["acted"] = Acted{}
 	k.Strategy = st
 	if st == savepoint.SnapshotOnly {

@@ -103,9 +103,10 @@ func Kind() savepoint.Kind[State] {
 		Events: savepoint.Events[State]{
 			"dealt": Dealt{}, "played": Played{}, "noted": &Noted{}, "moved": Moved{},
 		},
-		New:   func() State { return State{Phase: "waiting"} },
-		Phase: func(t *State) string { return t.Phase },
-		Legal: map[string][]string{"waiting": {"turn", "scoring"}, "turn": {"turn", "scoring"}, "scoring": {"waiting"}},
+		Unrecorded: true,
+		New:        func() State { return State{Phase: "waiting"} },
+		Phase:      func(t *State) string { return t.Phase },
+		Legal:      map[string][]string{"waiting": {"turn", "scoring"}, "turn": {"turn", "scoring"}, "scoring": {"waiting"}},
 		Validate: func(t *State) error {
 			if t.Note == "invalid by " {
 				return errors.New("the note is not valid")

@@ -81,10 +81,11 @@ func (e *Turned) Apply(t *State, _ savepoint.Meta) error {
 func Kind(name string, st savepoint.Strategy, p savepoint.SnapshotPolicy) savepoint.Kind[State] {
 	return savepoint.Kind[State]{
 		Name: name, Strategy: st, Snapshot: p,
-		Events: savepoint.Events[State]{"added": Added{}, "turned": &Turned{}},
-		New:    func() State { return State{Phase: "any"} },
-		Phase:  func(t *State) string { return t.Phase },
-		Legal:  map[string][]string{"any": {"even", "end"}, "even": {"any"}, "end": {"any"}},
+		Events:     savepoint.Events[State]{"added": Added{}, "turned": &Turned{}},
+		Unrecorded: true,
+		New:        func() State { return State{Phase: "any"} },
+		Phase:      func(t *State) string { return t.Phase },
+		Legal:      map[string][]string{"any": {"even", "end"}, "even": {"any"}, "end": {"any"}},
 		Validate: func(t *State) error {
 			if t.Sum < -1_000_000 {
 				return errors.New("the sum is too low")
