@@ -164,16 +164,16 @@ func TestConvert_Errors(t *testing.T) {
 	g.ratings["di"] = rating{}
 	_, err := s.Save(t.Context(), "g", g)
 	assert.ErrorIs(t, err, savepoint.ErrBadEvent)
-	assert.ErrorContains(t, err, `league.ratings["di"] cannot be converted to a int: it is unrated`)
+	assert.ErrorContains(t, err, `league.ratings[...] cannot be converted to a int: it is unrated`)
 
 	g.ratings["di"] = rating{func() int { panic("no rating") }}
 	_, err = s.Save(t.Context(), "g", g)
-	assert.ErrorContains(t, err, `league.ratings["di"] caused a panic: no rating`)
+	assert.ErrorContains(t, err, `league.ratings[...] caused a panic: no rating`)
 
 	g.ratings["di"] = rated(-1)
 	save(t, s, "g", g)
 	_, err = s.Load(t.Context(), "g")
-	assert.ErrorContains(t, err, `league.ratings["di"] cannot be converted back to a keep_test.rating: it is negative`)
+	assert.ErrorContains(t, err, `league.ratings[...] cannot be converted back to a keep_test.rating: it is negative`)
 
 	g = newLeague()
 	g.none = &g.copied

@@ -320,7 +320,7 @@ func rejected(t *testing.T, v odd, class error, want string) {
 func TestSave_RejectsWhatWouldComeBackDifferent(t *testing.T) {
 	type line struct{ x int }
 	bad := savepoint.ErrBadEvent
-	rejected(t, odd{lists: map[string][]any{"art": {1, &line{}}}}, bad, `odd.lists["art"][1] holds a *keep_test.line, which is not registered: call savepoint.RegisterType`)
+	rejected(t, odd{lists: map[string][]any{"art": {1, &line{}}}}, bad, `odd.lists[...][1] holds a *keep_test.line, which is not registered: call savepoint.RegisterType`)
 	rejected(t, odd{floats: []*big.Float{big.NewFloat(0.1)}}, bad, "odd.floats[0] is a big.Float that could not be loaded again")
 	rejected(t, odd{times: []time.Time{time.Unix(1<<40, 0)}}, bad, "odd.times[0] is a time outside the years")
 	now := time.Now()

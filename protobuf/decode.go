@@ -111,14 +111,14 @@ func decodeEntries[K cmp.Ordered](d decoder, doc map[K]any, m protoreflect.Map, 
 	for _, k := range slices.Sorted(maps.Keys(doc)) {
 		key, err := d.key(k, fd.MapKey())
 		if err != nil {
-			return atIndex(k, err)
+			return atEntry(err)
 		}
 		if m.Has(key) {
-			return atIndex(k, errors.New("the same map key is stored twice, both with and without a leading backslash: delete one in a migration"))
+			return atEntry(errors.New("the same map key is stored twice, both with and without a leading backslash: delete one in a migration"))
 		}
 		v, err := d.value(doc[k], fd.MapValue(), m.NewValue)
 		if err != nil {
-			return atIndex(k, err)
+			return atEntry(err)
 		}
 		m.Set(key, v)
 	}
@@ -238,10 +238,8 @@ func mismatch(doc any, want string) error {
 		have = "a list"
 	case map[string]any, map[int64]any, map[uint64]any:
 		have = "a message or map"
-	case string, []byte:
-		have = fmt.Sprintf("%.40q", doc)
-	default:
-		have = fmt.Sprint(doc)
+	default: // The value may be secret.
+		have = fmt.Sprintf("the stored %T", doc)
 	}
 	return fmt.Errorf("cannot load %s as %s: restore the field's type in the .proto file, or convert the value in a migration", have, want)
 }

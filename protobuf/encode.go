@@ -97,7 +97,7 @@ func entries[K comparable](e *encoder, fd protoreflect.FieldDescriptor, m protor
 	doc := make(map[K]any, m.Len())
 	m.Range(func(k protoreflect.MapKey, v protoreflect.Value) bool {
 		if doc[key(k)], err = e.value(fd.MapValue(), v, depth+1); err != nil {
-			err = atIndex(k.Interface(), err)
+			err = atEntry(err)
 		}
 		return err == nil
 	})

@@ -125,18 +125,18 @@ func TestEvolution_Errors(t *testing.T) {
 	assert.ErrorContains(t, convert(t, &testpb.Card{Suit: 1}, &testpb.ShortCard{}),
 		"suit#2: savepoint.test.ShortCard has no such field: declare it again")
 	for want, doc := range map[string]object{
-		"cards#21[0].rank#1: cannot load 2147483648 as int32": {"cards#21": []any{object{"rank#1": int64(1 << 31)}}},
-		"uint32#8: cannot load -1 as uint32":                  {"uint32#8": -1},
-		"cannot load 18446744073709551615 as int64":           {"int64#5": uint64(math.MaxUint64)},
-		"cannot load 0.1 as float":                            {"float#12": 0.1},
-		"cannot load a list as string":                        {"text#14": []any{"a", "b"}},
-		`cannot load "CLUBS" as savepoint.test.Suit`:          {"suit#16": "CLUBS"},
-		"cannot load 1 as savepoint.test.Everything":          {"child#17": 1},
-		`by_bool#26["yes"]: cannot load "yes" as bool`:        {"by_bool#26": object{"yes": 1}},
-		"with and without a leading backslash":                {"by_name#23": object{"a": object{}, `\a`: object{}}},
-		"field 2 is stored under two names":                   {"a#2": 0, "b#2": 1},
-		"oneof move can hold only one":                        {"pass#27": false, "say#29": "hi"},
-		"#unknown: the unknown fields are not in wire format": {"#unknown": []byte{0x80}},
+		"cards#21[0].rank#1: cannot load the stored int64 as int32": {"cards#21": []any{object{"rank#1": int64(1 << 31)}}},
+		"uint32#8: cannot load the stored int64 as uint32":          {"uint32#8": -1},
+		"cannot load the stored uint64 as int64":                    {"int64#5": uint64(math.MaxUint64)},
+		"cannot load the stored float64 as float":                   {"float#12": 0.1},
+		"cannot load a list as string":                              {"text#14": []any{"a", "b"}},
+		`cannot load the stored string as savepoint.test.Suit`:      {"suit#16": "CLUBS"},
+		"cannot load the stored int64 as savepoint.test.Everything": {"child#17": 1},
+		`by_bool#26[...]: cannot load the stored string as bool`:    {"by_bool#26": object{"yes": 1}},
+		"with and without a leading backslash":                      {"by_name#23": object{"a": object{}, `\a`: object{}}},
+		"field 2 is stored under two names":                         {"a#2": 0, "b#2": 1},
+		"oneof move can hold only one":                              {"pass#27": false, "say#29": "hi"},
+		"#unknown: the unknown fields are not in wire format":       {"#unknown": []byte{0x80}},
 	} {
 		assert.ErrorContains(t, convert(t, doc, &testpb.Everything{}), want)
 	}

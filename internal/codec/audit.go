@@ -239,7 +239,7 @@ func (w *auditing) entries(p *auditPlan, m reflect.Value) {
 		w.walk(p.key, key)
 		w.walk(p.elem, elem)
 		if len(w.found) > n {
-			w.within(n, keyStep(key))
+			w.within(n, AnyKey)
 		}
 	}
 }

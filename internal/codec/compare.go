@@ -231,9 +231,8 @@ func (c *comparer) sameEntries(r *compareRule, a, b reflect.Value) bool {
 		if y.IsValid() && c.same(r.elem, accessible(x), accessible(y)) {
 			continue
 		}
-		step := keyStep(key)
-		if first == nil || step < first[len(first)-1] {
-			first = append(c.path, step)
+		if path := append(c.path, AnyKey); first == nil || slices.Compare(path, first) < 0 {
+			first = path
 		}
 		c.path = nil
 		if !r.plainKeys || c.depth > shallowDepth { // Looking at all entries could take too long.
@@ -269,15 +268,4 @@ func (c *comparer) takeEntry(r *compareRule, key reflect.Value, entries []compar
 		}
 	}
 	return reflect.Value{}, entries
-}
-
-// keyStep returns the step of a path that selects the entry with the given key.
-func keyStep(key reflect.Value) string {
-	switch {
-	case key.Kind() == reflect.String:
-		return fmt.Sprintf("[%q]", key.String())
-	case isFlat(key.Type()):
-		return fmt.Sprintf("[%v]", key)
-	}
-	return "[...]"
 }

@@ -117,7 +117,7 @@ func TestFirstDifference_FindsLosses(t *testing.T) {
 	assertDifference(t, hand{Shown: []orderedCard{{}, {7, 1}}}, hand{Shown: []orderedCard{{}, {7, 0}}}, ".Shown[1].suit")
 	assertDifference(t, hand{hidden: []orderedCard{{}}}, hand{}, ".hidden")
 	assertDifference(t, hand{memory: map[string]int{"a": 1, "b": 2, "c": 3}},
-		hand{memory: map[string]int{"a": 1, "b": 0, "d": 3}}, `.memory["b"]`)
+		hand{memory: map[string]int{"a": 1, "b": 0, "d": 3}}, `.memory[...]`)
 	assertDifference(t, private[*int]{new(0)}, private[*int]{}, ".v")
 	assertDifference(t, private[any]{1}, private[any]{1.0}, ".v")
 	assertDifference(t, private[any]{1}, private[any]{}, ".v")

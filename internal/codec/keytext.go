@@ -136,7 +136,7 @@ func (k *keyPlan) encode(b []byte, v, spare reflect.Value) ([]byte, error) {
 	start := len(b)
 	b, err := k.append(b, v, false)
 	if err != nil {
-		return b, fmt.Errorf("the key %v cannot be stored: %w", v, err)
+		return b, fmt.Errorf("the key cannot be stored: %w", err)
 	}
 	if k.exact {
 		return b, nil
@@ -144,11 +144,11 @@ func (k *keyPlan) encode(b []byte, v, spare reflect.Value) ([]byte, error) {
 	spare.SetZero()
 	text := string(b[start:])
 	if err := k.decode(text, spare); err != nil {
-		return b, fmt.Errorf("the key %v is stored as %.80q, which cannot be loaded (%w): use a different key, or a key type whose methods accept it", v, text, err)
+		return b, fmt.Errorf("the key is stored as a text that cannot be loaded (%w): use a different key, or a key type whose methods accept it", err)
 	}
 	if !v.Equal(spare) {
-		return b, fmt.Errorf("the key %v is stored as %.80q, which is loaded as a different key: "+
-			"use a key type that encodes each key as a different text, and convert times in keys with Time.UTC", v, text)
+		return b, errors.New("the key is stored as a text that is loaded as a different key: " +
+			"use a key type that encodes each key as a different text, and convert times in keys with Time.UTC")
 	}
 	return b, nil
 }
@@ -365,7 +365,7 @@ func (in *keyParser) scalar(k *keyPlan, v reflect.Value) error {
 		ok = err == nil && v.Float() == f && !math.IsInf(f, 0)
 	}
 	if !ok {
-		return fmt.Errorf("the value %.40q does not fit %v", word, k.typ)
+		return fmt.Errorf("a part of the key does not fit %v", k.typ)
 	}
 	return nil
 }
@@ -408,5 +408,5 @@ func (in *keyParser) take(token string) (ok bool) {
 }
 
 func (in *keyParser) expected(what string) error {
-	return fmt.Errorf("expected %s at %.20q", what, in.rest)
+	return fmt.Errorf("expected %s in the key", what)
 }

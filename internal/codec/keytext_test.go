@@ -124,7 +124,7 @@ func TestKeys_Rejected(t *testing.T) {
 		key  any
 		want string
 	}{
-		{foldedKey("Ann"), `stored as "ann", which is loaded as a different key`},
+		{foldedKey("Ann"), "loaded as a different key"},
 		{foldedKey(""), "empty key"},
 		{foldedKey("bad"), "cannot be loaded (bad key)"},
 		{math.NaN(), "finite"},
@@ -143,7 +143,7 @@ func TestKeys_Rejected(t *testing.T) {
 		assert.ErrorContains(t, err, tt.want)
 	}
 	_, err := codec.Marshal(map[foldedKey]int{"ann": 1, "ANN": 2})
-	assert.ErrorContains(t, err, `the key ANN is stored as "ann"`)
+	assert.ErrorContains(t, err, "loaded as a different key")
 	assert.Nil(t, codec.SettlerOf(reflect.TypeFor[map[square]int]()), "such keys need no check")
 }
 

@@ -176,7 +176,7 @@ func modelMap(dec *msgpack.Decoder, v reflect.Value, isMap bool) (string, bool) 
 			path, ok = model(e, elem)
 		}
 		if !ok {
-			return "[" + keyInPath(k) + "]" + path, false
+			return codec.AnyKey + path, false
 		}
 		v.SetMapIndex(key, elem)
 	}
@@ -195,16 +195,6 @@ func modelDocument(pairs []any, v reflect.Value) (string, bool) {
 	}
 	v.Set(reflect.ValueOf(m).Convert(v.Type()))
 	return "", true
-}
-
-func keyInPath(b []byte) string {
-	x, err := codec.Document(b)
-	if s, ok := x.(string); ok && err == nil && len(s) <= 60 {
-		return fmt.Sprintf("%q", s)
-	} else if n, ok := x.(int64); ok {
-		return fmt.Sprint(n)
-	}
-	return "*" // any other key
 }
 
 func modelStruct(dec *msgpack.Decoder, v reflect.Value, isMap, isArray bool) (string, bool) {
@@ -370,7 +360,7 @@ func compareWithModel(t *testing.T, b []byte, typ reflect.Type) {
 	want := reflect.New(typ)
 	path, ok := model(b, want.Elem())
 	path = strings.TrimPrefix(path, ".")
-	if ok != (err == nil) || (!ok && !samePath(shape.Path, path)) {
+	if ok != (err == nil) || (!ok && shape.Path != path) {
 		t.Fatalf("%v:\n%x\ngives %v, and the model %v at %q", typ, b, err, ok, path)
 	}
 	if !ok {
@@ -383,19 +373,6 @@ func compareWithModel(t *testing.T, b []byte, typ reflect.Type) {
 	if y, err := codec.Marshal(want.Interface()); err != nil || !bytes.Equal(x, y) {
 		t.Fatalf("%v:\n%x\nbecomes %+v, by the model %+v", typ, b, got.Elem(), want.Elem())
 	}
-}
-
-// samePath compares the path of an error with the model's path, in which "*" matches any key.
-func samePath(got, model string) bool {
-	parts := strings.Split(model, "[*]")
-	for i, part := range parts {
-		at := strings.Index(got, part)
-		if at < 0 || (i == 0 && at > 0) || (i == len(parts)-1 && !strings.HasSuffix(got, part)) {
-			return false
-		}
-		got = got[at+len(part):]
-	}
-	return len(parts) > 1 || got == ""
 }
 
 // library returns v as encoded by the msgpack library alone. It returns nil if a map value would

@@ -15,9 +15,9 @@ import (
 // type. It never indicates corruption.
 type ShapeError struct {
 	// Path locates the mismatch within the decoded value, using stored field names:
-	// `Players[2].Gold`, `Hands[3][0]`, `Scores["ann"]`. It is empty for the decoded value itself.
+	// `Players[2].Gold`, `Hands[3][0]`, `Scores[...]`. It is empty for the decoded value itself.
 	Path string
-	// Why describes the mismatch, as in "1000 does not fit int8".
+	// Why describes the mismatch, as in "the stored number does not fit int8".
 	Why string
 	// Err is the error of a type that decodes itself, or nil.
 	Err error
@@ -292,7 +292,7 @@ func (r *reader) mapping(p *plan, i int, x slot) (int, *ShapeError) {
 			}
 		}
 		if err != nil {
-			return i, err.under("[%s]", keyText(r.b, at))
+			return i, err.under(AnyKey)
 		}
 		m.SetMapIndex(pair.key, pair.elem)
 	}
@@ -302,16 +302,6 @@ func (r *reader) mapping(p *plan, i int, x slot) (int, *ShapeError) {
 	}
 	p.value(x).Set(m)
 	return i, nil
-}
-
-// keyText formats a map key for use in a path.
-func keyText(b []byte, i int) string {
-	p := parser{b: b, i: i}
-	v, err := p.value()
-	if err != nil {
-		return "?"
-	}
-	return brief(v)
 }
 
 // structure reads a struct. The stored fields are usually in the plan's order, in which case no
@@ -441,12 +431,12 @@ const noSuchField = "stored, but the type has no such field"
 func misfit(b []byte, i int, t reflect.Type) *ShapeError {
 	p := parser{b: b, i: i}
 	v, err := p.value()
-	switch v := v.(type) {
+	switch v.(type) {
 	case int64, uint64, float64:
 		switch t.Kind() {
 		case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64, reflect.Float32, reflect.Float64,
 			reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-			return &ShapeError{Why: fmt.Sprintf("%s does not fit %v", brief(v), t)}
+			return &ShapeError{Why: fmt.Sprintf("the stored number does not fit %v", t)}
 		}
 	}
 	if err != nil {

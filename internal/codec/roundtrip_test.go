@@ -388,7 +388,7 @@ func TestMarshal_Refuses(t *testing.T) {
 		"itself":               {loop, "nested deeper than 64"},
 		"a ring":               {ring, "nested deeper than 64"},
 		"with its path":        {node{Kids: []*node{nil, {Kids: []*node{ring}}}}, ": Kids[1].Kids[0].Kids[0].Kids[0]"},
-		"a path with keys":     {map[stringName]any{"a": map[int]any{3: struct{ Hands [2]any }{[2]any{1, func() {}}}}}, `: ["a"][3].Hands[1]: `},
+		"a path with keys":     {map[stringName]any{"a": map[int]any{3: struct{ Hands [2]any }{[2]any{1, func() {}}}}}, `: [...][...].Hands[1]: `},
 		"a pointer to itself":  {self, "a pointer refers to itself"},
 		"a key twice":          {map[any]int{1: 1, int8(1): 2}, "two keys of a map have the same encoding"},
 		"65 deep":              {deep, "nested deeper than 64"},

@@ -67,14 +67,14 @@ func TestStrict_Paths(t *testing.T) {
 		path, why string
 	}{
 		{m{"Players": []any{m{}, m{}, m{"Name": "a", "Silver": 1}}}, "Players[2].Silver", "stored, but the type has no such field"},
-		{m{"Players": []any{m{}, m{"Gold": 1000}}}, "Players[1].Gold", "1000 does not fit int8"},
+		{m{"Players": []any{m{}, m{"Gold": 1000}}}, "Players[1].Gold", "the stored number does not fit int8"},
 		{m{"Players": m{}}, "Players", "a map is stored, but the type is []codec_test.seat"},
-		{m{"Scores": m{"a b": -1}}, `Scores["a b"]`, "-1 does not fit uint16"},
-		{m{"Scores": map[int]int{7: 1}}, `Scores[7]`, "an integer is stored, but the type is string"},
-		{m{"Hands": map[int]any{3: m{}}}, "Hands[3]", "a map is stored, but the type is []uint8"},
-		{m{"Host": m{"Gold": 0.5}}, "Host.Gold", "0.5 does not fit int8"},
+		{m{"Scores": m{"a b": -1}}, "Scores[...]", "the stored number does not fit uint16"},
+		{m{"Scores": map[int]int{7: 1}}, "Scores[...]", "an integer is stored, but the type is string"},
+		{m{"Hands": map[int]any{3: m{}}}, "Hands[...]", "a map is stored, but the type is []uint8"},
+		{m{"Host": m{"Gold": 0.5}}, "Host.Gold", "the stored number does not fit int8"},
 		{m{"Host": m{"Gold": "1"}}, "Host.Gold", "a string is stored, but the type is int8"},
-		{m{"s": 128}, "s", "128 does not fit int8"},
+		{m{"s": 128}, "s", "the stored number does not fit int8"},
 		{m{"Pair": []any{m{}, m{"x": nil}}}, "Pair[1].x", "no such field"},
 		{m{"Pair": []any{m{}, m{}, m{}}}, "Pair", "3 elements are stored, but the type is [2]codec_test.seat"},
 		{m{"Coins": nil}, "Coins", "no such field"},
@@ -83,8 +83,8 @@ func TestStrict_Paths(t *testing.T) {
 	} {
 		refuses[game](t, tt.in, tt.path, tt.why)
 	}
-	refuses[map[string][]game](t, m{"a": []any{m{"s": 1, "S": 1}}}, `["a"][0].S`, "no such field")
-	refuses[[]int8](t, []int{1, 2, -129}, "[2]", "-129 does not fit int8")
+	refuses[map[string][]game](t, m{"a": []any{m{"s": 1, "S": 1}}}, "[...][0].S", "no such field")
+	refuses[[]int8](t, []int{1, 2, -129}, "[2]", "the stored number does not fit int8")
 }
 
 // A number decodes into any numeric type that can represent it exactly, and into no other. The
@@ -205,7 +205,7 @@ func TestStrict_OwnMethods(t *testing.T) {
 	require.ErrorIs(t, err, errSpilled)
 	var shape *codec.ShapeError
 	require.ErrorAs(t, err, &shape)
-	assert.Equal(t, "G[4]", shape.Path)
+	assert.Equal(t, "G[...]", shape.Path)
 }
 
 type spiller struct{ A int }
@@ -238,7 +238,7 @@ func TestDecoder_Drop(t *testing.T) {
 	}
 	assert.Equal(t, map[string]int{"Players.Gold": 4, "ByName.Deep": 2, "Old": 2}, asked)
 
-	for _, kept := range []struct{ drop, path string }{{"Players.Gold", "Players[0].Gold"}, {"ByName.Deep", `ByName["c"].Deep`}, {"Old", "Old"}} {
+	for _, kept := range []struct{ drop, path string }{{"Players.Gold", "Players[0].Gold"}, {"ByName.Deep", "ByName[...].Deep"}, {"Old", "Old"}} {
 		d.Drop = func(path string) bool { return path != kept.drop }
 		var shape *codec.ShapeError
 		require.True(t, errors.As(d.Unmarshal(b, new(game)), &shape))

@@ -127,7 +127,7 @@ func TestVariants_Settle(t *testing.T) {
 	for want, v := range map[string]*spellbook{
 		"Any.(combo) is the same pointer as Hand[0].(combo)":         {Hand: []effect{shared}, Any: shared},
 		"Last.(combo).Parts[0].(combo) is the same pointer as Last.": {Last: cyclic},
-		"300 does not fit codec_test.stun":                           {Any: tagged("stun", 300)},
+		"the stored number does not fit codec_test.stun":             {Any: tagged("stun", 300)},
 	} {
 		assert.ErrorContains(t, s.Check(v), want)
 	}

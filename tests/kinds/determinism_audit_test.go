@@ -97,13 +97,13 @@ func TestUndecodableState_IsRejected(t *testing.T) {
 					}),
 				} {
 					require.Error(t, err)
-					dbtest.AssertError(t, err, savepoint.ErrBadEvent, `match.Sheets["white"]`, "UnmarshalText", "nil pointer")
+					dbtest.AssertError(t, err, savepoint.ErrBadEvent, `match.Sheets[...]`, "UnmarshalText", "nil pointer")
 					assert.ErrorIs(t, err, errNoMoves)
 					assert.NotContains(t, err.Error(), "Audited")
 				}
 			}
 			_, err = s.Save(ctx, "g", match{Sheets: map[string]*scoresheet{"black": {}}})
-			dbtest.AssertError(t, err, errNoMoves, `match.Sheets["black"]`)
+			dbtest.AssertError(t, err, errNoMoves, `match.Sheets[...]`)
 
 			// Only the state at the end of a write has to be decodable.
 			_, err = s.Update(ctx, "g", func(m *savepoint.Machine[match]) error {
@@ -180,7 +180,7 @@ func TestUndecodableState_StoredEarlierCanContinue(t *testing.T) {
 		require.NoError(t, err)
 	}
 	_, err = s.Snapshot(ctx, "g")
-	dbtest.AssertError(t, err, errNoMoves, "snapshot", `match.Sheets["white"]`)
+	dbtest.AssertError(t, err, errNoMoves, "snapshot", `match.Sheets[...]`)
 	for info, err := range s.Snapshots(ctx, "g", savepoint.SnapshotRange{}) {
 		require.NoError(t, err)
 		assert.True(t, info.Base, "snapshot %d cannot be decoded", info.Seq)
@@ -201,7 +201,7 @@ func TestUndecodableState_FromNew(t *testing.T) {
 	db := dbtest.Open(t, path, nil)
 	_, err := savepoint.Register(db, bad)
 	require.ErrorAs(t, err, new(*savepoint.KindError))
-	dbtest.AssertError(t, err, nil, "Kind.New", `match.Sheets["white"]`)
+	dbtest.AssertError(t, err, nil, "Kind.New", `match.Sheets[...]`)
 
 	s, err := savepoint.Register(db, matchKind(savepoint.Hybrid))
 	require.NoError(t, err)

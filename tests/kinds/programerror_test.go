@@ -142,7 +142,7 @@ func TestMigration_ResultDoesNotFit(t *testing.T) {
 			delete(d, "Silver")
 			return d, nil
 		}, []string{"Slver", "no such field"}},
-		"number": {func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }, []string{"Gold", "1000 does not fit int8"}},
+		"number": {func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }, []string{"Gold", "number does not fit int8"}},
 		"type":   {func(d savepoint.Doc) (savepoint.Doc, error) { d["Silver"] = "five"; return d, nil }, []string{"Silver", "a string is stored"}},
 	} {
 		t.Run(name, func(t *testing.T) {

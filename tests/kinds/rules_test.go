@@ -170,7 +170,7 @@ func TestRules_OnlyAMinorVersionDeclaresAChange(t *testing.T) {
 			assert.True(t, rep.NewRules)
 			require.Len(t, rep.Warnings, 1)
 			dbtest.AssertError(t, rep.Warnings[0].Err, nil, "version 1.1.0 replays the moves of version 1.0.0 differently in 5 of 6 machines",
-				`"g0" (record 2: Points: 4 != 2)`, `"g2"`, "Meta.Version")
+				`"g0" (record 2: Points)`, `"g2"`, "Meta.Version")
 			assert.NotContains(t, rep.Warnings[0].Err.Error(), `"g3"`)
 
 			rep, err = rehearseClub(t, path, branchedRule)

@@ -193,7 +193,7 @@ func TestKind_Labels_Refused(t *testing.T) {
 	_, err = s.Append(ctx, "a", lobby.Entered{Player: "bob"})
 	dbtest.AssertError(t, err, nil, "panic in Labels: not ann")
 	_, err = s.Append(ctx, "b", lobby.Entered{Player: "\n"})
-	dbtest.AssertError(t, err, nil, `Labels returned the invalid label "\n"`, "control character")
+	dbtest.AssertError(t, err, nil, "Labels returned an invalid label", "control character")
 	assert.Empty(t, dbtest.ListIDs(t, s, savepoint.ListOptions{Label: "ann"}))
 	_, err = s.Mark(ctx, "a", 1, nil)
 	require.NoError(t, err)

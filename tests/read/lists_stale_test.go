@@ -112,7 +112,7 @@ func TestList_Stale(t *testing.T) {
 		remedy func(savepoint.Kind[lobby.State]) savepoint.Kind[lobby.State]
 	}{
 		"labels changed": {func(k *savepoint.Kind[lobby.State]) { k.Labels = bareLabels },
-			[]string{`labels are ["player:ann"]`, `Labels returns ["ann"]`, "raise the minor version"}, minor},
+			[]string{"the stored labels differ", "raise the minor version"}, minor},
 		"phase renamed":                    {func(k *savepoint.Kind[lobby.State]) { k.Phase = runningPhase }, renamed, migrating[lobby.State]},
 		"phase renamed in a minor version": {func(k *savepoint.Kind[lobby.State]) { *k = minor(*k); k.Phase = runningPhase }, renamed, migrating[lobby.State]},
 		"phase removed":                    {func(k *savepoint.Kind[lobby.State]) { k.Phase = nil }, []string{`Phase returns ""`}, migrating[lobby.State]},
@@ -387,7 +387,7 @@ func TestList_Stale_Keep(t *testing.T) {
 		changed, fixed keep.Kind[lobby.State]
 		finds          savepoint.ListOptions
 	}{
-		`Labels returns ["ann"]`:  {relabeled, minor, savepoint.ListOptions{Label: "ann"}},
+		"stored labels differ":    {relabeled, minor, savepoint.ListOptions{Label: "ann"}},
 		`Phase returns "running"`: {renamed, major, savepoint.ListOptions{Phase: "running"}},
 	} {
 		ctx, path := t.Context(), dbtest.Engines["file"](t)
@@ -438,7 +438,7 @@ func TestList_Stale_Document(t *testing.T) {
 	k.Labels = func(*savepoint.Doc) []string { return []string{"new"} }
 	s = with(k)
 	require.NoError(t, bridge.Of(s.DB()).VerifyAll(ctx))
-	assert.Contains(t, staleReason(s.DB()), `Labels returns ["new"]`)
+	assert.Contains(t, staleReason(s.DB()), "stored labels differ")
 	require.NoError(t, s.DB().Close())
 
 	k = migrating(k)

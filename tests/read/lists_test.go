@@ -322,7 +322,7 @@ func TestStore_List_Older(t *testing.T) {
 	lines := slices.DeleteFunc(strings.Split(log.String(), "\n"), func(line string) bool { return !strings.Contains(line, "compute the labels") })
 	slices.Sort(lines)
 	require.Len(t, lines, 2)
-	for _, words := range [][]string{{"kind=lobby", "id=ann", "panic in Labels: who is ann?"}, {"kind=lobby", "id=bob", "Labels returned the invalid label", "control character"}} {
+	for _, words := range [][]string{{"kind=lobby", "id=ann", "panic in Labels: who is ann?"}, {"kind=lobby", "id=bob", "Labels returned an invalid label", "control character"}} {
 		i := slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, words[1]) })
 		require.GreaterOrEqual(t, i, 0)
 		for _, w := range words {

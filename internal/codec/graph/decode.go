@@ -46,6 +46,8 @@ type decoder struct {
 	// These are collected only if external values are watched; see copies.go.
 	candidates []candidate // of this pass
 	named      []string    // the external values that the document refers to
+
+	quotes bool // messages may quote keys and values, because they are for a report and not for the log
 }
 
 // A position describes the value that is being decoded.
@@ -151,12 +153,12 @@ func (d *decoder) where() string {
 	for _, s := range d.path {
 		if !s.key {
 			steps = append(steps, step{s.field, s.index}.String())
-		} else if text, _, ok := codec.ReadString(d.b, s.index); ok {
+		} else if text, _, ok := codec.ReadString(d.b, s.index); ok && d.quotes {
 			steps = append(steps, fmt.Sprintf("[%.40q]", unescape(text)))
-		} else if n, _, ok := codec.ReadInt(d.b, s.index); ok {
+		} else if n, _, ok := codec.ReadInt(d.b, s.index); ok && d.quotes {
 			steps = append(steps, fmt.Sprintf("[%d]", n))
 		} else {
-			steps = append(steps, "[...]")
+			steps = append(steps, codec.AnyKey)
 		}
 	}
 	return joinPath(steps)
@@ -174,11 +176,14 @@ func (d *decoder) mismatch(p *plan, i int) {
 // describe names the value at d.b[i] for an error message.
 func (d *decoder) describe(i int) string {
 	what := [...]string{codec.String: "a string", codec.Binary: "bytes", codec.Array: "a list", codec.Map: "a map"}[codec.ClassOf(d.b[i])]
-	if what == "" {
-		v, _ := codec.Document(d.b[i:codec.Skip(d.b, i, 1)])
-		what = fmt.Sprint(v)
+	if what != "" {
+		return what
 	}
-	return what
+	v, _ := codec.Document(d.b[i:codec.Skip(d.b, i, 1)])
+	if d.quotes || v == nil {
+		return fmt.Sprint(v)
+	}
+	return fmt.Sprintf("a value of type %T", v)
 }
 
 // part is like value, for a field, an element, or a key or value of a map. It adds s to the path

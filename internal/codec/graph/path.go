@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"github.com/liap-tui/savepoint/internal/codec"
 	"slices"
 	"strings"
 )
@@ -69,9 +70,8 @@ func (e *encoder) spans() (spans []span) {
 		switch t, p := n.table, n.via; {
 		case p == nil && n != e.root && !n.detached:
 		case t != nil:
-			label := func(i int) string { return keyLabel(p.key, t.keys.element(p.key, i)) }
 			spans = append(spans, span{t.keys.number(), p.key, len(t.order), n.home, func(int) string { return "[key]" }},
-				span{t.values.number(), p.elem, len(t.order), n.home, label})
+				span{t.values.number(), p.elem, len(t.order), n.home, func(int) string { return codec.AnyKey }})
 		case n.len == pointerNode && n.within == nil:
 			spans = append(spans, span{n.start, n.plan, 1, n.home, nil})
 		case n.len > 0 && n.within == nil:
@@ -87,16 +87,6 @@ func (e *encoder) spans() (spans []span) {
 	spans = slices.DeleteFunc(spans, func(s span) bool { return s.len == 0 || s.plan.size == 0 })
 	slices.SortStableFunc(spans, func(a, b span) int { return cmp.Compare(a.start, b.start) })
 	return spans
-}
-
-func keyLabel(p *plan, a address) string {
-	switch {
-	case p.op == opString:
-		return fmt.Sprintf("[%.40q]", *at[string](a))
-	case !p.refs:
-		return fmt.Sprintf("[%.40s]", fmt.Sprint(a.value(p.typ)))
-	}
-	return "[...]"
 }
 
 // pathTo returns the path from the root to the value at a, such as Table.players[2].hand. It

@@ -122,11 +122,7 @@ func (m *Migrator) warnOfExtraField(id string, state []byte) {
 		if len(dropped) == 0 {
 			return
 		}
-		extra = nil
-		for _, line := range dropped {
-			path, _, _ := strings.Cut(line, ": ") // The values may be secret.
-			extra = append(extra, path)
-		}
+		extra = codec.Places(shape, dropped)
 	}
 	if m.previous != nil {
 		m.mu.Lock()

@@ -69,7 +69,7 @@ func (r *rehearser) replayFinished(ctx context.Context, p *plan, inPlay map[stri
 			len(faulty), tried, ids[faulty[0]], cause))
 	}
 	if len(declared) > 0 && !k.SameRules(running) {
-		r.warnOfFinished(k, fmt.Errorf("version %s replays %d of %s differently, such as %s (replayed != stored): %s",
+		r.warnOfFinished(k, fmt.Errorf("version %s replays %d of %s differently, such as %s: %s",
 			k.Version, len(declared), tried, examplesOf(declared, ids, trials), declaredEffect))
 	}
 	return nil

@@ -103,7 +103,7 @@ func (r *rehearser) warnOfRules(k *core.Kind, ids []string, trials []trial, trie
 	r.reportExposed(k, exposed, newRules)
 	r.warnOfPanic(k, ids, trials, running)
 	for _, version := range slices.Backward(slices.Sorted(maps.Keys(changed))) {
-		err := fmt.Errorf("version %s replays the moves of version %s differently in %d of %s in play, such as %s (replayed != stored): %s",
+		err := fmt.Errorf("version %s replays the moves of version %s differently in %d of %s in play, such as %s: %s",
 			k.Version, savepoint.UnpackVersion(version), len(changed[version]), plural.Count(tried, "machine"),
 			examplesOf(changed[version], ids, trials), declaredEffect)
 		r.rep.Warnings = append(r.rep.Warnings, findings.Problem{Kind: k.Name, Err: err})

@@ -82,7 +82,7 @@ func (v *Verifier) compareLive(ctx context.Context) error {
 	if err = errors.Join(l.err, err); err != nil {
 		how = []string{err.Error()}
 	} else {
-		how = compare.Encoded(v.Kind, enc, l.enc)
+		how = v.disclose(compare.Encoded(v.Kind, enc, l.enc))
 	}
 	if len(how) == 0 && proves {
 		v.Agreed = l.seq

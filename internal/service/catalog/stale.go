@@ -30,7 +30,13 @@ type Listed struct {
 	Labels []string // nil if they are unknown
 }
 
-// Problem describes how h differs from l and how to fix that. It returns "" if h is up to date.
+// LabelsDiffer reports whether h is known to have other labels than l.
+func (l *Listed) LabelsDiffer(k *Kind, h *record.Head) bool {
+	return l.Labels != nil && k.LabelsKnown(h) && !slices.Equal(h.Labels, l.Labels)
+}
+
+// Problem describes how h differs from l and how to fix that. It returns "" if h is up to date. The
+// text is logged, so it quotes no label.
 func (l *Listed) Problem(k *Kind, h *record.Head) string {
 	var found []string
 	remedy := "if Labels was changed, raise the minor version in Kind.Version"
@@ -38,8 +44,8 @@ func (l *Listed) Problem(k *Kind, h *record.Head) string {
 		found = append(found, fmt.Sprintf("the stored phase is %q, but Phase returns %q", h.Phase, l.Phase))
 		remedy = "if Phase was changed, raise Kind.Version, add a migration whose Up may return its argument, and call Migrate"
 	}
-	if l.Labels != nil && k.LabelsKnown(h) && !slices.Equal(h.Labels, l.Labels) {
-		found = append(found, fmt.Sprintf("the stored labels are %q, but Labels returns %q", h.Labels, l.Labels))
+	if l.LabelsDiffer(k, h) {
+		found = append(found, "the stored labels differ from those that Labels returns")
 	}
 	if found == nil {
 		return ""

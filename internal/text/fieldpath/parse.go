@@ -23,6 +23,10 @@ func CutCondition(text string) (p Path, rest string, err error) {
 	return cutSelection(text, " \t\n\f\r,\"=!<>~")
 }
 
+// CutDifference is like Parse for the path at the start of a line of codec.Diff, which ends at a
+// colon. It also returns what follows the path.
+func CutDifference(text string) (p Path, rest string, err error) { return cutSelection(text, ":") }
+
 // CutAssignment parses the path of the command set, up to an equals sign or the end of text. It
 // also returns what follows the path. The path is never empty.
 //
