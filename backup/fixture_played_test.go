@@ -24,7 +24,7 @@ func played(dir string) {
 	if err := os.Mkdir(filepath.Join(dir, "backup"), 0o700); err != nil {
 		log.Fatal(err)
 	}
-	service := continuous.NewService(path, backup.Options{Directory: filepath.Join(dir, "backup")}, nil)
+	service := continuous.NewService(path, backup.Options{Target: backup.Dir(filepath.Join(dir, "backup", filepath.Base(path)))}, nil)
 	file, err := bolt.Open(path, &bolt.Options{Subscriber: service})
 	if err != nil {
 		log.Fatal(err)

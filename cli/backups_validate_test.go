@@ -30,6 +30,7 @@ func TestValidate_BackupStoppedFollowing(t *testing.T) {
 			{backupURL: url, wantCode: 0, wantErrs: "^$"},
 			{backupURL: "", wantCode: 1, wantErrs: "stopped following"},
 		} {
+			t.Setenv("SAVEPOINT_DROP", "backup:"+url)
 			db, err := savepoint.Open("games.db", &savepoint.Options{Backup: backup.Options{URL: start.backupURL}, Logger: slog.New(slog.DiscardHandler)})
 			require.NoError(t, err)
 			games, err := savepoint.Register(db, savepoint.Kind[counter]{Name: "counter"})
@@ -84,6 +85,7 @@ func TestValidate_BackupStoppedAfterARestore(t *testing.T) {
 		_, err := backup.Restore(t.Context(), backup.Dir(dir), "games.db", backup.Moment{Pos: 3})
 		require.NoError(t, err)
 		require.NoError(t, saveCounters(t, b, 2).Close())
+		t.Setenv("SAVEPOINT_DROP", "backup:"+b.URL)
 		saveCounters(t, backup.Options{}, 1)
 		code, _, errs := run(t, "backups", "validate", "games.db", "-from", b.URL)
 		assert.Equal(t, 1, code)

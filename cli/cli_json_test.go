@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/internal/test/long"
 )
@@ -29,7 +30,7 @@ func TestJSON(t *testing.T) {
 	require.NoError(t, os.Mkdir("backups", 0o700))
 	synctest.Test(t, func(t *testing.T) { // Close waits only 5 seconds for the backup.
 		o := savepoint.Options{}
-		o.Backup.Directory = "backups"
+		o.Backup.Target = backup.Dir("backups/rooms.db") // The commands then need no setting for it.
 		db, err := savepoint.Open("rooms.db", &o)
 		require.NoError(t, err)
 		rooms, err := savepoint.Register(db, document.Kind("room"))

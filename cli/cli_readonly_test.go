@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/internal/test/long"
@@ -114,7 +115,7 @@ func TestRead_ChangesNothing(t *testing.T) {
 			program := []cli.Option{cli.Kind(scores), cli.Options(&options)}
 
 			backedUp := options
-			backedUp.Backup.Directory = "backups"
+			backedUp.Backup.Target = backup.Dir("backups/games.db") // The file does not record a Target.
 			db, err := savepoint.Open(path, &backedUp)
 			require.NoError(t, err)
 			_, err = savepoint.Register(db, scores)

@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/internal/remote/offsite"
+	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/internal/sys/beside"
 	"github.com/liap-tui/savepoint/internal/text/settings"
 )
@@ -61,7 +62,10 @@ func withoutSecrets(text string) string {
 // targetOf returns the continuous backup that the settings name for the file at path, or nil.
 func targetOf(o *savepoint.Options, path string) (backup.Target, error) {
 	if o.Backup.URL == "" {
-		return o.Backup.WithDefaults(path).Target, nil
+		if dir, ok := atomicfile.PathOfURL(o.Backup.WithDefaults(path).URL); ok {
+			return backup.Dir(dir), nil // No server may have created it yet.
+		}
+		return o.Backup.Target, nil
 	}
 	t, err := backup.At(o.Backup.URL)
 	if err != nil {
@@ -102,7 +106,9 @@ func archiveOf(o *savepoint.Options, path string) (archive.Archive, error) {
 	if local, exists := localArchive(path); exists && o.Archive == nil {
 		return local, nil
 	}
-	return namedArchive(o)
+	resolved := *o
+	offsite.ResolveDirectory(&resolved.Backup, path, false)
+	return namedArchive(&resolved)
 }
 
 // namedArchive returns the archive that the settings name, or nil if they name none.

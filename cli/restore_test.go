@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/backup"
 	"github.com/liap-tui/savepoint/document"
 )
 
@@ -25,7 +26,7 @@ func TestRestore_Generation(t *testing.T) {
 		play := func(path string, moves int) {
 			time.Sleep(time.Millisecond) // The fake clock does not move by itself.
 			o := savepoint.Options{}
-			o.Backup.Directory = "backups"
+			o.Backup.Target = backup.Dir("backups/rooms.db") // A URL would reject the outdated file.
 			db, err := savepoint.Open(path, &o)
 			require.NoError(t, err)
 			rooms, err := savepoint.Register(db, document.Kind("room"))
@@ -112,6 +113,9 @@ func TestBackups_NotThatOfTheFile(t *testing.T) {
 		serve := func(path string) error {
 			o, err := savepoint.FromEnv(&savepoint.Options{Logger: slog.New(slog.DiscardHandler)})
 			require.NoError(t, err)
+			if path == "b/rooms.db" { // It would be restored.
+				o.Backup.Directory = ""
+			}
 			db, err := savepoint.Open(path, o)
 			require.NoError(t, err)
 			require.NoError(t, db.SaveFeedPos(t.Context(), "scores", 0))
@@ -124,7 +128,7 @@ func TestBackups_NotThatOfTheFile(t *testing.T) {
 			assert.Regexp(t, text, errs)
 		}
 		require.NoError(t, serve("a/rooms.db"))
-		require.Error(t, serve("b/rooms.db"))
+		require.NoError(t, serve("b/rooms.db"))
 		wantText(0, "^$", "backups", "validate", "a/rooms.db")
 		wantText(1, "backup of another database", "backups", "validate", "b/rooms.db")
 		wantText(0, "backup of another database", "info", "b/rooms.db")

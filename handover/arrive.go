@@ -243,7 +243,8 @@ func (p *process) arrive(ctx context.Context, old *peer, warm any) error {
 			cancel(p.tooSlow("opening the file, register and start"))
 		}
 	})()
-	db, err := p.openReleased(succession.WithWarmStart(ctx, warm), finished)
+	settled := make(chan struct{})
+	db, err := p.openReleased(succession.WithSettled(succession.WithWarmStart(ctx, warm), settled), finished)
 	if err != nil {
 		return err
 	}
@@ -259,6 +260,7 @@ func (p *process) arrive(ctx context.Context, old *peer, warm any) error {
 	}
 	p.step("has socket")
 	p.serveTerm(t)
+	close(settled)
 	_ = old.send(message{Type: msgServing, Adopts: p.front.adopts}) // It fails only if old is gone.
 	p.Logger.Info("handover: took over", "from", old.pid, "startup", time.Since(began))
 	p.step("serving")

@@ -57,7 +57,7 @@ func TestContainer_FirstProcess(t *testing.T) {
 func TestContainer_OtherNetwork(t *testing.T) {
 	h := newHost(t)
 	old := h.spawn(at("old", "127.0.0.1:0"), contained(t, syscall.CLONE_NEWPID|syscall.CLONE_NEWNET)).awaitStep("started")
-	h.awaitFiles("games.db", "games.db.handover")
+	h.awaitFiles("games.db", "games.db.admin", "games.db.handover")
 
 	impatient := at("impatient", "127.0.0.1:0")
 	impatient.configure = func(o *handover.Options) { o.DB.LockTimeout = time.Millisecond }

@@ -96,7 +96,7 @@ func killAt(t *testing.T, step, victim string) {
 		assert.Empty(t, h.moves.failed())
 	}
 	if !slices.Contains(lateSteps, step) { // Otherwise the next process removes what is left.
-		h.awaitFiles("games.db", "games.db.handover")
+		h.awaitFiles("games.db", "games.db.admin", "games.db.handover")
 	}
 
 	// The survivor can hand over in turn.

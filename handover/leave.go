@@ -170,7 +170,7 @@ func (p *process) drain(next successor) (paused time.Time, err error) {
 
 // takeBack opens the file again after a successor has failed.
 func (p *process) takeBack(ctx context.Context, closed <-chan struct{}, timeout time.Duration) error {
-	db, err := p.openReleased(context.WithoutCancel(ctx), closed)
+	db, err := p.openReleased(succession.WithReturning(context.WithoutCancel(ctx)), closed)
 	if err == nil {
 		p.step("reopened")
 		bridge.Of(db).SuccessorFailed()

@@ -21,7 +21,7 @@ func TestLinks_EachReleaseHasItsOwn(t *testing.T) {
 	s = h.deploy(s, release{Name: "second", Path: h.link(), Backup: b})
 	s = h.deploy(s, release{Name: "real", Backup: b})
 	s = h.deploy(s, release{Name: "last", Path: h.link(), Backup: b})
-	h.awaitFiles("games.db", "games.db.handover", "games.db.lease")
+	h.awaitFiles("games.db", "games.db.admin", "games.db.handover", "games.db.lease")
 	beside, err := filepath.Glob(s.Path + "*")
 	require.NoError(t, err)
 	assert.Equal(t, []string{s.Path}, beside, "nothing is next to the link")

@@ -32,6 +32,7 @@ func backedUpProcess(t *testing.T, bucket *fakestore.Bucket) *process {
 		DB: &savepoint.Options{Logger: quiet, Backup: backup.Options{Target: bucket}},
 	}}
 	require.NoError(t, p.complete())
+	p.DB.Admin = false // A goroutine that waits on a socket would stop the clock.
 	p.ended = t.Context()
 	p.retired, p.retire = context.WithCancel(p.ended)
 	return p

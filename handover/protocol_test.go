@@ -30,7 +30,7 @@ func TestProtocol_NewProcessIsTooOld(t *testing.T) {
 	replies, err := io.ReadAll(c)
 	require.NoError(t, err)
 	assert.Contains(t, string(replies), "the new process uses handover protocol 0, but the other needs at least 1: stop the running process first")
-	h.awaitFiles("games.db", "games.db.handover")
+	h.awaitFiles("games.db", "games.db.admin", "games.db.handover")
 	h.move(old)
 	h.finish(old)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 	"github.com/liap-tui/savepoint/internal/sys/beside"
@@ -27,7 +28,8 @@ type Options struct {
 	// locked by a process that does not support handovers, Serve waits up to DB.LockTimeout for
 	// that process to close the file. The default wait is one minute.
 	//
-	// Environment variables such as BACKUP_URL apply only if DB comes from [savepoint.FromEnv].
+	// Get DB from [savepoint.FromEnv], so that variables such as BACKUP_URL apply. Serve turns
+	// DB.Admin on, unless ADMIN_SOCKET or a settings file has turned it off.
 	DB *savepoint.Options
 	// Addr is the TCP address to listen on. If the old process has the same Addr, the new process
 	// takes over its listening socket. Otherwise the new process starts listening on Addr before
@@ -171,7 +173,10 @@ func serve(ctx context.Context, o Options, register func(*savepoint.DB) (startFu
 
 // complete validates the options and fills in the defaults.
 func (o *Options) complete() error {
-	o.DB = cmp.Or(o.DB, &savepoint.Options{})
+	o.DB = new(*cmp.Or(o.DB, &savepoint.Options{}))
+	if !bridge.HasSetting(o.DB, "Admin") {
+		o.DB.Admin = true
+	}
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	o.Drain = cmp.Or(o.Drain, 200*time.Millisecond)
 	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)

@@ -142,6 +142,7 @@ func TestGoRun_Advice(t *testing.T) {
 	url := "file:///" + strings.TrimPrefix(filepath.ToSlash(t.TempDir()), "/")
 	games = openGames(t, databaseFile, &savepoint.Options{Backup: backup.Options{URL: url}})
 	require.NoError(t, games.DB().Close())
-	err := try(func(k *savepoint.Kind[Game]) { delete(k.Events, "joined") })
+	_, err := savepoint.Open(databaseFile, nil)
+	require.Error(t, err)
 	assert.False(t, advised(goRun, err, plain), "the file has a backup, but BACKUP_URL was forgotten")
 }

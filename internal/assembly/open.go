@@ -7,10 +7,12 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/erasure/shredding"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal/extract"
+	"github.com/liap-tui/savepoint/internal/remote/offsite"
 	"github.com/liap-tui/savepoint/internal/run/budget"
 	"github.com/liap-tui/savepoint/internal/run/callback"
 	"github.com/liap-tui/savepoint/internal/run/task"
@@ -25,7 +27,15 @@ func Open(ctx context.Context, path string, opts *config.Options, doc savepoint.
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
+	if !exchange.IsScratch(ctx) {
+		if err := opts.CheckEnv(path); err != nil {
+			return nil, err
+		}
+	}
 	opt := opts.WithDefaults()
+	if path != savepoint.Memory && path != "" {
+		offsite.ResolveDirectory(&opt.Backup, path, !opt.ReadOnly)
+	}
 	accepted, err := kindnote.Acceptance(opt.AcceptLossOf).WithEnv()
 	if err != nil {
 		return nil, err
@@ -59,7 +69,6 @@ func Open(ctx context.Context, path string, opts *config.Options, doc savepoint.
 	openServices(db)
 	inherit(ctx, db)
 	db.Start()
-	config.WarnUnusedVariables(ctx, opts, db.Log)
 	warnIgnoredOptions(ctx, db, opts)
 	startServices(db)
 	abort := func() { _ = Close(db) } // It would only repeat that the backup is behind.
@@ -91,7 +100,7 @@ func openEngine(ctx context.Context, db *core.DB) error {
 		}
 	case db.Path == savepoint.Memory:
 		db.Engine = memory.New()
-		if b := &db.Options.Backup; b.Target != nil || b.Directory != "" || b.URL != "" {
+		if db.Options.BacksUp() {
 			// Tests often share a server's options, so this is no error.
 			db.Log.Warn("Options.Backup is ignored for a database in Memory: only a file has a continuous backup")
 		}

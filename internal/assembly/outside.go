@@ -36,6 +36,8 @@ func locateOutside(ctx context.Context, db *core.DB) error {
 		LockTimeout: o.LockTimeout,
 		ReadOnly:    o.ReadOnly,
 		Predecessor: succession.Arriving(ctx),
+		Settled:     succession.Settled(ctx),
+		Returning:   succession.Returning(ctx),
 		Tasks:       db.Tasks,
 		Log:         db.Log,
 	}
@@ -53,6 +55,11 @@ func joinOutside(ctx context.Context, db *core.DB) (err error) {
 	if id.Backup && db.OpenReport.ReadOnly == nil && db.Writable() == nil {
 		db.Projections.RecordRestore(db.Background)
 		offsite.NoteChosen(db.Background, db.Notes, id.Left)
+	}
+	if db.HasFile() && !db.Options.ReadOnly && exchange.NeedsBackup(ctx) {
+		if err := db.Backup.RequireRecorded(db.Background, db.Notes); err != nil {
+			return err
+		}
 	}
 	file := offsite.File{
 		ID:      id.ID,
@@ -73,7 +80,7 @@ func joinOutside(ctx context.Context, db *core.DB) (err error) {
 	readClaim(db)
 	if !db.Options.ReadOnly && db.Options.Engine == nil && !exchange.IsScratch(ctx) {
 		warnOfCopy(db)
-		db.Backup.CheckRecorded(db.Background, db.Notes)
+		db.Backup.WarnOfRecorded(db.Background, db.Notes)
 	}
 	vacuumer, ok := contract.As[interface{ VacuumAtRest(int64, func()) }](db.Engine)
 	if ok && db.Options.Engine == nil && !db.File.Mounted() {

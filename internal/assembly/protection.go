@@ -6,6 +6,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/config"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/remote/offsite"
 	"github.com/liap-tui/savepoint/internal/remote/protection"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -21,6 +22,10 @@ func SetupOf(path string, o config.Options) (*protection.Setup, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
+	if err := o.CheckEnv(path); err != nil {
+		return nil, err
+	}
+	offsite.ResolveDirectory(&o.Backup, path, true)
 	atURL := o.Archive == nil && o.Backup.URL != ""
 	o.ReadOnly = true // This selects a local archive that Open is going to upload.
 	o.SetDefaultArchive(beside.Locate(path).Archive().Beside)

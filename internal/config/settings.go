@@ -55,6 +55,7 @@ var Configurable = []setting{
 	{"encryption.plain_archive", "ENCRYPTION_PLAIN_ARCHIVE", "PlainArchive", boolSetting(func(o *Options) *bool { return &o.PlainArchive })},
 	{"outside.only_user", "OUTSIDE_ONLY_USER", "OnlyUser", boolSetting(func(o *Options) *bool { return &o.OnlyUser })},
 	{"admin.socket", "ADMIN_SOCKET", "Admin", boolSetting(func(o *Options) *bool { return &o.Admin })},
+	{"database.must_exist", "DATABASE_MUST_EXIST", "MustExist", boolSetting(func(o *Options) *bool { return &o.MustExist })},
 	{"vacuum.at_open", "VACUUM_AT_OPEN", "VacuumAtOpen", func(o *Options, text string) (err error) {
 		if o.VacuumAtOpen, err = strconv.ParseFloat(text, 64); err != nil || !(o.VacuumAtOpen > 0 && o.VacuumAtOpen <= 1) {
 			o.VacuumAtOpen, err = 0, errors.New("use a fraction greater than 0 and at most 1, such as 0.5")

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"os"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -23,6 +24,11 @@ type origin struct {
 
 // fromVariable returns the origin of an option that the named environment variable has set.
 func fromVariable(name string) string { return "variable " + name }
+
+// HasSetting reports whether a file or the environment has set the named field, even to zero.
+func (o *Options) HasSetting(field string) bool {
+	return slices.ContainsFunc(o.origins, func(s origin) bool { return s.field == field })
+}
 
 // Sources returns a table with the value that Open uses for each option, and its origin.
 func (o *Options) Sources() string {

@@ -37,9 +37,11 @@ type Leaving struct {
 var ErrUnstored = errors.New("the new release changes a rule, but the running one cannot store the snapshots that keep the games as they were played; remove the cause, and deploy again")
 
 type (
-	leavingKey  struct{}
-	arrivingKey struct{}
-	warmKey     struct{}
+	leavingKey   struct{}
+	arrivingKey  struct{}
+	settledKey   struct{}
+	returningKey struct{}
+	warmKey      struct{}
 )
 
 // WithLeaving returns a context that carries l. Pass it to DB.Shutdown when another process is
@@ -70,6 +72,27 @@ func Arriving(ctx context.Context) (finished <-chan struct{}) {
 	finished, _ = ctx.Value(arrivingKey{}).(<-chan struct{})
 	return finished
 }
+
+// WithSettled returns a context that tells savepoint.OpenContext that the previous server may still
+// take the file back, until the channel settled is closed. Its archive stays in place until then.
+func WithSettled(ctx context.Context, settled <-chan struct{}) context.Context {
+	return context.WithValue(ctx, settledKey{}, settled)
+}
+
+// Settled returns the argument of [WithSettled], or nil.
+func Settled(ctx context.Context) (settled <-chan struct{}) {
+	settled, _ = ctx.Value(settledKey{}).(<-chan struct{})
+	return settled
+}
+
+// WithReturning returns a context that tells savepoint.OpenContext that this process takes the file
+// back from a successor that has failed.
+func WithReturning(ctx context.Context) context.Context {
+	return context.WithValue(ctx, returningKey{}, true)
+}
+
+// Returning reports whether ctx comes from [WithReturning].
+func Returning(ctx context.Context) bool { return ctx.Value(returningKey{}) != nil }
 
 // WithWarmStart returns a context that passes the states and indexes that a new process has
 // prepared to savepoint.OpenContext. warm is nil or a result of the bridge's WarmUp.

@@ -159,7 +159,8 @@ func BenchmarkUpload(b *testing.B) {
 			}
 			require.NoError(b, srv.close())
 			exchanges, _ := p.take()
-			grown := float64(s.start("reader", srv.path, withoutBackup...).do(request{Do: "used"}).Used - before)
+			dropped := append([]string{"SAVEPOINT_DROP=backup:s3://" + backupBucket + "/" + prefix}, withoutBackup...)
+			grown := float64(s.start("reader", srv.path, dropped...).do(request{Do: "used"}).Used - before)
 
 			var puts, chunks, sent, chunkBytes float64
 			for _, e := range exchanges {

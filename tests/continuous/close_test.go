@@ -94,15 +94,15 @@ func TestContinuous_NoDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		mnt := filepath.Join(dir, "mnt")
-		g := openGames(t, filepath.Join(dir, "games.db"), savepoint.Options{Backup: backup.Options{Directory: mnt}})
+		o := savepoint.Options{Backup: backup.Options{Target: backup.Dir(filepath.Join(mnt, "games.db"))}}
+		g := openGames(t, filepath.Join(dir, "games.db"), o)
 		g.play(t, 3)
-		advice := fmt.Sprintf("the directory %s does not exist: create it, or mount its disk", mnt)
-		require.Eventually(t, func() bool { return strings.Contains(fmt.Sprint(g.db.Health().Reasons), advice) }, time.Minute, time.Millisecond)
+		require.Eventually(t, func() bool { return strings.Contains(fmt.Sprint(g.db.Health().Reasons), mnt) }, time.Minute, time.Millisecond)
 		err := g.db.Close()
 		require.ErrorIs(t, err, backup.ErrBehind)
-		assert.ErrorContains(t, err, advice)
+		assert.ErrorContains(t, err, mnt)
 
-		g = openGames(t, filepath.Join(dir, "games.db"), savepoint.Options{Backup: backup.Options{Directory: mnt}})
+		g = openGames(t, filepath.Join(dir, "games.db"), o)
 		require.NoError(t, os.Mkdir(mnt, 0o700))
 		require.NoError(t, g.db.Close(), "it was mounted meanwhile")
 		restored, _ := restore(t, backup.Dir(filepath.Join(mnt, "games.db")), backup.Moment{})

@@ -95,16 +95,16 @@ func (w *watchedTarget) Put(ctx context.Context, name string, data []byte) error
 	return w.Target.Put(ctx, name, data)
 }
 
-// A server that has lost its disk starts, is never healthy, and logs a command that works.
+// With a Target, a server that has lost its disk starts, is never healthy, and logs a command that works.
 func TestBackupHealth_LostDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o, path := backup.Options{Directory: t.TempDir()}, filepath.Join(t.TempDir(), "my games.db")
+		from := filepath.Join(t.TempDir(), "my games.db")
+		o, path := backup.Options{Target: backup.Dir(from)}, filepath.Join(t.TempDir(), "my games.db")
 		lost := startWatched(t, path, o)
 		lost.move()
 		require.NoError(t, lost.Close())
 		require.NoError(t, os.Remove(path))
 
-		from := filepath.Join(o.Directory, "my games.db")
 		for range 2 { // A restart with the new file changes nothing.
 			next := startWatched(t, path, o)
 			assert.NotEqual(t, report.Good, next.Health().Status)

@@ -39,6 +39,7 @@ var documentedVariables = []struct {
 	{"CACHE_ENABLED", "true", func(o *savepoint.Options) bool { return !o.Cache.Off }},
 	{"CACHE_SIZE", "1000", func(o *savepoint.Options) bool { return o.Cache.Machines == 1000 }},
 	{"CACHE_TTL_SECONDS", "3600", func(o *savepoint.Options) bool { return o.Cache.TTL == time.Hour }},
+	{"DATABASE_MUST_EXIST", "true", func(o *savepoint.Options) bool { return o.MustExist }},
 	{"ADMIN_SOCKET", "true", func(o *savepoint.Options) bool { return o.Admin }},
 	{"VACUUM_AT_OPEN", "0.5", func(o *savepoint.Options) bool { return o.VacuumAtOpen == 0.5 }},
 	{"RECOVERY_ENABLED", "true", func(o *savepoint.Options) bool { return !o.NoRecoverAll }},
@@ -58,6 +59,7 @@ func TestFromEnv_Documented(t *testing.T) {
 				if with.Strategy == 0 {
 					with.Strategy = strategy
 				}
+				with.MustExist = false // The file is new.
 				s := table.Register(t, dbtest.Open(t, path(t), &with))
 				table.Begin(t, s, "g", 2)
 				require.NoError(t, s.DB().Close(), name)
@@ -190,7 +192,7 @@ func TestSources_BackupDefaults(t *testing.T) {
 		assert.Contains(t, withURL, "\nBackup."+line)
 	}
 	withDirectory := sources(backup.Options{Directory: "/mnt/backup"})
-	for _, line := range []string{"Lease - default", "Target - default", "Keep 3 default"} {
+	for _, line := range []string{"Lease 30s default", "URL - default", "Target - default", "Keep 3 default"} {
 		assert.Contains(t, withDirectory, "\nBackup."+line)
 	}
 }

@@ -91,7 +91,7 @@ func TestPlaces_Settings(t *testing.T) {
 	require.NoError(t, err)
 	path := filepath.Join(dir, "games.db")
 	_, err = savepoint.Open(path, o)
-	dbtest.AssertError(t, err, os.ErrNotExist, "variable BACKUP_DIRECTORY", "create it")
+	dbtest.AssertError(t, err, savepoint.ErrUnavailable, "none", "create it")
 	require.NoFileExists(t, path)
 }
 

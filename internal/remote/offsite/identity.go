@@ -35,7 +35,7 @@ func (b *Backup) Join(ctx context.Context, s notes.Store, f File) error {
 	if at, err := time.Parse(time.RFC3339Nano, string(note)); err == nil && at.After(f.Chosen) {
 		f.Chosen = at
 	}
-	was := recordedLocation(ctx, s)
+	was, _ := recorded(ctx, s)
 	backedUpElsewhere := was != "" && was != b.site.Location()
 	f.Misdirected = b.env.Predecessor != nil || backedUpElsewhere
 	return b.withURL(b.site.Join(ctx, f, b.env.Predecessor))

@@ -195,8 +195,9 @@ func (j *joining) finish(ctx context.Context) error {
 	if j.lease != nil && !j.heldLast {
 		j.writeLeaseFile(j.lease.mine.LeaseFileID, j.file.ID)
 	}
-	for j.archives {
-		err := j.uploadArchive(ctx)
+	uploadsLater := j.archive != nil && j.archive.settled != nil
+	for j.archive != nil && !uploadsLater {
+		err := j.archive.upload(ctx)
 		if err == nil {
 			break
 		}
@@ -212,6 +213,9 @@ func (j *joining) finish(ctx context.Context) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.joined = true
+	if uploadsLater {
+		j.running.Go(func() { j.archive.uploadLater(ctx) })
+	}
 	return nil
 }
 

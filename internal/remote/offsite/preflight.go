@@ -39,7 +39,7 @@ func Required(path string, o backup.Options, database string) bool {
 // used only if moved is set, which means that the running process uses another backup, or none.
 func Preflight(ctx context.Context, path string, o backup.Options, f File, moved bool) error {
 	if o.URL == "" {
-		return compareOpen(ctx, o.WithDefaults(path).Target, f, false)
+		return compareOpen(ctx, o.Target, f, false)
 	}
 	s, err := New(path, o, 0, slog.New(slog.DiscardHandler))
 	if err != nil {

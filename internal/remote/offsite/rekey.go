@@ -56,7 +56,7 @@ func (b *Backup) RetireKeys(ctx context.Context, s notes.Store, file boltbridge.
 func (b *Backup) AddRetiredKeys(ctx context.Context, s notes.Store, use []engine.KeyUse) ([]engine.KeyUse, error) {
 	retired, err := retiredNote.Read(ctx, s)
 	o := b.env.Options
-	configured := o.URL != "" || o.Directory != "" || o.Target != nil
+	configured := o.URL != "" || o.Target != nil
 	for _, r := range retired {
 		i, listed := slices.BinarySearchFunc(use, r.Key, func(u engine.KeyUse, id uint32) int { return cmp.Compare(u.Key, id) })
 		backupNeedsKey := r.BackedUp || configured

@@ -17,6 +17,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/encryption"
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/succession"
 )
 
@@ -97,9 +98,11 @@ func TestRekey_WithoutTheBackup(t *testing.T) {
 		url := a.opt.Backup.URL
 		a.opt.Backup.URL = ""
 		a.opt.Retention.ArchiveAfter = time.Hour
-		a.withKeys(1, 2).start()
-		assert.Equal(t, []uint32{1, 2}, a.keyIDs(a.db.Rekey), "the file has been used with a backup")
-		a.stop()
+		a.withKeys(1, 2)
+		db, err := savepoint.OpenContext(exchange.WithScratch(t.Context()), a.path, &a.opt) // as a command does
+		require.NoError(t, err)
+		assert.Equal(t, []uint32{1, 2}, a.keyIDs(db.Rekey), "the file has been used with a backup")
+		require.NoError(t, db.Close())
 
 		a.opt.Backup.URL = url
 		a.opt.ReadOnly = true

@@ -32,7 +32,8 @@ type Site struct {
 	heldLast bool // a valid lease file shows that this database file was the last to hold the lease
 	admitted bool // see admit
 	created  bool // there was neither a file nor a backup
-	archives bool // the archive is at this location
+
+	archive *siteArchive // nil unless the archive is at this location
 
 	background  context.Context // ends with Leave
 	cancel      context.CancelFunc

@@ -3,6 +3,7 @@ package atomicfile
 import (
 	"net/url"
 	"path/filepath"
+	"strings"
 )
 
 // PathOfURL returns the path in a URL such as file:///mnt/backup. It reports false for any other
@@ -17,4 +18,10 @@ func PathOfURL(address string) (string, bool) {
 		path = path[1:]
 	}
 	return path, true
+}
+
+// URLOfPath returns the file URL of a path, which may be relative.
+func URLOfPath(path string) string {
+	u := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(Abs(path)), "/")}
+	return u.String()
 }

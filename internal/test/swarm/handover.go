@@ -130,7 +130,7 @@ func (w *world) checkDeploys() {
 		reason  string
 		change  func(*sp.Options)
 	}{
-		{o.Backup.URL != "" || o.Backup.Directory != "", "uses the backup", func(o *sp.Options) { o.Backup = backup.Options{} }},
+		{o.Backup.URL != "" || o.Backup.Target != nil, "uses the backup", func(o *sp.Options) { o.Backup = backup.Options{} }},
 		{o.KeyStore != nil || o.KeyStoreURL != "", "uses the key store", func(o *sp.Options) { o.KeyStore, o.KeyStoreURL = nil, "" }},
 		{o.Archive != nil, "uses the archive", func(o *sp.Options) { o.Archive = nil }},
 		{o.Mirrors != nil, "uses the mirror", func(o *sp.Options) { o.Mirrors = nil }},

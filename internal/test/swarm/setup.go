@@ -199,7 +199,7 @@ func (s *setup) options() *sp.Options {
 		o.Mirrors = []mirror.Mirror{mirror.Dir(s.file("mirror"))}
 	}
 	if s.on("continuous") {
-		o.Backup = backup.Options{Directory: s.file("backup")}
+		o.Backup = backup.Options{Target: backup.Dir(filepath.Join(s.file("backup"), filepath.Base(s.path())))}
 	}
 	if s.on("url") {
 		o.Backup = backup.Options{URL: s.url("backup")}

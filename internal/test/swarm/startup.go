@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	sp "github.com/liap-tui/savepoint"
@@ -16,6 +17,7 @@ import (
 // opUnreachable restarts the application while the location of its backup is away.
 func (w *world) opUnreachable(name) {
 	w.close()
+	w.startWithoutBackup()
 	w.log("start during an outage")
 	here, away := w.file("backup"), w.file("backup.away")
 	w.must("begin the outage", os.Rename(here, away))
@@ -34,6 +36,18 @@ func (w *world) opUnreachable(name) {
 	w.open()
 	w.use("unreachable")
 	w.checkAll()
+}
+
+// startWithoutBackup checks that the closed file does not open if its backup's URL is missing.
+func (w *world) startWithoutBackup() {
+	w.log("start without the backup")
+	o := w.options()
+	o.Backup = backup.Options{}
+	db, err := sp.Open(w.path(), o)
+	if err == nil {
+		err = errors.Join(errors.New("it has started"), db.Close())
+	}
+	w.same("the refusal of a start without the backup", err, true, strings.Contains(err.Error(), "set BACKUP_URL"))
 }
 
 // opRival starts other servers with the same backup: one with an empty disk while the application
@@ -60,6 +74,7 @@ func (w *world) opRival(name) {
 
 	w.awaitBackup()
 	w.close()
+	w.startWithoutBackup()
 	other, err := sp.Open(filepath.Join(dir, "games.db"), &sp.Options{Logger: slog.New(slog.DiscardHandler)})
 	w.must("create another database", err)
 	w.must("create another database", other.Close())

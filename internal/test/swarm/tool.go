@@ -20,7 +20,7 @@ func (w *world) commandOptions() *sp.Options {
 		warnings = append(warnings, warnNoSnapshot)
 	}
 	o := w.options(warnings...)
-	o.Backup, o.RetainEvery = backup.Options{}, -1
+	o.Backup, o.RetainEvery = backup.Options{URL: o.Backup.URL}, -1
 	return o
 }
 
