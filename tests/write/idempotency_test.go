@@ -48,36 +48,6 @@ func TestStore_Keys(t *testing.T) {
 	})
 }
 
-// TestStore_Keys_TheLast256 uses more keys than a machine remembers. The last 256 are still
-// recognized, and the one before them counts as a new write. This holds in memory, after a snapshot
-// and after reopening.
-func TestStore_Keys_TheLast256(t *testing.T) {
-	const keys, kept = 300, 256
-	path := dbtest.Engines["file"](t)
-	db, err := savepoint.Open(path, nil)
-	require.NoError(t, err)
-	s := table.Register(t, db)
-	key := func(i int) savepoint.WriteOption { return savepoint.Key(fmt.Sprint("k", i)) }
-	for i := range keys {
-		_, err := s.Append(t.Context(), "g", &table.Noted{Text: fmt.Sprint(i)}, key(i))
-		require.NoError(t, err)
-	}
-	for range 2 {
-		for _, i := range []int{keys - 1, keys - kept + 1, keys - kept} {
-			h, err := s.Append(t.Context(), "g", &table.Noted{Text: fmt.Sprint(i)}, key(i))
-			require.NoError(t, err)
-			assert.EqualValues(t, i+1, h.Seq, "the answer of the first write")
-		}
-		require.EqualValues(t, keys, dbtest.Load(t, s, "g").Seq)
-		require.NoError(t, db.Close())
-		db = dbtest.Open(t, path, nil)
-		s = table.Register(t, db)
-	}
-	h, err := s.Append(t.Context(), "g", &table.Noted{Text: fmt.Sprint(keys - kept - 1)}, key(keys-kept-1))
-	require.NoError(t, err)
-	assert.EqualValues(t, keys+1, h.Seq, "a key that is forgotten")
-}
-
 // TestStore_Keys_OfOneLife randomly appends, deletes, recovers and reopens, using a small set of
 // keys, and compares the results with a model. A key is valid until the machine is deleted, the key
 // of a deletion is valid forever, and the Head indicates which results are repeats.

@@ -54,6 +54,7 @@ func TestKey_BoundOnPlayers(t *testing.T) {
 		for n := range 256 {
 			passAs(t, s, -1, n)
 		}
+		dbtest.Must(t)(s.Compact(t.Context(), "g", savepoint.Latest()))
 		assert.True(t, repeats(t, s, 1, 0), "1,024 others have moved")
 		assert.False(t, repeats(t, s, 0, 0))
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/bolt/layout"
 	"github.com/liap-tui/savepoint/internal/storage/format"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // ValueChange is one change to a note or an era, in the form in which it is published.
@@ -54,7 +55,8 @@ func cutStoredValue(b []byte) (v ValueChange, rest []byte, err error) {
 var errValues = errors.New("the change's list of keys and values is truncated")
 
 // NotesAndEras returns a change that replaces all notes and eras with those in tx. It returns nil if
-// that change is too large to be published.
+// that change is too large to be published. It omits the indexes of idempotency keys, which grow
+// with the logs, and which a copy builds again from those.
 func NotesAndEras(tx *buckets.Tx) []byte {
 	state := []byte{changeValues}
 	for _, t := range []*buckets.Tree{&tx.Meta, &tx.History} {
@@ -62,6 +64,11 @@ func NotesAndEras(tx *buckets.Tx) []byte {
 		state = clearing.append(state)
 		cur := t.Cursor()
 		for k, v := cur.First(); k != nil; k, v = cur.Next() {
+			if keys := layout.NoteKey(record.NoteKeys); t.Number == buckets.MetaNumber && bytes.HasPrefix(k, keys) {
+				if k, v = cur.Seek(append(keys, 0xff)); k == nil {
+					break
+				}
+			}
 			if t.Number == buckets.MetaNumber && !bytes.HasPrefix(k, []byte(buckets.NotePrefix)) {
 				continue
 			}

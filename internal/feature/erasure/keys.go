@@ -50,12 +50,14 @@ func (r *redactor) ofClearedActor(key string, sum uint64) bool {
 // redactKeys updates the keys that a snapshot remembers, and reports whether any has changed.
 func (r *redactor) redactKeys(s *record.Snapshot) bool {
 	var keys []record.Key
-	for _, k := range s.Keys {
+	for i, k := range s.Keys {
+		life := core.LifeAfter(&k)
 		e := r.at(k.Seq)
 		if e != nil && core.EndsWrite(&e.was) {
 			e = r.at(k.Seq - 1)
 		}
 		switch {
+		case k.Name == "":
 		case e != nil && e.was.Key == k.Name:
 			if e.now.Key != k.Name || e.now.Actor != e.was.Actor {
 				k.Actor = e.now.ActorOfKey()
@@ -64,10 +66,13 @@ func (r *redactor) redactKeys(s *record.Snapshot) bool {
 			k.Name = e.now.Key
 			k.Sum = e.now.KeySum
 		case r.ofClearedActor(k.Name, k.Actor):
-			continue
+			k.Name = ""
 		}
 		if k.Name != "" {
 			keys = append(keys, k)
+		} else if full := len(s.Keys) >= core.MaxKeys; full && i >= len(s.Keys)-core.MaxKeys {
+			// Only a full list shows that the log may have older keys, so a blank takes the place.
+			keys = append(keys, record.Key{Seq: k.Seq, Time: k.Time, Life: life})
 		}
 	}
 	changed := !slices.Equal(keys, s.Keys)

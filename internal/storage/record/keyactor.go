@@ -6,6 +6,9 @@ import (
 	"slices"
 )
 
+// NoteKeys is the prefix of the notes that index the idempotency keys of long logs.
+const NoteKeys = "keys/"
+
 // ActorSum returns the hash by which an idempotency key remembers the actor of its write, or 0 if
 // there is no key or no actor. Snapshots outlive records, so they do not store the actor's name.
 func ActorSum(key, actor string) uint64 {

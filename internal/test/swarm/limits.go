@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // The documented limits of transactions.
@@ -33,7 +34,37 @@ func (w *world) checkLimits() {
 	if w.on("manytrades") {
 		w.checkManyTrades(w.stores[k], w.kindName(k))
 	}
+	if w.on("reruns") {
+		w.checkManyKeys(w.stores[k].(eventStore))
+	}
 	w.disconnect()
+}
+
+// checkManyKeys gives a game more keys than it remembers in memory. Each must hold while its record
+// does, also after the game is loaded again.
+func (w *world) checkManyKeys(s eventStore) {
+	keys := 256 + w.rng.IntN(400)
+	w.log("a game uses %d keys", keys)
+	add := move{Name: "add", N: 1}
+	key := func(i int) sp.WriteOption { return sp.Key(fmt.Sprint("order", i)) }
+	var last *sp.Ack
+	for i := 1; i <= keys; i++ {
+		w.ops.Add(1)
+		last = s.goAppend("customer", add, key(i))
+		if i < keys && !w.chance(50) {
+			continue
+		}
+		w.must("Go", last.Err())
+		if w.chance(2) {
+			bridge.Of(w.db).EvictAll()
+		}
+		for range 10 {
+			old := 1 + w.rng.IntN(i)
+			head, err := s.append("customer", add, key(old))
+			w.must("Append with an old key", err)
+			w.same("Append with an old key", i, []any{true, uint64(old)}, []any{head.Repeated, head.Seq})
+		}
+	}
 }
 
 // addOne adds one piece of gold to a game in a transaction.
