@@ -119,8 +119,8 @@ func savedOrReverted(t *testing.T, s *savepoint.Store[ledger.State], seq uint64)
 }
 
 // TestStore_DeleteSnapshot_IsNotUndone manually deletes the snapshots that a faulty release stored.
-// The machine immediately has the state that the fixed release produces, and Close does not bring
-// the old state back.
+// Once its replay is accepted, the machine has the state that the fixed release produces, and Close
+// does not bring the old state back.
 func TestStore_DeleteSnapshot_IsNotUndone(t *testing.T) {
 	defer ledger.Factor.Store(0)
 	ctx, path, k := t.Context(), filepath.Join(t.TempDir(), "game.db"), ledger.UnsteadyKind(10)
@@ -152,6 +152,10 @@ func TestStore_DeleteSnapshot_IsNotUndone(t *testing.T) {
 		require.NoError(t, err)
 		assert.True(t, found)
 	}
+	_, err := s.Load(ctx, "a")
+	require.ErrorIs(t, err, savepoint.ErrProgram, "the players saw 50")
+	_, err = db.RecoverAll(ctx, savepoint.RecoverAllOptions{AcceptReplays: true})
+	require.NoError(t, err)
 	assert.EqualValues(t, 150, sum())
 	require.NoError(t, db.Close())
 	_, s = ledger.Reopen(t, path, k, nil)

@@ -62,7 +62,7 @@ func TestOperations(t *testing.T) {
 	})
 
 	dbtest.Use(t, at, cardsOf[silverCards](silverPays{}), func(s *savepoint.Store[silverCards]) {
-		_, err := s.Append(t.Context(), "game-1", silverPays{5})
+		_, err := s.Append(t.Context(), "game-2", silverPays{5})
 		require.NoError(t, err)
 	})
 	db = dbtest.Open(t, path, o)

@@ -27,13 +27,16 @@ func (c *club) rollBack() {
 	c.stop()
 }
 
-// This is what the log advises if a new rule is deployed right after a crash.
+// This is what the error advises if a new rule is deployed right after a crash.
 func TestRules_ARollbackAndASecondDeployRepairTheGames(t *testing.T) {
 	for _, plays := range []bool{false, true} {
 		t.Run(fmt.Sprint("the new release plays: ", plays), func(t *testing.T) {
 			path := crashedClub(t)
 			c := openClub(t, path, savepoint.Options{Admin: true}, newRule)
-			require.Equal(t, []int{6, 102}, []int{c.points("playing"), c.points("applauded")})
+			for _, id := range []string{"playing", "applauded"} {
+				_, err := c.Load(t.Context(), id)
+				require.ErrorContains(t, err, "run rollback with the previous binary")
+			}
 			if plays {
 				c.hit("new", 1)
 			}

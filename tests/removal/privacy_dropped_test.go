@@ -120,8 +120,8 @@ func eventClubs() map[string]savepoint.Kind[club2] {
 		without = append(without, "Members."+name, "joined.Members."+name)
 	}
 	return map[string]savepoint.Kind[club2]{
-		"Without": {Name: "salon", Version: v11, Events: events, Without: without},
-		"migration": {Name: "salon", Version: v2, Events: events, Migrations: []savepoint.Migration{
+		"Without": {Name: "salon", Version: v11, Events: events, Unrecorded: true, Without: without},
+		"migration": {Name: "salon", Version: v2, Events: events, Unrecorded: true, Migrations: []savepoint.Migration{
 			{From: v1, To: v2, Up: dropFields}, {From: v1, To: v2, Event: "joined", Up: dropFields},
 		}},
 	}
