@@ -16,9 +16,10 @@ import (
 )
 
 // records yields the records of a machine with their events as readable documents. It includes
-// records that a recovery discarded.
+// records that a recovery discarded. It omits those that are not in the file, which the caller must
+// mention; see cli_archived.go.
 func (d *database) records(ctx context.Context, h savepoint.Head, r savepoint.EventRange) iter.Seq2[savepoint.AnyRecord, error] {
-	r.GivenUp = true
+	r.GivenUp, r.InFile = true, true
 	return func(yield func(savepoint.AnyRecord, error) bool) {
 		for rec, err := range d.Events(ctx, h.Kind, h.ID, r) {
 			if !yield(*asStored(d.withText(ctx, &rec)), err) {

@@ -79,7 +79,7 @@ func (f *finding) wants(m *savepoint.Meta) bool {
 
 func (h *handler) findRecords(ctx context.Context, f *finding) error {
 	start := time.Now()
-	for rec, err := range h.db.Events(ctx, f.head.Kind, f.head.ID, savepoint.EventRange{After: f.To, To: f.head.Seq}) {
+	for rec, err := range h.db.Events(ctx, f.head.Kind, f.head.ID, savepoint.EventRange{After: f.To, To: f.head.Seq, InFile: true}) {
 		bridge.Of(h.db).NoticeCorrupt(ctx, err)
 		if g, ok := errors.AsType[*savepoint.GapError](err); ok {
 			f.Unread += g.To - g.From + 1
@@ -149,7 +149,7 @@ func (h *handler) storedAfter(ctx context.Context, head *savepoint.Head, seq uin
 			next = min(next, s.Seq)
 		}
 	}
-	for rec, err := range h.db.Events(ctx, head.Kind, head.ID, savepoint.EventRange{After: seq, To: next}) {
+	for rec, err := range h.db.Events(ctx, head.Kind, head.ID, savepoint.EventRange{After: seq, To: next, InFile: true}) {
 		if err == nil && rec.Name == record.Replaced {
 			return rec.Seq
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"mime"
 	"net/http"
 	"net/url"
@@ -75,7 +76,7 @@ func (h *handler) records(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	query.Newest, query.Cursor = true, q.Get("next")
-	page, err := h.db.Query(r.Context(), query)
+	page, err := h.queryFile(r.Context(), query)
 	if err != nil {
 		return err
 	}
@@ -100,6 +101,19 @@ func (h *handler) records(w http.ResponseWriter, r *http.Request) error {
 	}
 	response["next"] = page.Next
 	return writeJSON(w, response)
+}
+
+// queryFile returns a page of the records in the file. If the page lacks records that a compaction
+// has removed, the last error in Page.Damaged says so.
+func (h *handler) queryFile(ctx context.Context, q savepoint.Query) (savepoint.Page[savepoint.AnyRecord], error) {
+	page, removed := h.db.Query(ctx, q)
+	if !errors.Is(removed, savepoint.ErrCompacted) {
+		return page, removed
+	}
+	q.InFile = true
+	page, err := h.db.Query(ctx, q)
+	page.Damaged = append(page.Damaged, removed)
+	return page, err
 }
 
 func exactTime(t time.Time) string {
@@ -136,7 +150,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		last := query // stop at the record that is latest now, however fast new ones are written
-		last.Newest, last.Limit = true, 1
+		last.Newest, last.Limit, last.InFile = true, 1, true
 		latest, err = h.db.Query(ctx, last)
 		return err
 	})
@@ -148,7 +162,7 @@ func (h *handler) download(w http.ResponseWriter, r *http.Request) error {
 	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": fileName(cmp.Or(query.ID, "records"))}))
 	b, query.Limit = append(b, `"records":[`...), 256
 	for n, more := 0, true; more; b = b[:0] {
-		page, err := h.db.Query(ctx, query)
+		page, err := h.queryFile(ctx, query)
 		query.Cursor, more, damaged = page.Next, page.Next != "", appendTexts(damaged, page.Damaged)
 		bridge.Of(h.db).NoticeCorrupt(ctx, page.Damaged...)
 		for i := range page.Records {

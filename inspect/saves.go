@@ -40,7 +40,7 @@ func (h *handler) saves(w http.ResponseWriter, r *http.Request) error {
 	history := display.NewReader(h.db).History(ctx, head.Kind, head.ID)
 	defer history.Release()
 	saves := map[uint64]save{}
-	for rec, err := range h.db.Events(ctx, head.Kind, head.ID, savepoint.EventRange{After: after, To: after + uint64(n)}) {
+	for rec, err := range h.db.Events(ctx, head.Kind, head.ID, savepoint.EventRange{After: after, To: after + uint64(n), InFile: true}) {
 		if err == nil && history.IsSave(&rec.Meta) { // The timeline reports unreadable records.
 			saves[rec.Seq] = save{rec.Because, summary(ctx, history, &rec)}
 		}

@@ -144,7 +144,7 @@ func (h *handler) fill(ctx context.Context, t *timeline, head *savepoint.Head, a
 		return nil
 	}
 	outages := bridge.Of(h.db).Outages(ctx)
-	for rec, err := range h.db.Events(ctx, kind, id, savepoint.EventRange{After: after, To: t.To}) {
+	for rec, err := range h.db.Events(ctx, kind, id, savepoint.EventRange{After: after, To: t.To, InFile: true}) {
 		bridge.Of(h.db).NoticeCorrupt(ctx, err)
 		g, isGap := errors.AsType[*savepoint.GapError](err)
 		switch {

@@ -311,16 +311,14 @@ func TestRun_RewoundWhileUnarchiveFetchesASegment(t *testing.T) {
 			require.NoError(t, db.SaveFeedPos(t.Context(), "p", 0))
 			o := accepting
 			o.Batch = 1
-			p = launch(t, db, o, func(ctx context.Context, records []savepoint.AnyRecord) error {
-				if records[0].Pos == last {
+			o.Aside = func(r savepoint.AnyRecord, _ error) error {
+				if r.Pos == last { // It stands for the older segment.
 					close(waiting)
-					select {
-					case <-restored:
-					case <-ctx.Done():
-					}
+					<-restored
 				}
-				return ctx.Err()
-			})
+				return nil
+			}
+			p = launch(t, db, o, nil)
 			<-waiting
 		}
 		must(s.Unarchive(t.Context(), "fork"))

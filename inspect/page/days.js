@@ -27,7 +27,8 @@ export function days(main, query, { name, condition, about, visit }) {
 		try {
 			const c = await ask('days', { ...q, all }, signal);
 			put(said, c.partial ? [`Partial result: counting stopped at machine ${number(c.machines)}.`, el('button', { name: 'all', onclick: () => load(1) }, 'Count all')] : c.days.length ? count(c.machines, 'machine') + ', days in UTC' : 'There are no records.',
-				c.lost > 0 && el('span', { class: 'bad' }, ` · ${count(c.lost, 'record')} cannot be read`));
+				c.lost > 0 && el('span', { class: 'bad' }, ` · ${count(c.lost, 'record')} cannot be read`),
+				c.compacted > 0 && ` · without the archived or compacted records of ${count(c.compacted, 'machine')}`);
 			put(body, c.days.length > 0 && draw(c, filter => address('records', { ...q, ...filter })));
 		} catch (e) {
 			if (!signal.aborted) { put(said, el('span', { class: 'bad' }, e.message)); put(body); }

@@ -52,7 +52,7 @@ export function records(main, query, { name, condition, about }) {
 			if (!first) rows[0]?.querySelector('a').focus({ preventScroll: true });
 			damaged.push(...a.damaged);
 			button.hidden = !(next = a.next);
-			put(foot, !next && (body.rows.length ? count(body.rows.length, 'record') : 'No record matches.'), damaged.length > 0 && el('small', { class: 'bad' }, count(damaged.length, 'record'), ' cannot be read: ', damaged[0]));
+			put(foot, !next && (body.rows.length ? count(body.rows.length, 'record') : 'No record matches.'), damaged.length > 0 && el('small', { class: 'bad' }, 'Records are missing: ', damaged[0], damaged.length > 1 && ` (and ${damaged.length - 1} more)`));
 		} catch (e) {
 			if (!signal.aborted) put(foot, el('span', { class: 'bad' }, e.message));
 		}

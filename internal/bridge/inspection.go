@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"context"
+	"time"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine"
@@ -10,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/feature/timers"
 	"github.com/liap-tui/savepoint/internal/feature/timers/scheduler"
+	values "github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -56,6 +58,12 @@ func (b DB) Records(ctx context.Context, kind, id string, from uint64, fn func(u
 func (b DB) ShortLogs(ctx context.Context, kind string, ids []string) func(string) ([]savepoint.AnyRecord, bool) {
 	logs := feed.ReadShortLogs(ctx, b.core, b.core.Kinds.FindOrStub(kind), ids)
 	return func(id string) ([]savepoint.AnyRecord, bool) { return logs.Records(ctx, id) }
+}
+
+// CheckComplete returns an error that matches ErrCompacted if a compaction may have removed records
+// of a machine that were written between since and until. A zero time is no bound.
+func (b DB) CheckComplete(ctx context.Context, kind, id string, since, until time.Time) error {
+	return values.Outward(feed.CheckComplete(ctx, b.core.LogOf(b.core.Kinds.FindOrStub(kind), id), since, until))
 }
 
 // QueryWithArchived returns all records of one machine that match q, including archived ones,

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
-	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -28,7 +27,6 @@ type LogPages struct {
 	db       *DB
 	want     EventRange
 	upcaster Upcaster
-	asked    *exchange.Stored // the caller's request for stored data; nil if there is none
 	// Check, if not nil, is called with the error of each page before its entries are delivered. If
 	// it returns an error, reading stops.
 	Check func(error) error
@@ -67,6 +65,10 @@ func (p *LogPages) KnownBase() uint64 {
 	return p.ParsedHead.Base
 }
 
+// Start returns the seq after which the reading begins: EventRange.After, or the base of the log if
+// that is later. It is valid once a page has been read.
+func (p *LogPages) Start() uint64 { return p.want.After }
+
 // Each calls fn for each entry, and returns the first error. fn may call the database.
 func (p *LogPages) Each(ctx context.Context, fn func(*LogEntry) error) error {
 	for {
@@ -103,7 +105,7 @@ func (p *LogPages) page(ctx context.Context) (out []LogEntry, more bool, err err
 			return nil, false, err
 		}
 	}
-	if p.full() || p.Top <= p.want.After {
+	if p.Full() || p.Top <= p.want.After {
 		return nil, false, nil
 	}
 	want := machinelog.Records(p.next-1, p.Top)
@@ -123,8 +125,8 @@ func (p *LogPages) page(ctx context.Context) (out []LogEntry, more bool, err err
 	}
 	want = want.Limit(eventsPage + 1).Complete().DespiteHead()
 	head, err := p.Walk(ctx, want, func(e *machinelog.Entry) error {
-		if n >= eventsPage || size >= eventsBytes || p.full() {
-			more = !p.full()
+		if n >= eventsPage || size >= eventsBytes || p.Full() {
+			more = !p.Full()
 			return engine.Stop
 		}
 		size += len(e.Bytes)
@@ -151,7 +153,7 @@ func (p *LogPages) page(ctx context.Context) (out []LogEntry, more bool, err err
 			return nil, false, rewind()
 		}
 	}
-	if err == nil && !more && !p.full() {
+	if err == nil && !more && !p.Full() {
 		err = p.damage
 	}
 	oldestLacksPredecessor := predecessorUnread || p.want.Newest
@@ -207,8 +209,8 @@ func (p *LogPages) begin(ctx context.Context) error {
 	return nil
 }
 
-// full reports whether p has returned as many records as EventRange.Limit allows.
-func (p *LogPages) full() bool { return p.want.Limit > 0 && p.returned >= p.want.Limit }
+// Full reports whether p has returned as many records as EventRange.Limit allows.
+func (p *LogPages) Full() bool { return p.want.Limit > 0 && p.returned >= p.want.Limit }
 
 // add converts an entry of the log to a record or a gap, appends it to out, and advances p past it.
 func (p *LogPages) add(out []LogEntry, it *machinelog.Entry) []LogEntry {
@@ -272,16 +274,11 @@ func (p *LogPages) addGap(out []LogEntry, from, to uint64, why error) []LogEntry
 func cutCompacted(page []LogEntry, base uint64) ([]LogEntry, error) {
 	for i, e := range page {
 		if e.Gap != nil && e.Gap.Why != nil && e.Gap.From <= base {
-			return page[:i], OvertakenError(base)
+			return page[:i], fmt.Errorf("%w: the records up to %d were removed while the log was being read",
+				savepoint.ErrCompacted, base)
 		}
 	}
 	return page, nil
-}
-
-// OvertakenError is the error for a reader that a compaction up to base has overtaken.
-func OvertakenError(base uint64) error {
-	return fmt.Errorf("%w: the records up to %d were removed while the log was being read",
-		savepoint.ErrCompacted, base)
 }
 
 // setOldestInterval sets sincePrevious for the oldest record of a page, whose predecessor is

@@ -2,10 +2,8 @@ package core
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
@@ -21,48 +19,16 @@ type EventRange struct {
 	Newest  bool
 	Limit   int
 	GivenUp bool
+	InFile  bool
 }
 
-// Events implements Store.Events: it waits for a machine's queued writes, and then yields its
-// records in r, decoded with the kind's types. Each gap is yielded as an error.
-func (db *DB) Events(
-	ctx context.Context, k *Kind, id string, r EventRange,
-	yield func(savepoint.AnyRecord, error) bool,
-) {
-	db.readEvents(ctx, k.At(id), r, (*LogPages).Entry, yield)
-}
-
-// AnyEvents implements DB.Events of the root package. It is like [DB.Events], but the kind need not
-// be registered; see [DB.DecodeRecord].
-func (db *DB) AnyEvents(
-	ctx context.Context, kind, id string, r EventRange, yield func(savepoint.AnyRecord, error) bool,
-) {
-	db.readEvents(ctx, db.Kinds.FindOrStub(kind).At(id), r, (*LogPages).anyEntry, yield)
-}
-
-// A recordDecoder converts an entry that is not a gap to a record, as [LogPages.Entry] does.
-type recordDecoder func(*LogPages, *LogEntry) (savepoint.AnyRecord, error)
-
-// readEvents yields the records of a machine, decoded with decode.
-func (db *DB) readEvents(
-	ctx context.Context, at Address, r EventRange, decode recordDecoder,
-	yield func(savepoint.AnyRecord, error) bool,
-) {
-	_, err := db.AwaitDurable(ctx, at.Kind, at.ID)
-	if err == nil {
-		log := db.PagesOf(at.Kind, at.ID, r)
-		log.asked = exchange.StoredOf(ctx)
-		err = log.Records(ctx, decode, yield)
-	}
-	if err != nil && !errors.Is(err, engine.Stop) {
-		yield(savepoint.AnyRecord{}, savepoint.Outwardf("events of %s %.60q: %w", at.Kind.Name, at.ID, err))
-	}
-}
+// A RecordDecoder converts an entry that is not a gap to a record, as [LogPages.Entry] does.
+type RecordDecoder func(*LogPages, *LogEntry) (savepoint.AnyRecord, error)
 
 // Records yields each record, decoded with decode, and each gap as an error. It returns engine.Stop
 // if yield returns false.
 func (p *LogPages) Records(
-	ctx context.Context, decode recordDecoder, yield func(savepoint.AnyRecord, error) bool,
+	ctx context.Context, decode RecordDecoder, yield func(savepoint.AnyRecord, error) bool,
 ) error {
 	return p.Each(ctx, func(e *LogEntry) error {
 		if e.Gap != nil {
@@ -75,14 +41,14 @@ func (p *LogPages) Records(
 }
 
 // timed decodes a record, and sets its Meta.Took.
-func (p *LogPages) timed(decode recordDecoder, e *LogEntry) (savepoint.AnyRecord, error) {
+func (p *LogPages) timed(decode RecordDecoder, e *LogEntry) (savepoint.AnyRecord, error) {
 	rec, err := decode(p, e)
 	rec.Took = e.sincePrevious
 	return rec, err
 }
 
-// Decode returns what [DB.AnyEvents] yields for the next record, which is intact. It is for a caller
-// that has read the log itself.
+// Decode returns what [AnyEntry] makes of the next record, which is intact. It is for a caller that
+// has read the log itself.
 func (p *LogPages) Decode(e *machinelog.Entry) (savepoint.AnyRecord, error) {
 	return p.timed((*LogPages).anyEntry, &p.add(nil, e)[0])
 }
@@ -92,11 +58,19 @@ func (p *LogPages) Entry(e *LogEntry) (savepoint.AnyRecord, error) {
 	return p.upcaster.Record(e.Seq, e.Pos, &e.Envelope)
 }
 
-// anyEntry is like Entry, but also works for a kind that is not registered; see DB.DecodeRecord.
-func (p *LogPages) anyEntry(e *LogEntry) (savepoint.AnyRecord, error) {
-	if p.asked != nil {
-		p.asked.Record = e.Envelope
+// AnyEntry returns a decoder that also works for a kind that is not registered; see
+// [DB.DecodeRecord]. It fills in the request for stored data that ctx may carry.
+func AnyEntry(ctx context.Context) RecordDecoder {
+	asked := exchange.StoredOf(ctx)
+	return func(p *LogPages, e *LogEntry) (savepoint.AnyRecord, error) {
+		if asked != nil {
+			asked.Record = e.Envelope
+		}
+		return p.anyEntry(e)
 	}
+}
+
+func (p *LogPages) anyEntry(e *LogEntry) (savepoint.AnyRecord, error) {
 	return p.db.DecodeRecord(p.Kind.Name, p.ID, e.Seq, e.Pos, &e.Envelope)
 }
 

@@ -44,7 +44,7 @@ func (h *handler) moveAtStart(ctx context.Context, id string) (uint64, error) {
 	if h.start.err != nil {
 		return 0, h.start.err
 	}
-	for record, err := range h.games.Events(ctx, id, savepoint.EventRange{Newest: true}) {
+	for record, err := range h.games.Events(ctx, id, savepoint.EventRange{Newest: true, InFile: true}) {
 		if err != nil {
 			return 0, err
 		}

@@ -22,6 +22,7 @@ func SearchWithArchived(ctx context.Context, db *core.DB, q Query) (page savepoi
 	q.Kind = log.Kind.Name // The caller may have listed the machine under a former name of its kind.
 	q.Limit = math.MaxInt32
 	q.Newest = false
+	q.InFile = true // The archived records are added below.
 	q.Cursor = ""
 	err = core.RetryRewritten(ctx, func() error {
 		c := pageCollector{db: db, q: &q, decode: db.DecodeRecord, unpaged: true}

@@ -36,6 +36,7 @@ type Registry struct {
 	statuses
 	runners
 
+	cuts    cutsCache
 	onPurge sync.Map // the keys are of type *purgeHook
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/document"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -109,7 +110,8 @@ func holdsAs[S any](ctx context.Context, s *savepoint.Store[S], event func(savep
 		for seq := range h.Seq + 1 {
 			points[fmt.Sprint("after ", seq)] = savepoint.AtSeq(seq)
 		}
-		for r, err := range s.Events(ctx, h.ID, savepoint.EventRange{GivenUp: true}) {
+		_, base, _ := bridge.Of(s.DB()).Head(ctx, h.Kind, h.ID) // Earlier releases lack EventRange.InFile.
+		for r, err := range s.Events(ctx, h.ID, savepoint.EventRange{After: base, GivenUp: true}) {
 			records = append(records, map[string]any{"meta": fields(r.Meta), "event": event(r.Event), "error": said(err)})
 			if r.Seq%4 == 1 {
 				points[fmt.Sprint("at the time of ", r.Seq)] = savepoint.AtTime(r.Time)

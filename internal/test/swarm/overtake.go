@@ -37,7 +37,7 @@ func (w *world) randomReader(n name) logReader {
 		})}
 	}
 	newest := w.chance(3)
-	events := w.stores[n.Kind].events(n.ID, sp.EventRange{Newest: newest})
+	events := w.stores[n.Kind].events(n.ID, sp.EventRange{Newest: newest, InFile: true})
 	return logReader{"Events", seqsOf(events, func(e *entry, _ error) uint64 { return e.Seq }), newest}
 }
 

@@ -64,7 +64,7 @@ func (w *world) sightAt(n name, seq uint64) sighting {
 		w.must("Load", err)
 		s.state = &st.Value
 	}
-	for e, err := range store.events(n.ID, sp.EventRange{}) {
+	for e, err := range store.events(n.ID, sp.EventRange{InFile: true}) {
 		if !isAny(err, sp.ErrNewer, sp.ErrUnsupported, sp.ErrCompacted) {
 			w.must("Events", err)
 			if w.keeps(n) { // A redaction may have changed only earlier states.

@@ -97,7 +97,7 @@ func (b *leaderboard[S]) settle(ctx context.Context, id string) error {
 	}
 	// A deleted game keeps its result, and a new game under its ID continues the same log.
 	var began, deleted uint64
-	for r, err := range b.games.Events(ctx, id, savepoint.EventRange{To: latest.Seq}) {
+	for r, err := range b.games.Events(ctx, id, savepoint.EventRange{To: latest.Seq, InFile: true}) {
 		switch {
 		case err != nil && r.Seq == 0: // Other errors concern a single record.
 			return unlessGone(err)
