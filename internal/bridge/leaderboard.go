@@ -2,7 +2,6 @@ package bridge
 
 import (
 	"context"
-	"fmt"
 	"iter"
 	"slices"
 
@@ -55,7 +54,8 @@ func (b DB) Tips(ctx context.Context, kind string, ids []string) (map[string]exc
 		case m.Err != nil:
 			return nil, core.Corrupt(k, m.ID, "head", m.Raw.Seq, m.Err)
 		default:
-			tips[m.ID] = exchange.Tip{Created: core.TimeOf(m.Head.Created), Seq: m.Raw.Seq}
+			reused := m.Head.Life > 1 || (m.Head.Life == 1 && !m.Head.Deleted)
+			tips[m.ID] = exchange.Tip{Created: core.TimeOf(m.Head.Created), Seq: m.Raw.Seq, Reused: reused}
 		}
 	}
 	return tips, nil
@@ -106,16 +106,16 @@ func (b DB) Sweeps(games, markers, name string) projection.Sweeps {
 	return projection.Sweeps{
 		Notes:   b.core.Notes,
 		Name:    name,
-		Rules:   fmt.Sprintln(k.Name, k.PackedVersion, k.Final, markers),
+		Rules:   projection.Rules(k.Name, k.PackedVersion, k.Final, markers),
 		Balance: balance,
 		Eras:    b.core.Eras,
 	}
 }
 
-// OnPurge makes Store.Purge and retention call fn before they lock a machine of the kind. If fn
-// fails, the machine is not purged.
-func (b DB) OnPurge(kind string, fn func(ctx context.Context, id string) error) {
-	b.core.Projections.OnPurge(kind, fn)
+// OnErasure makes Store.Purge, Store.Redact and retention call fn before they lock a machine of the
+// kind. If fn fails, the machine stays as it is.
+func (b DB) OnErasure(kind string, fn func(ctx context.Context, id string, purge bool) error) {
+	b.core.Projections.OnErasure(kind, fn)
 }
 
 // Lives returns the lives of a machine, starting with the one that record from belongs to. It

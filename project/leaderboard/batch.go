@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -12,7 +13,7 @@ var countBatch = threshold.New("leaderboard.countBatch", 32, 2)
 
 // batchSize returns countBatch, or less if the engine limits the size of a transaction.
 func (b *Board) batchSize() int {
-	const itemsPerGame = 9 // a marker and two scores, each with a head, a new snapshot and an old one
+	const itemsPerGame = 12 // a marker, two scores and a list of sources, each with a head and two snapshots
 	if limit := b.inner.Engine().Limits().MaxItems; limit > 0 {
 		return min(countBatch, limit/itemsPerGame)
 	}
@@ -23,7 +24,7 @@ func (b *Board) batchSize() int {
 // counted instead of failing.
 func (b *Board) updateScoresOrSkip(ctx context.Context, ids ...string) error {
 	for batch := range slices.Chunk(ids, b.batchSize()) {
-		err := b.updateTogether(ctx, batch)
+		err := exclusively(ctx, b.counting, func() error { return b.updateTogether(ctx, batch) })
 		if err != nil && isFaultOfGame(ctx, err) {
 			err = b.updateSingly(ctx, batch)
 		}
@@ -34,21 +35,27 @@ func (b *Board) updateScoresOrSkip(ctx context.Context, ids ...string) error {
 	return nil
 }
 
-// updateTogether counts a batch of games, and fails if any of them does.
-func (b *Board) updateTogether(ctx context.Context, ids []string) error {
+// exclusively calls fn while it holds a lock, unless ctx is done first.
+func exclusively(ctx context.Context, lock chan struct{}, fn func() error) error {
 	select {
-	case b.counting <- struct{}{}:
-		defer func() { <-b.counting }()
+	case lock <- struct{}{}:
+		defer func() { <-lock }()
+		return fn()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// updateTogether counts a batch of games, and fails if any of them does.
+func (b *Board) updateTogether(ctx context.Context, ids []string) error {
 	games, err := b.inner.Tips(ctx, b.games.Kind(), ids)
 	if err != nil {
 		return err
 	}
 	var markerIDs []string
 	for id, game := range games {
-		markerIDs = append(markerIDs, b.markerID(id, game.Created))
+		marker := bridge.MarkerID(id, game.Created)
+		markerIDs = append(markerIDs, marker, bridge.RetiredID(marker))
 	}
 	markers, err := b.inner.Tips(ctx, b.markers.Kind(), markerIDs)
 	if err != nil {
@@ -56,7 +63,8 @@ func (b *Board) updateTogether(ctx context.Context, ids []string) error {
 	}
 	var outcomes []outcome
 	for _, id := range ids {
-		_, marked := markers[b.markerID(id, games[id].Created)]
+		marker := bridge.MarkerID(id, games[id].Created)
+		marked := markers[marker].Seq > 0 || markers[bridge.RetiredID(marker)].Seq > 0
 		err := b.readOutcomes(ctx, id, games[id], marked, func(o outcome) error {
 			outcomes = append(outcomes, o)
 			return nil

@@ -2,6 +2,7 @@ package leaderboard
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -36,7 +37,7 @@ func TestKinds_AlternateWithTheExampleOfRelease060(t *testing.T) {
 		for _, id := range []string{"a", "b", "c", "d", "e", "f"} {
 			require.NoError(t, count(id))
 		}
-		assert.Equal(t, turn.want, top(), "turn %d", i)
+		assert.Equal(t, asShownBy(i%2 == 0, turn.want), top(), "turn %d", i)
 		assert.NotRegexp(t, "level=(WARN|ERROR)", l.logged.String(), "turn %d", i)
 		l.close()
 	}
@@ -69,9 +70,18 @@ func TestKinds_AlternateWithinAGame(t *testing.T) {
 				got = top()
 				l.close()
 			}
-			assert.Equal(t, want, got, "%s, with the example at step %d", steps, first)
+			assert.Equal(t, asShownBy((len(strings.Fields(steps))-1)%2 == first, want), got, "%s, with the example at step %d", steps, first)
 		}
 	}
+}
+
+// asShownBy removes the names from standings for the old example, which has only those that it has
+// stored itself.
+func asShownBy(old bool, standings string) string {
+	if !old {
+		return standings
+	}
+	return regexp.MustCompile(`[A-Z]`).ReplaceAllString(standings, "")
 }
 
 // openRelease opens the leaderboard of the old example, or else sets l.Board. top returns what bob
@@ -79,7 +89,7 @@ func TestKinds_AlternateWithinAGame(t *testing.T) {
 func openRelease(l *league, old bool) (count func(id string) error, top func() string) {
 	show := func(best any, err error) string {
 		require.NoError(l.t, err)
-		return fmt.Sprint(best)
+		return asShownBy(old, fmt.Sprint(best))
 	}
 	if old {
 		count, top, err := release060.Open(l.duels, func(d *duel) release060.Player { return release060.Player(duelWinner(d)) })

@@ -2,6 +2,7 @@ package leaderboard
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -170,10 +171,24 @@ func (l league) catchUp() string {
 	return l.best()
 }
 
-// best returns the best three players, as in "ANN:2 BOB:1".
+// best returns the best three players, as in "ANN:2 BOB:1". A player without a name is shown by
+// the ID in capitals, so that the owner of a purged win can be told.
 func (l league) best() string {
 	l.t.Helper()
-	best, err := l.Top(l.ctx, 3, "")
+	return l.rows(l.TopWithNames(l.ctx, 3, "", func(id string) (string, error) {
+		name, err := l.nameOf(l.ctx, id)
+		return cmp.Or(name, strings.ToUpper(id)), err
+	}))
+}
+
+// shown is like best, but has only the names that Top returns.
+func (l league) shown() string {
+	l.t.Helper()
+	return l.rows(l.Top(l.ctx, 3, ""))
+}
+
+func (l league) rows(best []Standing, err error) string {
+	l.t.Helper()
 	require.NoError(l.t, err)
 	var rows []string
 	for _, s := range best {
@@ -185,7 +200,9 @@ func (l league) best() string {
 func (l league) markedGames() (ids []string) {
 	for h, err := range l.markers.List(l.ctx, savepoint.ListOptions{Deleted: true}) {
 		require.NoError(l.t, err)
-		ids = append(ids, strings.Split(h.ID, "@")[0])
+		if game, _, ok := strings.Cut(h.ID, "@"); ok {
+			ids = append(ids, game)
+		}
 	}
 	return ids
 }

@@ -1,11 +1,11 @@
 package leaderboard
 
 import (
-	"crypto/sha256"
 	"fmt"
-	"time"
+	"strings"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // This file defines what a leaderboard stores. Servers with a copy of the leaderboard of the
@@ -14,12 +14,14 @@ import (
 // A Score is the stored total of one player. Its machine has the player's ID. If no machine can
 // have that ID, it has "sha256:" and the hash of the ID in hexadecimal.
 type Score struct {
+	// Name is empty in the score of a player, unless an earlier release has written it. The kind also
+	// has a machine without wins for each player, whose Name lists the games that have the name.
 	Name   string
 	Wins   int
 	Erased bool // see [Board.Erase]
 }
 
-// A Marker records whose score includes a game.
+// A Marker records whose score includes a game. It outlasts the game, which an import can bring back.
 type Marker struct {
 	Seq    uint64 // the game has been counted as of this record
 	Winner string // the ID of the score, or ""
@@ -67,20 +69,8 @@ func scoreLabels(s *Score) (labels []string) {
 
 // scoreID returns the ID of a player's score, or "" for no player.
 func (b *Board) scoreID(player string) string {
-	if player == "" || b.inner.CheckID(player) == nil {
+	if player == "" || (b.inner.CheckID(player) == nil && !strings.HasPrefix(player, sourcesPrefix)) {
 		return player
 	}
-	return hashed(player)
+	return bridge.HashedID(player)
 }
-
-// markerID returns the ID of a game's marker. It includes the time of creation, because a purged
-// game's ID can be used again.
-func (b *Board) markerID(game string, created time.Time) string {
-	suffix := fmt.Sprint("@", created.UnixMicro())
-	if b.inner.CheckID(game+suffix) != nil { // It is too long.
-		game = hashed(game)
-	}
-	return game + suffix
-}
-
-func hashed(id string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(id))) }

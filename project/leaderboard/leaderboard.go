@@ -17,14 +17,22 @@
 //   - After an undo or a repair, the win goes to the new winner, if there is one. Restarting a game
 //     in place counts as an undo.
 //   - A game that is deleted, archived or purged keeps its win. Store.Purge and retention first
-//     count a game if that is necessary. A process that has not called [New] cannot do so; the
-//     log and DB.Health then report the loss, as they do for any projection.
+//     count a game if that is necessary. A process that has not called [New] cannot do so. The
+//     command "purge" then refuses; after another program, the log and DB.Health report the loss.
+//   - A game that is purged and imported again counts once.
 //   - A fork is another game, and so is a new game under a deleted or purged ID. Recovering such an
 //     ID to a state of its earlier game changes the result of the new one.
 //   - After a changed rule or a rollback, a game counts with the result that its players saw.
 //     If a deleted game has not been counted and that result can no longer be read, it is a failure.
 //   - A change to Kind.Final or to the winner function may leave the games that have already been
 //     counted as they are. To count them again, choose other [Names].
+//
+// # Names
+//
+// The leaderboard stores only the IDs of the players. [Board.Top] reads each name from the player's
+// latest win, so a name is gone as soon as it has been redacted there. If that game has been purged,
+// one of the seven wins before it stands in, and otherwise the name is empty. If players should keep
+// their names for longer than their games, call [Board.TopWithNames].
 //
 // # Failures
 //
@@ -55,8 +63,8 @@ import (
 type Player struct {
 	// ID identifies the player, and may be any string. It is empty if nobody has won, as in a draw.
 	ID string
-	// Name is what [Board.Top] shows. A score keeps the name from the last counted win that had one.
-	// That may be an older game, if [Board.Count] has counted a later one ahead of [Board.Run].
+	// Name is what [Board.Top] shows, from the last counted win that had one. That may be an older
+	// game, if [Board.Count] has counted a later one ahead of [Board.Run].
 	Name string
 }
 
@@ -80,6 +88,8 @@ type Board struct {
 	// counting is held during a batch. The sweep and the projection of a new leaderboard meet the same
 	// games, and would otherwise both read them.
 	counting chan struct{}
+	tidying  chan struct{}       // held during tidyScores, and guards named
+	named    map[string][]source // see sourcesOfNamed
 }
 
 // New returns the leaderboard of games, and registers the two [Kinds] in which it is stored. If
@@ -98,7 +108,7 @@ func New[S any](games *savepoint.Store[S], winner func(*S) Player, names *Names)
 	b := &Board{db: db, inner: bridge.Of(db), names: names.withDefaults(), games: games}
 	b.log = b.inner.Logger()
 	b.final = b.inner.FinalPhases(games.Kind())
-	b.counting = make(chan struct{}, 1)
+	b.counting, b.tidying = make(chan struct{}, 1), make(chan struct{}, 1)
 	r := results[S]{games: games, final: b.final, winner: winner}
 	b.resultAt = r.at
 	b.resultInSnapshot = r.inSnapshot
@@ -109,7 +119,8 @@ func New[S any](games *savepoint.Store[S], winner func(*S) Player, names *Names)
 		return nil, b.wrap(err)
 	}
 	b.sweeps = b.inner.Sweeps(games.Kind(), b.names.Markers, b.names.Projection)
-	b.inner.OnPurge(games.Kind(), b.countBeforePurge)
+	b.inner.OnErasure(games.Kind(), b.beforeErasure)
+	_ = b.sweeps.Declare(context.Background()) // A read-only database fails here, and a sweep writes it too.
 	return b, nil
 }
 
@@ -137,9 +148,9 @@ func (b *Board) register() (err error) {
 	return nil
 }
 
-// Erase removes the name and the wins of the player with the given ID, and keeps the player's games
-// from adding them again, including future ones. The ID remains, in the score and in the markers of
-// the games won. Other leaderboards are not affected.
+// Erase removes the wins of the player with the given ID, and keeps the player's games from
+// adding them again, including future ones. The ID remains, in the score and in the markers of the
+// games won. Other leaderboards are not affected.
 func (b *Board) Erase(ctx context.Context, player string) error {
 	if player == "" {
 		return b.wrap(fmt.Errorf("%w: the ID of the player to erase is empty", savepoint.ErrBadID))

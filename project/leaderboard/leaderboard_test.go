@@ -109,7 +109,7 @@ func TestErase_LeavesNoHistory(t *testing.T) {
 	l = openLeague(t, path)
 	l.play("later", "bob")
 	assert.Equal(t, "EVE:4", l.catchUp())
-	for player, want := range map[string]Score{"ann": {Erased: true}, "bob": {Erased: true}, "eve": {Name: "EVE", Wins: 4}} {
+	for player, want := range map[string]Score{"ann": {Erased: true}, "bob": {Erased: true}, "eve": {Wins: 4}} {
 		var stored []Score
 		for seq := range uint64(10) {
 			if s, err := l.scores.At(l.ctx, player, savepoint.AtSeq(seq+1)); err == nil {

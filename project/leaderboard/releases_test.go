@@ -46,13 +46,13 @@ func TestRun_RenamedKind(t *testing.T) {
 		renamed.Name = "fight"
 		l = setup{kind: &renamed}.open(t, path)
 		assert.Equal(t, "ANN:2 BOB:1 CY:1", l.run())
-		assert.Len(t, l.markedGames(), 3)
 		l.close()
 
 		renamed.Name = "match"
 		renamed.FormerNames = []string{"duel"}
 		l = setup{kind: &renamed}.open(t, path)
 		assert.Equal(t, "ANN:2 BOB:1 CY:1", l.run())
+		assert.Equal(t, "ANN:2 BOB:1 :1", l.shown())
 		l.play("kept", "undo bob")
 		synctest.Wait()
 		assert.Equal(t, "BOB:2 ANN:1 CY:1", l.best())

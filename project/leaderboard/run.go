@@ -15,7 +15,7 @@ import (
 )
 
 // Run counts the games as they finish, until ctx is done or the database is closed. Once a day, it
-// also looks for games that it has missed, and removes the markers of purged games. It does so when
+// also looks for games that it has missed, and forgets the IDs of purged games. It does so when
 // it starts too, if there may be any, as after a command or a release without the leaderboard has
 // written to the database. Start it in a goroutine, in each process that shares the database.
 //

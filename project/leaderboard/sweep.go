@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
@@ -33,8 +33,8 @@ func (b *Board) sweepDaily(ctx context.Context) {
 }
 
 // sweep compares the markers with the games. It counts the games that the projection has missed,
-// because they were broken or have no records, as after SnapshotOnly. It also removes the markers
-// of purged games. A deleted game needs its marker, because it can be recovered.
+// because they were broken or have no records, as after SnapshotOnly. It also retires the markers
+// of purged games.
 func (b *Board) sweep(ctx context.Context) error {
 	// The markers are listed first, so that a new game is not mistaken for a purged one.
 	unused, err := b.listMarkers(ctx)
@@ -42,17 +42,26 @@ func (b *Board) sweep(ctx context.Context) error {
 		return err
 	}
 	var missed []savepoint.Head
-	err = b.matchMarkers(b.games.List(ctx, everyGame), unused, func(game savepoint.Head, counted time.Time, marked bool) {
+	unreadable := map[string]bool{}
+	for game, err := range b.games.List(ctx, everyGame) {
+		if err != nil && game.ID == "" {
+			return err
+		}
+		if err != nil { // Its time of creation is unknown, so all markers for its ID stay.
+			unreadable[game.ID], unreadable[bridge.HashedID(game.ID)] = true, true
+			continue
+		}
+		id := bridge.MarkerID(game.ID, game.Created)
+		counted, marked := unused[id]
+		delete(unused, id)
 		uncounted := !marked && b.mayBeFinal(game.Phase, game.Upcast)
 		mayBeStale := marked && b.final[game.Phase] && !counted.After(game.Updated)
 		if uncounted || mayBeStale {
 			missed = append(missed, game)
 		}
-	})
-	if err != nil {
-		return err
 	}
-	// Oldest first, so that a score ends with the player's latest name.
+	maps.DeleteFunc(unused, func(id string, _ time.Time) bool { return unreadable[id[:strings.LastIndex(id, "@")]] })
+	// Oldest first, so that a player's latest name is found first.
 	slices.SortFunc(missed, func(x, y savepoint.Head) int { return x.Updated.Compare(y.Updated) })
 	var ids []string
 	for _, game := range missed {
@@ -61,81 +70,36 @@ func (b *Board) sweep(ctx context.Context) error {
 	if err := b.updateScoresOrSkip(ctx, ids...); err != nil {
 		return err
 	}
-	if err := b.spareUnregistered(ctx, unused); err != nil {
+	if err := exclusively(ctx, b.tidying, func() error { return b.tidyScores(ctx) }); err != nil {
 		return err
 	}
-	return b.purgeMarkers(ctx, slices.Sorted(maps.Keys(unused)))
+	return b.retireMarkers(ctx, slices.Sorted(maps.Keys(unused)))
 }
 
 var everyGame = savepoint.ListOptions{Deleted: true}
 
-// matchMarkers removes the markers of the given games from unused. It calls visit for each readable
-// game, with the time of its marker's last change, if it has one.
-func (b *Board) matchMarkers(games iter.Seq2[savepoint.Head, error], unused map[string]time.Time, visit func(game savepoint.Head, counted time.Time, marked bool)) error {
-	unreadable := map[string]bool{}
-	for game, err := range games {
-		if err != nil && game.ID == "" {
-			return err
-		}
-		if err != nil { // Its time of creation is unknown, so all markers for its ID stay.
-			unreadable[game.ID] = true
-			unreadable[hashed(game.ID)] = true
-			continue
-		}
-		id := b.markerID(game.ID, game.Created)
-		counted, marked := unused[id]
-		delete(unused, id)
-		visit(game, counted, marked)
-	}
-	maps.DeleteFunc(unused, func(id string, _ time.Time) bool {
-		game := id[:max(0, strings.LastIndex(id, "@"))]
-		return unreadable[game]
-	})
-	return nil
-}
-
-// spareUnregistered removes the markers of the games of unregistered kinds from unused. A release that
-// misspells the kind, or renames it without Kind.FormerNames, does not see the earlier games. Without
-// their markers, the corrected release would count them again.
-func (b *Board) spareUnregistered(ctx context.Context, unused map[string]time.Time) error {
-	if len(unused) == 0 {
-		return nil
-	}
-	kinds, err := b.db.Kinds(ctx)
-	if err != nil {
-		return err
-	}
-	for _, kind := range kinds {
-		if kind.Registered {
-			continue
-		}
-		err := b.matchMarkers(b.db.List(ctx, kind.Name, everyGame), unused, func(savepoint.Head, time.Time, bool) {})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // listMarkers returns the time of each marker's last change, by ID. The time is zero if the marker
-// is unreadable.
+// is unreadable. Retired markers are omitted.
 func (b *Board) listMarkers(ctx context.Context) (map[string]time.Time, error) {
 	updated := map[string]time.Time{}
 	for marker, err := range b.markers.List(ctx, savepoint.ListOptions{}) {
 		if err != nil && marker.ID == "" {
 			return nil, err
 		}
-		updated[marker.ID] = marker.Updated
+		if strings.Contains(marker.ID, "@") {
+			updated[marker.ID] = marker.Updated
+		}
 	}
 	return updated, nil
 }
 
-func (b *Board) purgeMarkers(ctx context.Context, ids []string) error {
+// retireMarkers moves markers to their [bridge.RetiredID].
+func (b *Board) retireMarkers(ctx context.Context, ids []string) error {
 	for batch := range slices.Chunk(ids, purgeBatch) {
 		var purges sync.WaitGroup
 		errs := make([]error, len(batch))
 		for i, id := range batch {
-			purges.Go(func() { errs[i] = unlessGone(b.markers.Purge(ctx, id)) })
+			purges.Go(func() { errs[i] = b.retire(ctx, id) })
 		}
 		purges.Wait()
 		if err := cmp.Or(errs...); err != nil {
@@ -143,4 +107,15 @@ func (b *Board) purgeMarkers(ctx context.Context, ids []string) error {
 		}
 	}
 	return nil
+}
+
+func (b *Board) retire(ctx context.Context, id string) error {
+	marker, err := b.markers.Load(ctx, id)
+	if err == nil {
+		_, err = b.markers.Save(ctx, bridge.RetiredID(id), marker.Value)
+	}
+	if unlessGone(err) != nil && !isCorrupt(err) {
+		return err
+	}
+	return unlessGone(b.markers.Purge(ctx, id))
 }

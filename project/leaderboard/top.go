@@ -24,31 +24,63 @@ type Standing struct {
 // includes a game that has just finished, call [Board.Count] first.
 //
 // Players with equal wins are in the order of Store.List. A corrupt score is omitted, and the
-// database reports it like any corrupt machine. Top loads only the best scores, however many
-// players there are.
+// database reports it like any corrupt machine. Top loads only the best scores, and a game of each
+// for the name, however many players there are.
 //
 // A player who wins during the call has the old score or the new one. With savepoint.Options.Shared,
 // the player may be missing from that one result if another process counts the win.
 func (b *Board) Top(ctx context.Context, n int, viewer string) ([]Standing, error) {
+	return b.top(ctx, n, viewer, func(r row) (string, error) {
+		if r.Name == "" {
+			return b.nameOf(ctx, r.id)
+		}
+		sources, err := b.sourcesOfNamed(ctx, r.id) // The stored name may have been erased.
+		if err != nil {
+			return "", err
+		}
+		return b.nameOf(ctx, r.id, sources...)
+	})
+}
+
+// TopWithNames is like [Board.Top], but calls name with the ID of each player's [Score] instead of
+// reading the games. Use it if you store the names elsewhere, or if you purge old games.
+func (b *Board) TopWithNames(ctx context.Context, n int, viewer string, name func(player string) (string, error)) ([]Standing, error) {
+	return b.top(ctx, n, viewer, func(r row) (string, error) { return name(r.id) })
+}
+
+// A row is a score with its ID.
+type row struct {
+	Score
+	id string
+}
+
+func (b *Board) top(ctx context.Context, n int, viewer string, nameOf func(row) (string, error)) ([]Standing, error) {
 	if n < 0 {
 		return nil, b.wrap(fmt.Errorf("Top was asked for %d players: pass 0 or more", n))
 	}
-	r := ranking{Board: b, n: n, viewer: b.scoreID(viewer), best: []Standing{}, seen: map[string]bool{}}
+	r := ranking{Board: b, n: n, seen: map[string]bool{}}
 	if err := r.fill(ctx); err != nil {
 		return nil, b.wrap(err)
 	}
 	// The highest scores share their labels, and any score can change during the search.
-	slices.SortStableFunc(r.best, func(x, y Standing) int { return cmp.Compare(y.Wins, x.Wins) })
-	return r.best[:min(n, len(r.best))], nil
+	slices.SortStableFunc(r.best, func(x, y row) int { return cmp.Compare(y.Wins, x.Wins) })
+	standings := []Standing{}
+	for _, score := range r.best[:min(n, len(r.best))] {
+		name, err := nameOf(score)
+		if err != nil {
+			return nil, b.wrap(err)
+		}
+		standings = append(standings, Standing{Name: name, Wins: score.Wins, You: score.id == b.scoreID(viewer)})
+	}
+	return standings, nil
 }
 
 // A ranking holds the state of one call of Top.
 type ranking struct {
 	*Board
-	n      int
-	viewer string
-	best   []Standing
-	seen   map[string]bool // the IDs of the scores in best
+	n    int
+	best []row
+	seen map[string]bool // the IDs of the scores in best
 
 	labeled exchange.LabelLister
 }
@@ -116,7 +148,7 @@ func (r *ranking) add(ctx context.Context, id string) error {
 	}
 	if score.Value.Wins > 0 {
 		r.seen[id] = true
-		r.best = append(r.best, Standing{Name: score.Value.Name, Wins: score.Value.Wins, You: id == r.viewer})
+		r.best = append(r.best, row{score.Value, id})
 	}
 	return nil
 }

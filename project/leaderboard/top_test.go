@@ -27,12 +27,12 @@ func TestTop_MatchesASort(t *testing.T) {
 		id := fmt.Sprintf("%02d", i)
 		limit := []int{3, 12, 1000, 2 * maxLabeled, 1 << 30}[i%5]
 		wins := 1 + random.IntN(limit)
-		l.ok(l.scores.Save(l.ctx, id, Score{Name: "player " + id, Wins: wins}))
+		l.ok(l.scores.Save(l.ctx, id, Score{Wins: wins}))
 		want = append(want, Standing{Name: "player " + id, Wins: wins, You: id == "07"})
 	}
 	slices.SortStableFunc(want, func(x, y Standing) int { return cmp.Compare(y.Wins, x.Wins) })
 	for _, n := range []int{0, 1, 10, 40, 75, 80, 1000} {
-		best, err := l.Top(l.ctx, n, "07")
+		best, err := l.TopWithNames(l.ctx, n, "07", func(id string) (string, error) { return "player " + id, nil })
 		require.NoError(t, err)
 		assert.Equal(t, want[:min(n, len(want))], best, "the best %d", n)
 	}
@@ -53,7 +53,7 @@ func TestTop_LoadsOnlyTheBest(t *testing.T) {
 	quiet := setup{options: savepoint.Options{NoVerify: true, NoRecoverAll: true}}
 	l = openWithScores(t, quiet, path, func(s *Score) { loaded.Store(s.Name, true) })
 	loaded.Clear()
-	assert.Equal(t, "b:100 a:99 e:1", l.best())
+	assert.Equal(t, "B:100 A:99 E:1", l.best())
 	assert.Len(t, maps.Collect(loaded.Range), 3)
 }
 
@@ -64,6 +64,7 @@ func TestTop_IncludesAScoreThatRisesPastTheSearch(t *testing.T) {
 			l := openLeague(t, path)
 			l.ok(l.scores.Save(l.ctx, "ann", Score{Name: "ANN", Wins: 2}))
 			l.play("first", "bob count")
+			l.ok(l.scores.Save(l.ctx, "bob", Score{Name: "BOB", Wins: 1})) // The names only identify the scores.
 			l.play("second", "bob")
 			l.close()
 

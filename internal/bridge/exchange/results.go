@@ -9,6 +9,7 @@ import (
 type Tip struct {
 	Created time.Time
 	Seq     uint64
+	Reused  bool // a record has followed a deletion, so the log may have several games
 }
 
 // A LabelLister lists the IDs of the machines with a label, and reads page heads at a time. It omits

@@ -26,21 +26,31 @@ var purgesNote = notes.Declare[[]Purge](listSpec(record.NotePurges))
 // running.
 const maxPurges = 1000
 
-type purgeHook struct {
+type erasureHook struct {
 	kind string
-	fn   func(ctx context.Context, id string) error
+	fn   func(ctx context.Context, id string, purge bool) error
 }
 
-// OnPurge makes BeforePurge call fn for the machines of a kind.
-func (r *Registry) OnPurge(kind string, fn func(ctx context.Context, id string) error) {
-	r.onPurge.Store(&purgeHook{kind, fn}, nil)
+// OnErasure makes BeforePurge and BeforeRedact call fn for the machines of a kind.
+func (r *Registry) OnErasure(kind string, fn func(ctx context.Context, id string, purge bool) error) {
+	r.onErasure.Store(&erasureHook{kind, fn}, nil)
 }
 
 // BeforePurge gives the leaderboards a last chance to read a machine, which must not be locked.
-func (r *Registry) BeforePurge(ctx context.Context, kind, id string) (err error) {
-	for key := range r.onPurge.Range {
-		if hook := key.(*purgeHook); hook.kind == kind && err == nil {
-			err = hook.fn(ctx, id)
+func (r *Registry) BeforePurge(ctx context.Context, kind, id string) error {
+	return r.beforeErasure(ctx, kind, id, true)
+}
+
+// BeforeRedact lets the leaderboards remove what they have copied from a machine, which must not be
+// locked.
+func (r *Registry) BeforeRedact(ctx context.Context, kind, id string) error {
+	return r.beforeErasure(ctx, kind, id, false)
+}
+
+func (r *Registry) beforeErasure(ctx context.Context, kind, id string, purge bool) (err error) {
+	for key := range r.onErasure.Range {
+		if hook := key.(*erasureHook); hook.kind == kind && err == nil {
+			err = hook.fn(ctx, id, purge)
 		}
 	}
 	return err

@@ -36,8 +36,8 @@ type Registry struct {
 	statuses
 	runners
 
-	cuts    cutsCache
-	onPurge sync.Map // the keys are of type *purgeHook
+	cuts      cutsCache
+	onErasure sync.Map // the keys are of type *erasureHook
 }
 
 // New returns the Registry of a database.

@@ -2,7 +2,9 @@ package projection
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -34,6 +36,42 @@ type lastSweep struct {
 }
 
 var sweepNote = notes.Declare[lastSweep](notes.Spec{Name: record.NoteLeaderboard, What: "the time of a leaderboard's latest sweep", IfCorrupt: notes.Ignore})
+
+// Rules returns the value of Sweeps.Rules. The word "nameless" sets it apart from the rules of the
+// releases that stored names in the scores.
+func Rules(games string, version uint64, final map[string]bool, markers string) string {
+	return fmt.Sprintln(games, version, "nameless", final, markers)
+}
+
+// Declare stores that the leaderboard exists, unless that is known. It leaves a sweep due.
+func (s Sweeps) Declare(ctx context.Context) error {
+	return sweepNote.Of(s.Name).Update(ctx, s.Notes, func(last *lastSweep) error {
+		if last.Rules == "" {
+			last.Rules = s.Rules
+		}
+		return nil
+	})
+}
+
+// Leaderboards returns the leaderboards of a kind: the kind of each one's markers, by the name of its
+// projection. all holds the names of the stored notes.
+func Leaderboards(ctx context.Context, store notes.Store, all []string, games string) (map[string]string, error) {
+	markers := map[string]string{}
+	for _, note := range all {
+		name, ok := strings.CutPrefix(note, record.NoteLeaderboard)
+		if !ok {
+			continue
+		}
+		last, err := sweepNote.Of(name).Read(ctx, store)
+		if err != nil {
+			return nil, err
+		}
+		if rules, kind, ok := strings.CutLast(last.Rules, "] "); ok && strings.HasPrefix(rules, games+" ") {
+			markers[name] = strings.TrimSuffix(kind, "\n")
+		}
+	}
+	return markers, nil
+}
 
 // DueIn returns the time until the latest sweep has the given age. It returns 0 if there is another
 // reason to sweep, or if that is unknown.
