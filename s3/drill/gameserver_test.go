@@ -270,7 +270,7 @@ func (s *gameServer) games(ctx context.Context, unarchive bool) (map[string]game
 
 func readGame(ctx context.Context, store *savepoint.Store[game], id string) (gameView, error) {
 	var view gameView
-	for r, err := range store.Events(ctx, id, savepoint.EventRange{}) {
+	for r, err := range store.Events(ctx, id, savepoint.EventRange{InFile: true}) {
 		if err != nil {
 			return view, err
 		}

@@ -56,7 +56,7 @@ func describe(t *testing.T, s *savepoint.Store[chat]) string {
 		st, err := s.Load(t.Context(), head.ID)
 		require.NoError(t, err)
 		fmt.Fprintln(&b, head.ID, st.Value)
-		for rec, err := range s.Events(t.Context(), head.ID, savepoint.EventRange{}) {
+		for rec, err := range s.Events(t.Context(), head.ID, savepoint.EventRange{InFile: true}) {
 			fmt.Fprintln(&b, " record", rec.Seq, rec.Pos, rec.Event, err != nil)
 		}
 		for snap, err := range s.Snapshots(t.Context(), head.ID, savepoint.SnapshotRange{}) {

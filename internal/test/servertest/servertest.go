@@ -97,7 +97,7 @@ func (s *servers) requireSound(k savepoint.Kind[ledger], id string, n int) ledge
 		rep, err := c.Verify(s.Context(), id)
 		require.NoError(s, err)
 		require.Empty(s, rep.Divergences)
-		for _, err := range c.Events(s.Context(), id, savepoint.EventRange{}) {
+		for _, err := range c.Events(s.Context(), id, savepoint.EventRange{InFile: true}) {
 			require.NoError(s, err)
 		}
 	}
