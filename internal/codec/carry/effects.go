@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 )
@@ -15,34 +16,23 @@ import (
 // states oldest first. A change is made of the data if:
 //
 //  1. It is text, or a key, that differs only in forms of the erased text; see madeOf.
-//  2. It was accepted before in the same field, or in any field if it is text.
-//  3. The edited move has made it in a single value next to such text or under such a key, as with a
-//     hash of the name. The top level of a state does not count, because it belongs to all players. For
-//     the same reason, a number counts only in an element of a list or a map.
-//  4. It follows from an edit of something other than text: it is the same change, or the edited move
-//     has changed its field, or no text was erased at all. That never covers the other entries of a map
-//     in which a key changes, or the lists and maps that a move changes after it has lost text too.
-//  5. It divides an entry between an erased key and its replacement, as when only some records change.
+//  2. An edited payload has the same change, as when Apply copies a number. Or a state that no move
+//     has computed has it in the same field, or in any field if it is text.
+//  3. It divides an entry between an erased key and its replacement, as when only some records change.
 //
-// Rules 1 and 3 do not cover text that gains or loses another player's name; see changesKept.
+// Rule 1 does not cover text that gains or loses another player's name; see changesKept.
 // All else is a side effect. Paths have only the names of fields, because other keys are data.
 type Effects struct {
-	SelfCoded bool            // equal values may have different binary forms
-	Kept      func() []string // the text that the moves still have after the redaction; may be nil
+	Same func(a, b []byte) bool // compares two states whose equal values may have different bytes; may be nil
+	Kept func() []string        // the text that the moves still have after the redaction; may be nil
 
 	isField  func(key string) bool
 	erased   map[string]string  // the erased text, with its replacement
 	encoded  []*Effects         // for each of encodings, one that has only the erased text, in that form
 	accepted map[[3]string]bool // the changes of rule 2: the field, and both encoded values
-	free     map[string]bool    // the fields of rule 4
 	changed  map[string]bool
 	forms    map[[2]string]bool // the short pairs that rule 1 has accepted, which most states repeat
 	keys     map[[2]string]bool // likewise for the keys that are exact replacements
-
-	edited     bool // the current record has lost something
-	opaque     bool // that was not only text
-	mixed      bool // its payload has lost both
-	everOpaque bool
 }
 
 // NewEffects returns an Effects. isField reports whether a key of a state names a field.
@@ -56,7 +46,6 @@ func NewEffects(isField func(key string) bool) *Effects {
 		encoded:  encoded,
 		erased:   map[string]string{},
 		accepted: map[[3]string]bool{},
-		free:     map[string]bool{},
 		changed:  map[string]bool{},
 		forms:    map[[2]string]bool{},
 		keys:     map[[2]string]bool{},
@@ -65,19 +54,13 @@ func NewEffects(isField func(key string) bool) *Effects {
 
 // Next advances to a record. payload is zero if it is not edited, and metadata is what it has lost.
 func (e *Effects) Next(payload Pair, metadata map[string]string) {
-	e.edited = len(metadata) > 0 || !bytes.Equal(payload.Before, payload.After)
-	e.opaque = false
-	e.mixed = false
-	if !e.edited {
+	if len(metadata) == 0 && bytes.Equal(payload.Before, payload.After) {
 		return
 	}
 	edit := NewHistory(e.isField)
 	edit.Next(payload)
 	e.erase(metadata)
 	e.erase(edit.removed)
-	e.opaque = edit.opaque
-	e.everOpaque = e.everOpaque || edit.opaque
-	e.mixed = edit.opaque && len(edit.removed) > 0
 	if edit.opaque {
 		j := judgment{Effects: e, acceptsAll: true, inEvent: true}
 		changed := maps.Clone(e.changed)
@@ -86,16 +69,15 @@ func (e *Effects) Next(payload Pair, metadata map[string]string) {
 	}
 }
 
-// Accept notes the changes in a state that no move has computed. If decided is set, the application
-// has made them, and those that are not made of the erased text may have any effect on their fields.
-func (e *Effects) Accept(p Pair, decided bool) {
-	j := judgment{Effects: e, acceptsAll: true, frees: decided}
+// Accept notes the changes in a state that no move has computed.
+func (e *Effects) Accept(p Pair) {
+	j := judgment{Effects: e, acceptsAll: true}
 	j.state(p)
 }
 
 // Judge returns the paths of the side effects in the state after a move, in order.
 func (e *Effects) Judge(p Pair) []string {
-	j := judgment{Effects: e, frees: e.opaque}
+	j := judgment{Effects: e}
 	j.state(p)
 	return sorted(j.side)
 }
@@ -103,7 +85,7 @@ func (e *Effects) Judge(p Pair) []string {
 // AsPlayed returns p.After without its side effects, and their paths. It fails if a value that it
 // would restore may contain the erased text in a form that it cannot replace.
 func (e *Effects) AsPlayed(p Pair) ([]byte, []string, error) {
-	j := judgment{Effects: e, frees: e.opaque, restores: true}
+	j := judgment{Effects: e, restores: true}
 	state := j.state(p)
 	return state, sorted(j.side), j.err
 }
@@ -116,7 +98,6 @@ type judgment struct {
 	*Effects
 	acceptsAll bool
 	inEvent    bool // the changes count in any field
-	frees      bool // an accepted change frees its field
 	restores   bool // the methods return the value without side effects
 
 	before, after []byte
@@ -128,8 +109,6 @@ type judgment struct {
 // A spot is where a value is in a state.
 type spot struct {
 	path    string
-	owned   bool // as in rule 3
-	listed  bool // in a list or a map
 	foreign bool // in another entry of a map in which a key changes
 }
 
@@ -156,7 +135,7 @@ func (j *judgment) value(was, now []byte, at spot) []byte {
 	case j.isForm(was, now):
 		j.changed[at.path] = true
 		return now
-	case j.SelfCoded && isReordered(was, now):
+	case j.Same != nil && isReordered(was, now) && j.Same(j.after, bytes.ReplaceAll(j.after, now, was)):
 		return now
 	}
 	return j.other(was, now, at)
@@ -169,18 +148,14 @@ func (j *judgment) other(was, now []byte, at spot) []byte {
 	if !j.inEvent && !bothAre(codec.String, was, now) {
 		change[0] = at.path
 	}
-	byEditedMove := j.opaque && !(j.mixed && at.listed)
-	followsNumber := byEditedMove || j.free[at.path] || (j.everOpaque && len(j.erased) == 0)
-	ownValue := j.edited && at.owned && (at.listed || bothAre(codec.String, was, now) || bothAre(codec.Binary, was, now))
 	switch {
 	case j.accepted[change], j.accepted[anywhere] && !at.foreign:
-	case j.acceptsAll, followsNumber && !at.foreign, ownValue && !j.changesKept(textOf(was), textOf(now)):
+	case j.acceptsAll:
 		j.accepted[change] = true
 	default:
 		add(&j.side, at.path)
 		return j.withoutErased(was, at)
 	}
-	j.free[at.path] = j.free[at.path] || j.frees
 	j.changed[at.path] = true
 	return now
 }
@@ -214,11 +189,9 @@ func (j *judgment) withoutErased(was []byte, at spot) []byte {
 
 // elements judges two lists.
 func (j *judgment) elements(was, now []byte, at spot) []byte {
-	at.owned = false
-	at.listed = true
 	a, b := partsOf(was), partsOf(now)
 	if len(a) != len(b) {
-		if slices.ContainsFunc(j.encoded, func(e *Effects) bool { return e.explainsLength(partsOf(was), partsOf(now)) }) {
+		if j.explainsLength(a, b) {
 			j.changed[at.path] = true
 			return now
 		}
@@ -233,13 +206,33 @@ func (j *judgment) elements(was, now []byte, at spot) []byte {
 	return append(codec.AppendArray(nil, len(b)), bytes.Join(b, nil)...)
 }
 
-// explainsLength reports whether two lists differ only in elements with erased text: an empty name
-// may be skipped, and a set may merge two. Otherwise a player has joined or left. It modifies both.
-func (e *Effects) explainsLength(a, b [][]byte) bool {
-	skipped := slices.ContainsFunc(a, e.hasCleared)
-	explained := slices.ContainsFunc(a, e.hasErased) && (skipped || slices.ContainsFunc(b, e.hasReplacement))
-	return explained && slices.EqualFunc(slices.DeleteFunc(a, e.hasErased), slices.DeleteFunc(b, e.hasReplacement), bytes.Equal)
+// explainsLength reports whether two lists of words differ in length only because erased text has
+// more or fewer words than its replacement. Otherwise a player may have joined or left.
+func (j *judgment) explainsLength(a, b [][]byte) bool {
+	for from, to := range j.erased {
+		lost, gained := strings.Fields(from), strings.Fields(to)
+		if len(gained) == 0 && (len(lost) < 2 || len(a) != len(lost)) {
+			continue
+		}
+		var replaced [][]byte
+		for rest := a; len(rest) > 0; {
+			if len(lost) == 0 || !slices.EqualFunc(rest[:min(len(lost), len(rest))], lost, isText) {
+				replaced, rest = append(replaced, rest[0]), rest[1:]
+				continue
+			}
+			for _, word := range gained {
+				replaced = append(replaced, codec.AppendString(nil, word))
+			}
+			rest = rest[len(lost):]
+		}
+		if slices.EqualFunc(replaced, b, bytes.Equal) {
+			return true
+		}
+	}
+	return false
 }
+
+func isText(v []byte, text string) bool { return textOf(v) == text }
 
 // bothAre reports whether each of two encoded values has the given class, or is nil or missing.
 func bothAre(class codec.Class, a, b []byte) bool {

@@ -8,7 +8,6 @@ import (
 	"html"
 	"net/url"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -69,31 +68,6 @@ func fromBase64(text string) (plain string, ok bool) {
 	return string(b), err == nil && utf8.Valid(b)
 }
 
-// escapes matches what may stand for the characters between words: HTML entities and tags, and the
-// escapes of URLs and JSON.
-var escapes = regexp.MustCompile(`(&|\\u0026)#?\w+;|<[^<>]*>|%[[:xdigit:]]{2}|\\u[[:xdigit:]]{4}|\\[nrt]`)
-
-// losesEscaped reports whether was has lost encoded erased text, or erased text with other escapes,
-// which leave its words intact. The edited move may also have shortened the latter.
-func (j *judgment) losesEscaped(was, now string) bool {
-	if slices.ContainsFunc(j.encoded, func(e *Effects) bool { return e.containsErased(was) && !e.containsErased(now) }) {
-		return true
-	}
-	was, now = escapes.ReplaceAllString(was, " "), escapes.ReplaceAllString(now, " ")
-	part, _ := differingParts(was, now)
-	for from := range j.erased {
-		whole := phraseOf(from)
-		if len(wordsOf(from)) > 1 && strings.Count(phraseOf(was), whole) > strings.Count(phraseOf(now), whole) {
-			return true
-		}
-		if start := strings.TrimRight(phraseOf(part), " "); j.edited && start != "" && strings.HasPrefix(whole, start) {
-			return true
-		}
-	}
-	return false
-}
-
-// phraseOf returns the words of text in one case, with a space before and after each.
-func phraseOf(text string) string {
-	return " " + strings.Join(strings.FieldsFunc(fold(text), func(r rune) bool { return !inWord(r, 0) }), " ") + " "
-}
+// escape matches a beginning that may stand for a character between words: an HTML entity or tag, or
+// an escape of URLs or JSON.
+var escape = regexp.MustCompile(`^((&|\\u0026)#?\w+;|<[^<>]*>|%[[:xdigit:]]{2}|\\u[[:xdigit:]]{4}|\\[nrt])`)

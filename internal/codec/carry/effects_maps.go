@@ -15,24 +15,19 @@ type entry struct{ key, renamed, was, now []byte }
 // entries judges two maps or structs.
 func (j *judgment) entries(was, now []byte, at spot) []byte {
 	all, rekeyed := j.match(partsOf(was), partsOf(now))
-	hasForm := func(e entry) bool { return j.isName(e.key) && !bytes.Equal(e.was, e.now) && j.isForm(e.was, e.now) }
-	owned := at.owned || (j.edited && at.path != root && slices.ContainsFunc(all, hasForm))
 	var result [][]byte
 	for _, e := range all {
 		key, value := e.renamed, e.now
 		if key == nil {
 			key = e.key
 		}
-		switch inner := (spot{path: at.path, listed: true, foreign: at.foreign}); {
+		switch inner := (spot{path: at.path, foreign: at.foreign}); {
 		case e.key != nil && e.renamed != nil && !bytes.Equal(e.key, e.renamed):
 			j.changed[at.path] = true
-			inner.owned = true
 			value = j.value(e.was, e.now, inner)
 		case bytes.Equal(e.was, e.now):
 		case j.isName(key):
 			inner.path += "." + textOf(key)
-			inner.owned = owned
-			inner.listed = at.listed
 			value = j.value(e.was, e.now, inner)
 		case j.isDivided(e, all):
 			j.changed[at.path] = true
@@ -104,7 +99,7 @@ func (j *judgment) match(was, now [][]byte) (all []entry, rekeyed bool) {
 func (j *judgment) isKeyFor(was, now []byte, exactly bool) bool {
 	switch {
 	case !bothAre(codec.String, was, now):
-		return j.everOpaque
+		return j.acceptsAll || j.accepted[[3]string{"", unlessZero(was), unlessZero(now)}]
 	case exactly:
 		pair := [2]string{string(was), string(now)}
 		if !j.keys[pair] && j.folded(textOf(was)) == j.folded(textOf(now)) {
@@ -115,7 +110,7 @@ func (j *judgment) isKeyFor(was, now []byte, exactly bool) bool {
 	return j.isForm(was, now)
 }
 
-// isDivided reports whether e is one of the two entries of rule 5.
+// isDivided reports whether e is one of the two entries of rule 3.
 func (j *judgment) isDivided(e entry, all []entry) bool {
 	divides := func(old, added entry) bool {
 		stays := old.key != nil && bytes.Equal(old.key, old.renamed)

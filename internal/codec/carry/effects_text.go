@@ -29,7 +29,7 @@ func (j *judgment) isForm(was, now []byte) bool {
 
 // madeOf reports whether all that was has lost in becoming now is made of erased text, and all that
 // it has gained is made of the replacements. That covers another case, initials, abbreviations and
-// encodings. The entire erased text may also give way to words that are new to the state, such as
+// encodings. Text that is cleared may also give way to words that are new to the state, such as
 // "anonymous".
 func (j *judgment) madeOf(was, now string) bool {
 	if to, ok := j.erased[was]; ok && to == now {
@@ -39,33 +39,13 @@ func (j *judgment) madeOf(was, now string) bool {
 	if slices.ContainsFunc(j.encoded, replaces) {
 		return true
 	}
-	if j.looksMadeOf(was, now) {
+	if j.aligns(was, now, false) || (j.aligns(was, now, true) && !j.gainsKnownWord(was, now)) {
 		return !j.changesKept(was, now) && !j.hasMoved(was)
 	}
 	plainWas, wasEncoded := fromBase64(was)
 	plainNow, isEncoded := fromBase64(now)
 	const shortest = 4 // Many shorter words are valid base64.
 	return wasEncoded && isEncoded && len(plainWas) >= shortest && j.madeOf(plainWas, plainNow)
-}
-
-// looksMadeOf is the part of madeOf that other text can pass by chance.
-func (j *judgment) looksMadeOf(was, now string) bool {
-	if j.containsErased(was) && !j.containsErased(now) && !j.gainsKnownWord(was, now) {
-		return true
-	}
-	wasPart, nowPart := differingParts(was, now)
-	lost, gained := wordsOf(wasPart), wordsOf(nowPart)
-	differ, abbreviated := false, true
-	for word, n := range lost {
-		abbreviated = abbreviated && (n <= gained[word] || abbreviates(word, maps.Keys(j.erased)))
-		differ = differ || n > gained[word]
-	}
-	for word, n := range gained {
-		if n > lost[word] && !abbreviates(word, maps.Values(j.erased)) {
-			return false
-		}
-	}
-	return differ && (abbreviated || j.losesEscaped(was, now))
 }
 
 // keptIn returns the kept text that text mentions, such as another player's name. It omits single
@@ -113,7 +93,7 @@ func (j *judgment) gainsKnownWord(was, now string) bool {
 	}
 	had := wordsOf(was)
 	for word, n := range wordsOf(now) {
-		if n > had[word] && j.words[word] > 0 && !j.isField(word) && !abbreviates(word, maps.Values(j.erased)) {
+		if n > had[word] && j.words[word] > 0 && !j.isField(word) && !isWordOf(word, maps.Values(j.erased)) {
 			return true
 		}
 	}
@@ -150,19 +130,6 @@ func (e *Effects) hasErased(v []byte) bool {
 	})
 }
 
-// hasCleared is like hasErased, for the erased text whose replacement is empty.
-func (e *Effects) hasCleared(v []byte) bool {
-	cleared := maps.Clone(e.erased)
-	maps.DeleteFunc(cleared, func(_, replacement string) bool { return replacement != "" })
-	return (&Effects{erased: cleared}).hasErased(v)
-}
-
-// hasReplacement is like hasErased, and also counts the words of the replacements.
-func (e *Effects) hasReplacement(v []byte) bool {
-	isNew := func(text string) bool { return isWordOf(text, maps.Values(e.erased)) }
-	return e.hasErased(v) || slices.ContainsFunc(Gained(nil, v), isNew)
-}
-
 // isWordOf reports whether one of texts mentions word in any case.
 func isWordOf(word string, texts iter.Seq[string]) bool {
 	for text := range texts {
@@ -171,37 +138,4 @@ func isWordOf(word string, texts iter.Seq[string]) bool {
 		}
 	}
 	return false
-}
-
-// abbreviates reports whether one of texts has the letters of word in the same order.
-func abbreviates(word string, texts iter.Seq[string]) bool {
-	for text := range texts {
-		rest := word
-		for _, r := range fold(text) {
-			rest = strings.TrimPrefix(rest, string(r))
-		}
-		if rest == "" {
-			return true
-		}
-	}
-	return false
-}
-
-// differingParts returns a and b without the characters with which both begin and end.
-func differingParts(a, b string) (string, string) {
-	for a != "" {
-		_, n := utf8.DecodeRuneInString(a)
-		if !strings.HasPrefix(b, a[:n]) {
-			break
-		}
-		a, b = a[n:], b[n:]
-	}
-	for a != "" {
-		_, n := utf8.DecodeLastRuneInString(a)
-		if !strings.HasSuffix(b, a[len(a)-n:]) {
-			break
-		}
-		a, b = a[:len(a)-n], b[:len(b)-n]
-	}
-	return a, b
 }
