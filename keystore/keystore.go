@@ -31,8 +31,8 @@
 // A copy of a database file needs care, because the copy uses the same keys, archived records and
 // mirrored snapshots as the original. What Purge does with this shared data depends on where the
 // copy is opened:
-//   - A copy with the original's host name and path is assumed to replace the original, as a
-//     restored backup does, so Purge deletes the shared data.
+//   - A restored backup or a salvaged file with the original's host name and path replaces the
+//     original, so Purge deletes the shared data. A copy by a program such as cp does not.
 //   - A copy on any host also replaces the original if it has taken over the original's continuous
 //     backup, that is, if it holds the lease on the backup at Options.Backup.URL. Purge then
 //     deletes the shared data too. A backup is identified by its bucket, prefix and endpoint, so
@@ -55,9 +55,8 @@
 //
 // A copy can be mistaken for the original while the original is still in use. This happens to a
 // cloned volume or pod at the same path on any host, under the same host name if nothing is at the
-// old path, and if it wins the backup's lease. It also happens if you move the original and put a
-// copy at its old path. Give such a copy its own backup, key store, archive and mirrors; otherwise
-// its purges delete data that the original needs.
+// old path, and if it wins the backup's lease. Give such a copy its own backup, key store, archive
+// and mirrors; otherwise its purges delete data that the original needs.
 package keystore
 
 import (

@@ -65,6 +65,7 @@ func checkFile(f *os.File, o *config, found *fileState, rep *engine.OpenReport) 
 	}
 	found.journal.ID = found.identity.ID
 	rep.Identity = found.identity.Public(top.Mark)
+	rep.Identity.Copied = found.copied
 	found.clean = layout.ParseMark(top.Mark) != layout.MarkOpen
 	latest := metas.Newest()
 	found.end = int64(latest.Pages) * int64(latest.PageSize)

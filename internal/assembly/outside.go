@@ -56,6 +56,12 @@ func joinOutside(ctx context.Context, db *core.DB) (err error) {
 		db.Projections.RecordRestore(db.Background)
 		offsite.NoteChosen(db.Background, db.Notes, id.Left)
 	}
+	// This comes first, because no later Open can tell. A backup in the original's place is a restore.
+	if id.Copied && !id.Backup && db.OpenReport.ReadOnly == nil && db.Writable() == nil {
+		if err := ownership.NoteCopied(db.Background, db.Notes); err != nil {
+			return err
+		}
+	}
 	if db.HasFile() && !db.Options.ReadOnly && exchange.NeedsBackup(ctx) {
 		if err := db.Backup.RequireRecorded(db.Background, db.Notes); err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -50,6 +51,24 @@ func (o *Owner) Load(ctx context.Context, s notes.Store, db Opening) (err error)
 		return err
 	})
 }
+
+// NoteCopied records that the file is a copy, even if it has the original's host and path. The next
+// call of [Owner.Load] draws the consequences.
+func NoteCopied(ctx context.Context, s notes.Store) error {
+	c, err := claimNote.Read(ctx, s)
+	if notes.IsCorrupt(err) { // Load reports it.
+		return nil
+	}
+	if err != nil || c.Place.Path == "" {
+		return err
+	}
+	c.Place.Number, c.Place.Born, c.Place.Host = 0, 0, strings.TrimSuffix(c.Place.Host, beforeCopying)+beforeCopying
+	return claimNote.Write(ctx, s, c)
+}
+
+// beforeCopying follows the host name in the Place of a copy, which then equals no present place.
+// It is stored in files.
+const beforeCopying = " (the file that this one was copied from)"
 
 // ClaimNewFile records that a vacuum has replaced the database's file. Otherwise the new file would
 // count as a copy after being renamed, or opened at the same path on another host.

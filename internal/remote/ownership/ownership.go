@@ -59,8 +59,8 @@ type Claim struct {
 // file exists at a path.
 //
 // The tag depends on how the file got there:
-//   - A file at the recorded place keeps the tag. If it is a copy, such as a restored backup, it
-//     has replaced the original.
+//   - A file at the recorded place keeps the tag. It may be the result of a vacuum, a salvage or
+//     a restore. [NoteCopied] has changed the recorded place of any other copy.
 //   - The same file at the same path keeps the tag on any host, because a container's host name
 //     changes with each deploy.
 //   - A file that was renamed on its host keeps the tag, unless another file has its old name.
