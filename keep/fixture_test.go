@@ -61,6 +61,14 @@ func load[T any](t testing.TB, s *keep.Store[T], id string) *T {
 	return state.Value
 }
 
+// rewrite loads a game, assigns to it, and saves it.
+func rewrite[T any](t testing.TB, s *keep.Store[T], id string, to T) savepoint.Head {
+	t.Helper()
+	game := must(s.LoadOrCreate(t.Context(), id, func() *T { return &to })).Value
+	*game = to
+	return save(t, s, id, game)
+}
+
 // roundTrip saves a game in a new database, and loads it again.
 func roundTrip[T any](t testing.TB, k keep.Kind[T], game *T) *T {
 	t.Helper()

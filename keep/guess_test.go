@@ -90,7 +90,7 @@ func TestOptional_WarnsOfARegisteredTypeThatCannotBeStored(t *testing.T) {
 	s := inMemory(t, keep.Kind[clients]{})
 	save(t, s, "g", &clients{host: new(socket)})
 	assert.Empty(t, lossy(s.Machines().DB()))
-	save(t, s, "g", &clients{host: new(tangled)})
+	save(t, s, "h", &clients{host: new(tangled)})
 	require.Len(t, lossy(s.Machines().DB()), 1)
 	assert.Contains(t, lossy(s.Machines().DB())[0], "a *keep_test.tangled is taken for a connection and comes back as nil")
 }

@@ -176,8 +176,10 @@ func TestReload_AfterMigration_KeepsPlayers(t *testing.T) {
 
 func TestRevert_BeforeMigration_GivesNoPlayerTheObjectOfAnother(t *testing.T) {
 	s := newClubServer(t).start(clubKind(1))
-	s.save("g", newClub("ann"))
-	s.save("g", newClub("bob"))
+	first := newClub("ann")
+	s.save("g", first)
+	first.members = newClub("bob").members
+	s.save("g", first)
 	c := s.start(clubKind(2)).load("g").Value
 	bob := c.members[0]
 	_, err := s.Revert(t.Context(), "g", c, savepoint.AtSeq(1))
@@ -262,7 +264,8 @@ func TestRunTimers_UndoBringsTheDeadlineBack(t *testing.T) {
 		var undone atomic.Bool
 		err := s.RunTimers(ctx, func(ctx context.Context, id string) error {
 			time.Sleep(time.Second) // The next call comes after this one's result has been evaluated.
-			_, err := s.Save(ctx, id, &club{round: 1})
+			c.round, c.due = 1, time.Time{}
+			_, err := s.Save(ctx, id, c)
 			if err == nil && !undone.Swap(true) {
 				_, err = s.Revert(ctx, id, c, savepoint.BeforeLast())
 			}

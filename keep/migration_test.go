@@ -136,12 +136,12 @@ func TestMigration_AcrossPatches(t *testing.T) {
 	deploy := deploys(t)
 	first := register(t, deploy(), keep.Kind[scoreV1]{Name: "game"})
 	for points := 1; points <= 5; points++ {
-		save(t, first, "old", &scoreV1{points})
-		save(t, first, "played", &scoreV1{points})
+		rewrite(t, first, "old", scoreV1{points})
+		rewrite(t, first, "played", scoreV1{points})
 	}
 	second := register(t, deploy(), keep.Kind[scoreV2]{Name: "game", Version: v2, Migrations: scoreMigrations[:1]})
 	require.EqualValues(t, 5, save(t, second, "played", load(t, second, "played")).Seq)
-	require.EqualValues(t, 7, save(t, second, "played", &scoreV2{700}).Seq) // Record 6 is the migration.
+	require.EqualValues(t, 7, rewrite(t, second, "played", scoreV2{700}).Seq) // Record 6 is the migration.
 
 	third := register(t, deploy(), keep.Kind[scoreV3]{Name: "game", Version: v3, Migrations: scoreMigrations,
 		Labels: func(g *scoreV3) []string { return []string{fmt.Sprint(g.leader.score)} }})

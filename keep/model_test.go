@@ -32,6 +32,7 @@ var rows = map[string]struct {
 	"deleted":  {savepoint.ErrDeleted, savepoint.ErrDeleted, nil, false, true},
 	"outdated": {savepoint.ErrClosed, savepoint.ErrClosed, nil, false, false},
 	"new":      {nil, nil, nil, true, true},
+	"in play":  {savepoint.ErrConflict, nil, nil, false, false},
 }
 
 // A modelState is the stored game, as it is or as a struct has seen it.
@@ -55,6 +56,8 @@ type model struct {
 
 func (m *model) row(d *modelStruct) string {
 	switch {
+	case d.seen == nil && m.host != "":
+		return "in play"
 	case d.seen == nil:
 		return "new"
 	case d.seen.opening < m.loadedIn:
@@ -88,7 +91,8 @@ func (m *model) loaded(d *modelStruct) {
 
 // TestModel compares random calls on three structs with the table.
 func TestModel(t *testing.T) {
-	met := map[string]bool{}
+	// There is nothing to revert, and TestNewGame_WaitsForTheResult has the Send that retries.
+	met := map[string]bool{"Revert new": true, "Send in play": true}
 	for seed := range long.Pick[uint64](12, 60) {
 		synctest.Test(t, func(t *testing.T) { playModel(t, seed, met) })
 	}
@@ -141,7 +145,7 @@ func playModel(t *testing.T, seed uint64, met map[string]bool) {
 			if is(errors.Join(s.Machines().DB().Flush(ctx), ack.Err()), rows[row].save) {
 				m.saved(d)
 			}
-		case op == "Send":
+		case op == "Send" && row != "in play":
 			require.Equal(t, rows[row].sends, s.delivers(&d.den), calls)
 			if rows[row].sendStores {
 				m.saved(d)
@@ -160,7 +164,7 @@ func playModel(t *testing.T, seed uint64, met map[string]bool) {
 			d.deleted = is(s.Delete(ctx, "a", &d.den), rows[row].delete)
 			if row == "current" || row == "removed" {
 				m.host, m.game = "", m.game+1
-			} else if row == "new" {
+			} else if d.seen == nil {
 				d.seen = new(m.modelState)
 			}
 		case op == "Reload" && m.host != "":
@@ -169,8 +173,8 @@ func playModel(t *testing.T, seed uint64, met map[string]bool) {
 		case op == "new":
 			structs[i] = new(modelStruct)
 		case op == "repair" && m.host != "":
-			save(t, s.Store, "repaired", &den{host: text})
-			must(s.Machines().Save(ctx, "a", must(s.Machines().Load(ctx, "repaired")).Value))
+			save(t, s.Store, text, &den{host: text})
+			must(s.Machines().Save(ctx, "a", must(s.Machines().Load(ctx, text)).Value))
 			m.host = text
 		case op == "redact" && hasLog:
 			err := s.Redact(ctx, "a", func(d *den, _ *savepoint.Meta) error { d.host = text; return nil })

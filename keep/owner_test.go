@@ -53,6 +53,7 @@ func TestOwner_ReplacedGameInPlay(t *testing.T) {
 	withDens(t, nil, func(t *testing.T, s *dens) {
 		old, sent := &den{host: "ann"}, false
 		s.send(old)
+		must(s.Machines().Delete(t.Context(), "a"))
 		s.send(&den{host: "bob"})
 		old.host = "ann+"
 		s.send(old)
@@ -70,7 +71,7 @@ func TestOwner_ReplacedGameInPlay(t *testing.T) {
 
 func TestOwner_FailedSaveTakesNothingOver(t *testing.T) {
 	withDens(t, nil, func(t *testing.T, s *dens) {
-		d := &den{host: "ann"}
+		d := &den{host: "ann", phase: "over"}
 		s.send(d)
 		_, err := s.Save(t.Context(), "a", &den{host: "bob"}, savepoint.IfSeq(0))
 		require.ErrorIs(t, err, savepoint.ErrConflict)
@@ -111,6 +112,7 @@ func TestOwner_DeletedGameStaysDeleted(t *testing.T) {
 						assert.ErrorIs(t, err, savepoint.ErrDeleted)
 					} else {
 						assert.Equal(t, "ann", s.host())
+						require.NoError(t, s.Delete(t.Context(), "a", d))
 					}
 					s.send(&den{host: "bob"})
 					s.send(d)
@@ -139,6 +141,7 @@ func TestOwner_IsSaved(t *testing.T) {
 			s.full.Store(false)
 		},
 		"saved behind a rival, and both failed": func(t *testing.T, s *dens, d *den) {
+			d.phase = "over"
 			s.send(d)
 			s.full.Store(true)
 			rival := s.Go(t.Context(), "a", &den{host: "bob"})
@@ -229,8 +232,8 @@ func TestOwner_IsNotOverwritten(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withDens(t, map[string][]string{"lobby": {"over"}}, func(t *testing.T, s *dens) {
-				old := prepare(t, s, &den{phase: "lobby", host: "ann"}, &den{phase: "lobby", host: "bob"})
+			withDens(t, map[string][]string{"over": {}}, func(t *testing.T, s *dens) {
+				old := prepare(t, s, &den{phase: "over", host: "ann"}, &den{phase: "over", host: "bob"})
 				s.send(old)
 				s.Send("a", old, nil, nil)
 				_, err := s.Save(t.Context(), "a", old)
@@ -248,6 +251,9 @@ func TestOwner_RandomCalls(t *testing.T) {
 		withDens(t, nil, func(t *testing.T, s *dens) {
 			rng, calls := rand.New(rand.NewPCG(seed, 0)), fmt.Sprint("seed ", seed)
 			games, sent := []*den{{host: "0"}, {host: "1"}, {host: "2"}}, map[*den]bool{}
+			for _, d := range games { // Only then can they replace each other.
+				d.phase = "over"
+			}
 			s.slow.Store(true)
 			for range 12 {
 				d, op := games[rng.IntN(3)], rng.IntN(10)
@@ -316,6 +322,8 @@ func TestDelete_StaysDeleted(t *testing.T) {
 			require.NoError(t, s.Delete(t.Context(), "a", d))
 		},
 		"again, after a rival failed": func(t *testing.T, s *dens, d *den) {
+			d.phase = "over"
+			s.send(d)
 			s.full.Store(true)
 			s.Go(t.Context(), "a", &den{host: "bob"})
 			require.Error(t, s.Delete(t.Context(), "a", d))

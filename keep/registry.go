@@ -48,7 +48,6 @@ type binding struct {
 	lateMove *lastMove      // likewise
 	loaded   bool           // the struct was loaded from this ID
 	origins  record.Origins // in the head at that time
-	warned   bool           // its takeover of the ID has been logged
 	skips    skips          // see unsaved.go
 
 	status atomic.Pointer[unsaved.Game] // nil until Send or Go needs it; not guarded by registry.mu
@@ -221,5 +220,4 @@ func (r *registry) withSlot(id string, fn func(*slot)) {
 // the stamp. This is for one whose first save is still due.
 func (r *rooms) removing(id string) {
 	r.withSlot(id, func(s *slot) { s.removed = s.tickets })
-	r.locked(func() { delete(r.corrected, id) })
 }

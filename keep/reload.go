@@ -46,6 +46,7 @@ func (s *store) restore(ctx context.Context, id string, game any, saved version,
 	})
 	t.attempt.Store(nil)
 	s.attach(id, game)
+	s.holdValues(game)
 	s.emptyOutbox(id, &t.outbox)
 	return state.Head, nil
 }

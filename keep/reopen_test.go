@@ -98,6 +98,7 @@ func TestReopen_EndedGamesStayEnded(t *testing.T) {
 	withDenFile(t, func(t *testing.T, s *dens, reopen func(...func(string) error)) {
 		first, second := &den{host: "ann"}, &den{host: "bob"}
 		s.send(first)
+		must(s.Machines().Delete(t.Context(), "a"))
 		s.send(second)
 		reopen()
 		s.send(first)
@@ -165,8 +166,8 @@ func TestReopen_UnsavedGameOutlastsARead(t *testing.T) {
 		s.Send("a", unsaved, nil, nil)
 		reopen()
 		require.Equal(t, "ann", s.host())
-		s.send(unsaved)
-		require.Equal(t, "bob", s.host())
+		_, err := s.Save(t.Context(), "a", unsaved)
+		require.ErrorIs(t, err, savepoint.ErrConflict, "it is new, and not outdated")
 	})
 }
 
@@ -235,8 +236,8 @@ func TestReopen_OpenFileThatHasMovedSharesNothing(t *testing.T) {
 		}
 		other := &dens{t: t, Store: register(t, open(t, path, nil), s.kind)}
 		other.send(&den{host: "bob"})
-		other.send(first)
-		require.Equal(t, "ann", other.host(), "it is a new game there")
+		_, err := other.Save(t.Context(), "a", first)
+		require.ErrorContains(t, err, "the struct is new")
 		require.NoError(t, other.Machines().DB().Close())
 		require.NoError(t, os.Rename(path+".old", path))
 		_ = s.Machines().DB().Close() // It may report that its file has been away.

@@ -155,30 +155,14 @@ func TestSend_ReportsAChangeOfID(t *testing.T) {
 func TestTakeover_UndoStopsAtTheNewGame(t *testing.T) {
 	for _, host := range []string{"bob", "ann+"} {
 		withDens(t, nil, func(t *testing.T, s *dens) {
-			s.playedDen()
-			next := &den{host: host}
+			s.finishedDen()
+			next := &den{host: host, phase: "over"}
 			s.send(next)
 			s.moves(next)
 			must(s.Revert(t.Context(), "a", next, savepoint.BeforeLast()))
 			_, err := s.Revert(t.Context(), "a", next, savepoint.BeforeLast())
 			assert.ErrorIs(t, err, savepoint.ErrNoPoint)
 			assert.Equal(t, host, next.host)
-		})
-	}
-}
-
-func TestTakeover_WarnsOfAGameFromBeforeTheStart(t *testing.T) {
-	for _, loaded := range []bool{false, true} {
-		withDenFile(t, func(t *testing.T, s *dens, reopen func(...func(string) error)) {
-			s.playedDen()
-			reopen()
-			time.Sleep(time.Second)
-			if loaded {
-				load(t, s.Store, "a")
-			}
-			s.moves(new(den))
-			s.moves(new(den))
-			assert.Equal(t, 1, strings.Count(s.logged(), "LoadOrCreate"))
 		})
 	}
 }

@@ -88,20 +88,11 @@ func TestSave_StoresOnlyTheChange(t *testing.T) {
 	}
 }
 
-// A struct that is rebuilt for each save is unchanged too, if it has the same players.
-func TestSave_OfANewRoot(t *testing.T) {
-	s, table := inMemory(t, keep.Kind[holder[*Table]]{}), connected("ann", "bob")
-	for range 2 {
-		save(t, s, "t", &holder[*Table]{table})
-		require.EqualValues(t, 1, save(t, s, "t", &holder[*Table]{table}).Seq)
-		table = load(t, s, "t").v
-	}
-}
-
 func TestSave_LargeChangesAndNewLives(t *testing.T) {
 	s := register(t, open(t, savepoint.Memory, &savepoint.Options{MaxEvent: 64}), keep.Kind[war]{Name: "war"})
-	save(t, s, "w", &war{})
-	w := &war{chat: string(make([]byte, 100))}
+	w := new(war)
+	save(t, s, "w", w)
+	w.chat = string(make([]byte, 100))
 	save(t, s, "w", w) // Its patch would exceed MaxEvent.
 	require.Equal(t, w, load(t, s, "w"))
 
@@ -339,7 +330,9 @@ func TestRunTimers(t *testing.T) {
 			case "panics":
 				panic("no table")
 			}
-			_, err := s.Save(ctx, id, &match{phase: "playing", due: time.Now().Add(40 * time.Second)})
+			m := must(s.Load(ctx, id)).Value
+			m.due = time.Now().Add(40 * time.Second)
+			_, err := s.Save(ctx, id, m)
 			return err
 		})
 		require.ErrorIs(t, err, context.DeadlineExceeded)

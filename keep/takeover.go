@@ -1,13 +1,14 @@
 package keep
 
 import (
-	"strings"
+	"errors"
+	"slices"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// This file lets a new struct take the ID of a stored game.
+// This file lets a new struct take the ID of a stored game that is finished.
 
 // takeOver stores doc as the first state of a game that replaces the one in m.
 func (v *saving) takeOver(m *savepoint.Machine[Document], doc []byte) error {
@@ -22,46 +23,19 @@ func (v *saving) takeOver(m *savepoint.Machine[Document], doc []byte) error {
 	if err := s.write(m, doc); err != nil || v.Stamp() != before {
 		return err
 	}
-	// The games are equal. An application may rebuild its struct for each save, so a record is
-	// added only if an undo would otherwise reach the predecessor.
+	// The games are equal. A record is added only if an undo would otherwise reach the predecessor.
 	if _, err := m.Preview(savepoint.BeforeLast()); err != nil {
 		return nil
 	}
 	return m.Append(Patch{})
 }
 
-// warnOfTakeover logs that the game in m is being replaced by doc, if that undoes a repair, or if
-// this process has neither played the game nor seen that it is finished.
-func (v *saving) warnOfTakeover(m *savepoint.Machine[Document], doc []byte) {
-	s := v.store
-	b := v.binding
-	head := m.Head()
-	known, finished := !s.shared && head.Updated.After(s.typ.rooms.since), s.typ.finished(m.State().current())
-	var repaired bool
-	s.typ.rooms.locked(func() {
-		repaired = s.typ.rooms.corrected[v.id]
-		known = known || b.warned || b.savedIn == s.opening || (b.loadedIn == s.opening && finished)
-		b.warned = true
-	})
-	switch {
-	case repaired && !s.typ.sameGame(m.State().current(), doc):
-		s.bridge.Logger().Warn("a new struct replaces a game that was just repaired, so the repair remains only in the history: "+
-			"if both are the same game, always save it through the same pointer, set Kind.Repaired, and repeat the repair", "kind", s.typ.Name, "id", v.id, "seq", head.Seq)
-	case !known:
-		s.bridge.Logger().Warn("a new game replaces one that this process has not played, which remains only in the history: "+
-			"use LoadOrCreate for an ID that may exist, and do not restart a counter of IDs", "kind", s.typ.Name, "id", v.id, "seq", head.Seq)
-	}
-}
+var errInPlay = classified{errors.New("the struct is new, but a game in play has its ID: use an unused ID; " +
+	"or get that game with LoadOrCreate, or end it with Machines().Delete"), savepoint.ErrConflict}
 
-// correct implements exchange.Patched.Corrected. The ID is remembered until its next save or its
-// removal, even if no struct of the game is in memory.
-func (r *rooms) correct(id string) {
-	r.locked(func() {
-		if r.corrected == nil {
-			r.corrected = map[string]bool{}
-		}
-		r.corrected[strings.Clone(id)] = true
-	})
+// inPlay reports whether m has a game that is neither finished nor deleted.
+func (s *store) inPlay(m *savepoint.Machine[Document], v *visit) bool {
+	return v.Stamp().Exists() && !m.State().empty() && !slices.Contains(s.typ.Final, s.typ.metaOf(m.State()).Phase)
 }
 
 // isFork reports whether a struct was loaded from a fork of the game that v visits. A fork copies

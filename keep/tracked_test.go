@@ -95,10 +95,10 @@ func TestStore_ForgetsCollectedGames(t *testing.T) {
 	}, time.Minute, 10*time.Millisecond)
 }
 
-// An application may pass a new struct to every save, or one struct for any number of games.
+// An application may use a new struct for each game of one ID, or one struct for any number of games.
 func TestRegistry_StaysSmall(t *testing.T) {
 	const maxBindings = 64
-	s, reused := inMemory(t, keep.Kind[poll]{}), new(poll)
+	s, reused := inMemory(t, keep.Kind[poll]{Phase: func(*poll) string { return "over" }, Final: []string{"over"}}), new(poll)
 	save(t, s, "room", reused)
 	var bindings any // of reused, which is the only struct so far
 	for _, tracked := range privateField(t, s, "untyped", "tracked").(*sync.Map).Range {

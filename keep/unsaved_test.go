@@ -30,7 +30,7 @@ var obstacles = map[string]func(s *dens, d *den) (text string, remove func()){
 		return "label", func() { d.label = "" }
 	},
 	"unregistered type": func(_ *dens, d *den) (string, func()) {
-		d.effect = sharedRules{}
+		d.effect = tagSet{}
 		return "RegisterType", func() { d.effect = nil }
 	},
 	"phase": func(_ *dens, d *den) (string, func()) {
@@ -459,7 +459,7 @@ func TestFork_NeverTakesOverItsOriginal(t *testing.T) {
 // A game that the application has saved under a second ID is no fork, and can be restored.
 func TestTakeover_ByASavedCopy(t *testing.T) {
 	withDens(t, nil, func(t *testing.T, s *dens) {
-		d := s.playedDen()
+		d := s.finishedDen()
 		for range 2 {
 			d.host += "+"
 			save(t, s.Store, "slot", d)
@@ -471,7 +471,7 @@ func TestTakeover_ByASavedCopy(t *testing.T) {
 
 func TestFork_MayReplaceAnotherGame(t *testing.T) {
 	withDens(t, nil, func(t *testing.T, s *dens) {
-		s.playedDen()
+		s.finishedDen()
 		save(t, s.Store, "puzzle", &den{host: "bob"})
 		must(s.Machines().Fork(t.Context(), "puzzle", savepoint.Latest(), "template"))
 		s.moves(load(t, s.Store, "template"))
@@ -488,64 +488,6 @@ func TestFork_AfterAnImport(t *testing.T) {
 	s = register(t, open(t, reimport(t, path), nil), kind)
 	_, err := s.Save(t.Context(), "a", load(t, s, "fork"))
 	require.ErrorIs(t, err, savepoint.ErrConflict)
-}
-
-func TestTakeover_WarnsIfItUndoesARepair(t *testing.T) {
-	for name, repair := range map[string]func(*dens){"Recover": repairs["Recover"], "Redact": repairs["Redact"], "none": func(*dens) {}} {
-		withDens(t, nil, func(t *testing.T, s *dens) {
-			time.Sleep(time.Second)
-			for _, host := range []string{"ann", "bob"} {
-				save(t, s.Store, "a", &den{host: host})
-			}
-			runtime.GC()
-			repair(s)
-			for _, host := range []string{"cy", "di"} {
-				save(t, s.Store, "a", &den{host: host})
-			}
-			assert.Equal(t, name != "none", strings.Count(s.logged(), "just repaired") == 1, name)
-			assert.Equal(t, name == "none", s.logged() == "", name)
-			assert.Equal(t, "di", s.host())
-			assert.Empty(t, s.Machines().DB().Health().Reasons)
-		})
-	}
-}
-
-type sharedRules struct{ limits map[string]int }
-
-var classicRules = &sharedRules{map[string]int{"rounds": 3}}
-
-func init() { savepoint.RegisterType("sharedRules", classicRules) }
-
-func TestSharing_IsLoggedOnceForEachField(t *testing.T) {
-	for name, c := range map[string]struct {
-		external map[string]any
-		game     func(n int, first *den) (id string, d *den)
-		want     int
-	}{
-		"shared":     {nil, func(n int, _ *den) (string, *den) { return fmt.Sprint(n), &den{effect: classicRules} }, 1},
-		"external":   {map[string]any{"classic": classicRules}, func(n int, _ *den) (string, *den) { return fmt.Sprint(n), &den{effect: classicRules} }, 0},
-		"their own":  {nil, func(n int, _ *den) (string, *den) { runtime.GC(); return fmt.Sprint(n), &den{effect: new(sharedRules)} }, 0},
-		"one game":   {nil, func(int, *den) (string, *den) { return "a", &den{effect: classicRules} }, 0},
-		"one struct": {nil, func(n int, first *den) (string, *den) { return fmt.Sprint(n), first }, 0},
-	} {
-		t.Run(name, func(t *testing.T) {
-			long.Sample(t, name != "their own")
-			withDens(t, nil, func(t *testing.T, s *dens) {
-				store := register(t, s.Machines().DB(), keep.Kind[den]{Name: "other", External: c.external})
-				first := &den{effect: new(sharedRules)}
-				for range 500 { // One long game must not use up the sample.
-					save(t, store, "first", first)
-				}
-				for n := range 10 {
-					id, d := c.game(n, first)
-					save(t, store, id, d)
-				}
-				assert.Equal(t, c.want, strings.Count(s.logged(), "Kind.External"))
-				assert.Equal(t, c.want, strings.Count(s.logged(), "field=den.effect id=1 other=0"))
-				assert.Empty(t, s.Machines().DB().Health().Reasons)
-			})
-		})
-	}
 }
 
 // A call that writes nothing waits for the game's pending write, and returns its error.

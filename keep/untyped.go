@@ -21,7 +21,6 @@ type store struct {
 	maxPatch     int
 	storedSize   func([]byte) int
 	snapshotOnly bool
-	shared       bool
 	opening      opening
 
 	// watchDocument is the Watch method of a view.View. With a field of that type, each package
@@ -39,9 +38,6 @@ func register(db *savepoint.DB, k *anyKind) (*store, error) {
 		return nil, err
 	}
 	options := bridge.Of(db).Options()
-	if options.Now != nil {
-		g.rooms.since = options.Now()
-	}
 	g.codec.SetMaxBytes(options.MaxState)
 	if !options.ReadOnly {
 		names, err := namesOf(db, options.Engine)
@@ -59,7 +55,7 @@ func register(db *savepoint.DB, k *anyKind) (*store, error) {
 		storedSize:    storedSizeFor(options),
 		watchDocument: view.New(machines, func(d *Document, _ string) Document { return *d }).Watch,
 		buffers:       sync.Pool{New: func() any { return new([]byte) }},
-		tracked:       new(sync.Map), opening: g.rooms.open(db), shared: options.Shared,
+		tracked:       new(sync.Map), opening: g.rooms.open(db),
 	}
 	g.rooms.unsaved.Open(s.bridge.Logger().With("kind", k.Name))
 	if k.Repaired != nil {

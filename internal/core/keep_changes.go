@@ -137,12 +137,9 @@ func (db *DB) OnlyMaintainedSince(ctx context.Context, m *Machine, then exchange
 }
 
 // TellKeepChanged tells package keep that something other than its own writes may have changed a
-// locked machine. repair means that it was not maintenance or a deletion.
-func (k *Kind) TellKeepChanged(id string, repair bool) {
+// locked machine.
+func (k *Kind) TellKeepChanged(id string) {
 	if k.Patched != nil && k.Patched.Changed != nil {
 		k.Patched.Changed(id)
-		if repair {
-			k.Patched.Corrected(id)
-		}
 	}
 }

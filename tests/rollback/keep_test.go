@@ -107,6 +107,7 @@ func TestKeep_ReloadFollowsThePlayers(t *testing.T) {
 						case "undo":
 							must(duels.Revert(ctx, "d", other, sp.BeforeLast()))
 						case "new game":
+							must(duels.Machines().Delete(ctx, "d"))
 							must(duels.Save(ctx, "d", newDuel()))
 							want = nil
 						}

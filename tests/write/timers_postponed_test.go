@@ -261,7 +261,10 @@ func TestPostponed_NotAfterAnUnrelatedSave(t *testing.T) {
 		db := dbtest.Open(t, "games", &savepoint.Options{Engine: e})
 		store, err := keep.Register(db, keptTurns)
 		require.NoError(t, err)
-		dbtest.Must(t)(store.Save(t.Context(), "g", &keptTurn{Deadline: s.game.Deadline}))
+		loaded, err := store.Load(t.Context(), "g")
+		require.NoError(t, err)
+		*loaded.Value = keptTurn{Deadline: s.game.Deadline}
+		dbtest.Must(t)(store.Save(t.Context(), "g", loaded.Value))
 		require.NoError(t, db.Close())
 		assert.Zero(t, serveTurns(t, e, false).timeLeft())
 	})

@@ -58,8 +58,6 @@ type Patched struct {
 	// Changed is called with a machine locked, when a redaction is queued, or records that are not
 	// from a KeepWrite.
 	Changed func(id string)
-	// Corrected is called after Changed, if the change is a repair or a redaction.
-	Corrected func(id string)
 	// Closed is called when the database has closed, before its log is flushed.
 	Closed func()
 	// Corrections is filled by the command set.

@@ -18,15 +18,16 @@ import (
 // An encoder holds the state of one call of Encode.
 type encoder struct {
 	*Codec
-	ids       *Identities
-	root      *node
-	nodes     nodeSet
-	boxes     map[address]box
-	standIns  map[standInKey]standIn
-	sightings []sighting
-	targets   []uintptr       // see layout
-	ordering  int             // the nesting of stand-ins and their slices in appendOrder
-	used      map[uint32]bool // the IDs in use; nil until a random ID is needed
+	ids        *Identities
+	root       *node
+	nodes      nodeSet
+	boxes      map[address]box
+	standIns   map[standInKey]standIn
+	sightings  []sighting
+	targets    []uintptr       // see layout
+	references []reference     // see Holder
+	ordering   int             // the nesting of stand-ins and their slices in appendOrder
+	used       map[uint32]bool // the IDs in use; nil until a random ID is needed
 
 	queue    []*node           // the visited nodes, in order
 	deferred [last + 1][]claim // by priority
@@ -38,7 +39,6 @@ type encoder struct {
 	scratch  []byte
 
 	assuming      bool          // onePass is running, so there has been no scan
-	unconverted   bool          // the scan skips converted values; see Sharing
 	values        int64         // the number of values found in the graph so far
 	limit         int           // the maximum length of the output
 	recent        *concreteType // the latest result of concreteOf
@@ -95,6 +95,7 @@ func (c *Codec) encode(dst []byte, root any, meta []byte, ids *Identities, each 
 	if each == nil {
 		if b, ok := e.onePass(dst, meta); ok {
 			e.rememberLayout()
+			e.hold()
 			return b, e.sightings, nil
 		}
 	}
@@ -114,6 +115,7 @@ func (c *Codec) encode(dst []byte, root any, meta []byte, ids *Identities, each 
 	b = e.document(dst, meta)
 	e.rememberAll()
 	e.rememberLayout()
+	e.hold()
 	if each != nil {
 		for _, n := range e.nodes.list {
 			if n.visited || n.within != nil {
@@ -127,6 +129,7 @@ func (c *Codec) encode(dst []byte, root any, meta []byte, ids *Identities, each 
 // reset clears e for reuse. It drops all references to the graph, but keeps the allocated buffers.
 func (e *encoder) reset() {
 	e.nodes.reset()
+	clear(e.references)
 	clear(e.boxes)
 	clear(e.standIns)
 	for i, claims := range e.deferred {
@@ -134,7 +137,7 @@ func (e *encoder) reset() {
 		e.deferred[i] = claims[:0]
 	}
 	*e = encoder{nodes: e.nodes, boxes: e.boxes, standIns: e.standIns, queue: e.queue, deferred: e.deferred, occupied: e.occupied, scratch: e.scratch,
-		targets: e.targets[:0]}
+		targets: e.targets[:0], references: e.references[:0]}
 }
 
 func (e *encoder) document(b, meta []byte) []byte {
@@ -382,6 +385,7 @@ func (e *encoder) reference(b []byte, p *plan, a address, depth int) []byte {
 	}
 	if isNode && !p.locks { // A load allocates the locks that were nil.
 		e.targets = append(e.targets, k.start)
+		e.references = append(e.references, reference{k, a, p})
 	}
 	switch {
 	case target.isNil():

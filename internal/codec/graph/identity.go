@@ -23,6 +23,8 @@ type Identities struct {
 	// Anonymous numbers resources like other nodes. Equal graphs then have equal documents, which
 	// are good only for comparing them.
 	Anonymous bool
+	// Holder, if it is not nil, gets the values of the graph at each encoding.
+	Holder *Holder
 
 	mu         sync.Mutex
 	codec      *Codec // the Codec whose plans and fields known and hosts refer to

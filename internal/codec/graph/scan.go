@@ -114,9 +114,6 @@ func (e *encoder) scanValue(p *plan, a address, owner *plan, depth int) {
 			e.place.standIn = outer
 		}
 	case opConverted:
-		if e.unconverted {
-			return
-		}
 		if depth > maxDepth {
 			e.failTooDeep(a)
 		}
@@ -133,9 +130,6 @@ func (e *encoder) scanValue(p *plan, a address, owner *plan, depth int) {
 			e.scanValue(b.plan, b.at, nil, depth+1)
 		}
 	case opPointer, opSlice, opMap, opSyncMap:
-		if e.unconverted && p.conv != nil {
-			return
-		}
 		k, target, ok := e.keyOf(p, a)
 		if !ok {
 			return

@@ -32,9 +32,6 @@ func (e *encoder) tableOf(n *node) *table {
 	p := n.via
 	if n.table == nil {
 		e.copyEntries(n)
-		if e.unconverted { // Sorting may convert the keys.
-			return n.table
-		}
 	} else {
 		e.count(2*len(n.table.order), n.home)
 		if !p.key.refs {

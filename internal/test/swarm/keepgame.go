@@ -29,6 +29,7 @@ type table[M any] struct {
 	deadline time.Time
 	padding  string
 	money    M
+	house    []int64 // equal to houseRules
 
 	// These follow from the fields above, so that core can check them.
 	started  sync.Once // has run unless stage is 0
@@ -217,7 +218,7 @@ func (t *table[M]) core() core {
 // setCore changes the table in place. The players who stay keep their seats.
 func (t *table[M]) setCore(c core) {
 	t.stage, t.trail, t.padding = c.Stage, c.Trail, c.Padding
-	t.dust = dustOf(c.Trail)
+	t.dust, t.house = dustOf(c.Trail), houseRules
 	if t.started = (sync.Once{}); c.Stage != 0 {
 		t.started.Do(func() {})
 	}

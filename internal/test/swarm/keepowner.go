@@ -16,18 +16,15 @@ import (
 // that have lost their ID.
 type owner interface {
 	succeed(id string) error
+	intrude(id string) error
 	loadOrCreate(id string, g game) (sp.Head, error)
 	discard(id string) error
 	discardDuring(id string, move game, successor, late bool) error
 	sendLate(id string)
 }
 
-// These are parts of the warnings about a skipped save and a takeover.
-const (
-	warnUnsaved  = "a game is no longer saved"
-	warnTakeover = "a new game replaces one"
-	warnRepaired = "a new struct replaces a game that was just repaired"
-)
+// warnUnsaved is a part of the warning about a skipped save.
+const warnUnsaved = "a game is no longer saved"
 
 // takeWarnings returns how many warnings with a text were logged, and keeps them from failing the
 // run. At any other time, they still do.
@@ -77,12 +74,20 @@ func (w *world) toleratesUnsaved(r slog.Record) (tolerated bool) {
 
 func isUnsaved(r report.HealthReason) bool { return r.What == "unsaved_game" }
 
-// opSucceed lets a new table take the ID of a game, with a move that Save or Send stores.
+// opSucceed lets a new table take the ID of a finished game, with a move that Save or Send stores.
+// A game in play must refuse it.
 func (w *world) opSucceed(n name) {
 	n.Kind = w.KeepKind
 	st := w.changing(n, step{what: "move", move: w.randomMove()})
 	wr := w.newUpdate(n, []step{st}, true)
 	if w.Model[n].missing() != nil || w.predict(wr).draft == nil {
+		return
+	}
+	if !w.finished(w.predict(wr).saw) {
+		w.log("a new table tries to take %v", n)
+		w.expect("Save of a new table", sp.ErrConflict, w.stores[n.Kind].(owner).intrude(n.ID))
+		w.checkLatest(n)
+		w.use("owners")
 		return
 	}
 	wr.plan = func(d *draft) error {
@@ -96,11 +101,6 @@ func (w *world) opSucceed(n name) {
 	w.log("a new table takes %v", n)
 	w.must("load the table", w.stores[n.Kind].(owner).succeed(n.ID))
 	w.write(wr)
-	// Whether it warns depends on what this process has seen of the game. The two cases are left to
-	// TestTakeover_WarnsOfAGameFromBeforeTheStart and TestTakeover_WarnsIfItUndoesARepair.
-	if w.takeWarnings(warnTakeover)+w.takeWarnings(warnRepaired) > 1 {
-		w.fail("a takeover is logged more than once", "%v", n)
-	}
 	w.opLate(n)
 	w.use("owners")
 }
@@ -188,6 +188,12 @@ func (s keepStore[M]) succeed(id string) error {
 		r.retire(s.program.newTable(s.program.game(r.table)))
 		return nil
 	})
+}
+
+// intrude saves a new table under an ID, and leaves the room as it is.
+func (s keepStore[M]) intrude(id string) error {
+	_, err := s.tables.Save(ctx, id, s.program.newTable(newGame()))
+	return err
 }
 
 // loadOrCreate makes two concurrent calls, which must agree, and plays on with one of the results.

@@ -43,6 +43,7 @@ func (w *world) opCopy(n name) {
 func (s keepStore[M]) playCopy(n name) {
 	w := s.w
 	s.useCopy(n)
+	s.playShare(n)
 	if w.on("fork") && w.rolledBackTo == 0 && w.chance(3) {
 		s.playFork(n)
 	}
