@@ -57,7 +57,7 @@ func TestLog_Saves(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "w.db")
 			db := openLogged(t, path, mode == "live")
-			s, err := keep.Register(db, keep.Kind[whist]{Name: "whist"})
+			s, err := keep.Register(db, keep.Kind[whist]{Name: "whist", Phase: func(*whist) string { return "over" }, Final: []string{"over"}})
 			require.NoError(t, err)
 			for _, id := range []string{"a", "compacted"} {
 				g := &whist{Players: []*whistPlayer{{Name: "ann"}, {Name: "bob"}}, Bids: map[string]int{}, Tricks: map[int]int{}, Played: []int{1, 2, 3}}
@@ -86,11 +86,11 @@ func TestLog_Saves(t *testing.T) {
 			}
 
 			want := []string{
-				`2 changed eve "ticket\x1b[2J" Players[1].Score: 0 → 14; Turn: &Players[0] → &Players[1]`,
-				`3 changed Bids["$ref"]: (absent) → 1; Bids["ann"]: (absent) → 2; Tricks[3]: (absent) → 1`,
-				`4 changed Played[0]: 1 → (absent); Played[2]: (absent) → 4`,
-				`5 changed Players[0]: {"Name":"ann","Score":0} → (absent); Players[0].Name: "bob" → "\u202e\n"`,
-				`6 (new game) Bids: null; Played: null; Players: null; Tricks: null; Turn: null`,
+				`2 changed over eve "ticket\x1b[2J" Players[1].Score: 0 → 14; Turn: &Players[0] → &Players[1]`,
+				`3 changed over Bids["$ref"]: (absent) → 1; Bids["ann"]: (absent) → 2; Tricks[3]: (absent) → 1`,
+				`4 changed over Played[0]: 1 → (absent); Played[2]: (absent) → 4`,
+				`5 changed over Players[0]: {"Name":"ann","Score":0} → (absent); Players[0].Name: "bob" → "\u202e\n"`,
+				`6 (new game) over Bids: null; Played: null; Players: null; Tricks: null; Turn: null`,
 			}
 			assert.Equal(t, want, loggedLines(t, nil, "log", path, "a", "-wide")[1:])
 			assert.Equal(t, want[1:3], loggedLines(t, nil, "log", path, "a", "-wide", "-after", "2", "-to", "4"))

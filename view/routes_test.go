@@ -126,9 +126,9 @@ func TestWatch_Maintenance(t *testing.T) {
 		}, "data: 30"},
 		"Recover": {func(ctx context.Context, s store) (any, error) {
 			return s.Recover(ctx, "g", savepoint.RecoverOptions{To: savepoint.AtSeq(1)})
-		}, "data: 1"},
+		}, "data: 0"},
 		"Redact": {func(ctx context.Context, s store) (any, error) {
-			return nil, s.Redact(ctx, "g", []uint64{1}, func(r *savepoint.Record[int]) error { r.Event = added{5}; return nil })
+			return nil, s.Redact(ctx, "g", []uint64{2}, func(r *savepoint.Record[int]) error { r.Event = added{7}; return nil })
 		}, "data: 7"},
 		"Purge": {func(ctx context.Context, s store) (any, error) { return nil, s.Purge(ctx, "g") }, "event: gone"},
 		"Unarchive": {func(ctx context.Context, s store) (any, error) {
@@ -160,7 +160,7 @@ func TestWatch_Maintenance(t *testing.T) {
 					games, _ := open(t, savepoint.Options{Engine: e, Shared: true, Archive: archive.Dir(dir)})
 					s, err := savepoint.Register(games.DB(), savepoint.Kind[int]{Name: "total", Events: savepoint.Events[int]{"added": added{}}, Unrecorded: true})
 					require.NoError(t, err)
-					_, err = s.Append(t.Context(), "g", added{len(stores) + 1})
+					_, err = s.Append(t.Context(), "g", added{3 * len(stores)})
 					require.NoError(t, err)
 					stores = append(stores, s)
 				}

@@ -118,7 +118,7 @@ func TestPrevious_PrunesASnapshotOfTheSameWrite(t *testing.T) {
 func TestPrevious_RebuildAfterARedactionKeepsLosses(t *testing.T) {
 	ctx, path, newer := t.Context(), shortPath(t), jackpotKind(sp.Hybrid, v1)
 	games := served(t, path, newer)
-	must(games.Append(ctx, "g", richBet{N: 5}))
+	must(games.Append(ctx, "g", richBet{N: 5}, sp.By("ann")))
 	rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
 	require.NoError(t, games.DB().Close())
 	old := served(t, path, potKind(sp.Hybrid))
@@ -127,7 +127,7 @@ func TestPrevious_RebuildAfterARedactionKeepsLosses(t *testing.T) {
 
 	games = served(t, path, newer)
 	require.NoError(t, games.Redact(ctx, "g", []uint64{1}, func(r *sp.Record[jackpot]) error {
-		r.Event = richBet{N: 2}
+		r.Actor = ""
 		return nil
 	}))
 	must(games.Rebuild(ctx, "g", sp.RebuildOptions{}))
