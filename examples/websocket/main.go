@@ -31,8 +31,7 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	// Admin lets the commands reach the running server.
-	database, err := savepoint.FromEnv(&savepoint.Options{Admin: true})
+	database, err := savepoint.FromEnv(nil)
 	if err != nil {
 		log.Fatal(err)
 	}
