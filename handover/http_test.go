@@ -400,7 +400,7 @@ func TestHTTP_ShutdownFinishesRequests(t *testing.T) {
 	s := h.run(release{Name: "only"})
 	finish := h.slowMove(s)
 	s.cancel()
-	h.awaitFiles("games.db")
+	h.awaitFiles("games.db", "games.db.admin")
 	finish()
 	assert.Empty(t, h.moves.failed())
 	h.finish(s)
