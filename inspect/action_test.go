@@ -5,6 +5,7 @@ package inspect_test
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -258,4 +259,26 @@ func TestAction_StatesOnly(t *testing.T) {
 	for _, fields := range []string{`"action":"mark","at":2`, `"action":"rebuild"`} {
 		assert.Equal(t, http.StatusNotImplemented, post(h, fields+`,"dry_run":true`).Code, fields)
 	}
+}
+
+func TestToken_IsNeverStored(t *testing.T) {
+	db, s := tables(t)
+	bet(t, s, "a", 2)
+	h := inspect.Handler(db, inspect.Options{Actions: func(r *http.Request) (string, bool) { return r.URL.String(), true }})
+	for _, action := range []string{`"snapshot"`, `"mark","at":1`, `"fork","at":1,"new_id":"b"`} {
+		decodeResponse[outcome](t, post(h, fmt.Sprintf(`"action":%s,"reason":"see %s"`, action, inspect.URL("http://localhost/"))))
+	}
+	var stored string
+	for _, id := range []string{"a", "b"} {
+		for r, err := range s.Events(t.Context(), id, savepoint.EventRange{}) {
+			require.NoError(t, err)
+			stored += fmt.Sprintf("%+v", r)
+		}
+		for snapshot, err := range db.Snapshots(t.Context(), "tables", id, savepoint.SnapshotRange{}) {
+			require.NoError(t, err)
+			stored += snapshot.Reason
+		}
+	}
+	assert.Contains(t, stored, "see http://localhost/")
+	assert.NotContains(t, stored, token)
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/inspect"
 )
 
@@ -20,7 +19,7 @@ var token = strings.TrimPrefix(inspect.URL(""), "?token=")
 func TestToken_GuardsEveryAddress(t *testing.T) {
 	db, s := tables(t)
 	bet(t, s, "secret-table", 3)
-	h := inspect.Handler(db, inspect.Options{Actions: operator})
+	h := inspect.Handler(db, inspect.Options{Actions: func(*http.Request) (string, bool) { return "operator", true }})
 	send := func(h http.Handler, method, address string, header http.Header) *httptest.ResponseRecorder {
 		r, w := httptest.NewRequest(method, "http://localhost/x/"+address, nil), httptest.NewRecorder()
 		r.RemoteAddr, r.Header = "127.0.0.1:9", header
@@ -60,26 +59,4 @@ func TestToken_GuardsEveryAddress(t *testing.T) {
 			assert.Equal(t, allow, send(h, http.MethodGet, address, http.Header{}).Code == http.StatusOK, address)
 		}
 	}
-}
-
-func TestToken_IsNeverStored(t *testing.T) {
-	db, s := tables(t)
-	bet(t, s, "a", 2)
-	h := inspect.Handler(db, inspect.Options{Actions: func(r *http.Request) (string, bool) { return r.URL.String(), true }})
-	for _, action := range []string{`"snapshot"`, `"mark","at":1`, `"fork","at":1,"new_id":"b"`} {
-		decodeResponse[outcome](t, post(h, fmt.Sprintf(`"action":%s,"reason":"see %s"`, action, inspect.URL("http://localhost/"))))
-	}
-	var stored string
-	for _, id := range []string{"a", "b"} {
-		for r, err := range s.Events(t.Context(), id, savepoint.EventRange{}) {
-			require.NoError(t, err)
-			stored += fmt.Sprintf("%+v", r)
-		}
-		for snapshot, err := range db.Snapshots(t.Context(), "tables", id, savepoint.SnapshotRange{}) {
-			require.NoError(t, err)
-			stored += snapshot.Reason
-		}
-	}
-	assert.Contains(t, stored, "see http://localhost/")
-	assert.NotContains(t, stored, token)
 }
