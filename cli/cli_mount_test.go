@@ -3,6 +3,7 @@
 package cli_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -60,10 +61,11 @@ func checkMountedFile(t *testing.T, mount func(path string)) {
 
 	file = dataFile(t)
 	mount(file)
-	s := servePlaced(t, file, savepoint.Options{VacuumAtPurge: true})
+	s := servePlaced(t, file, savepoint.Options{})
 	_, err := s.DB().Vacuum(t.Context())
 	assert.ErrorContains(t, err, "is a mount point")
-	assert.ErrorContains(t, s.Purge(t.Context(), "g"), "is a mount point", "the old bytes remain")
+	require.NoError(t, s.Purge(t.Context(), "g"))
+	assert.Contains(t, fmt.Sprint(s.DB().Health().Reasons), "is a mount point", "the old bytes remain")
 	s.stop()
 	backedUp := savepoint.Options{Backup: backup.Options{URL: "file://" + t.TempDir()}}
 	reports(file, backedUp, ".lease")

@@ -24,10 +24,7 @@ server must be stopped.
 -keys specifies the key file, which is created if it does not exist. Keep a copy
 of it, separate from your backups: without its keys, the database is lost. Old
 keys stay in the file, because backups need them. Give the server the updated
-key file before you start it.
-
-If the file was not encrypted before, run vacuum afterwards: until then, its
-free space still contains plaintext.`,
+key file before you start it.`,
 		run: func(ctx context.Context, c *call) error {
 			path := c.keys
 			if path == "" {

@@ -250,7 +250,7 @@ func TestRun_Purge(t *testing.T) {
 
 func TestRun_PurgeLeavesNoID(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "scores.db")
-	db := openWith(t, path, savepoint.Options{VacuumAtPurge: true, NoCompression: true})
+	db := openWith(t, path, savepoint.Options{NoCompression: true})
 	s := must(savepoint.Register(db, scoreKind()))
 	catchUp(t, s, project.Options{})
 	add(t, s, "private-name", 1)

@@ -133,7 +133,7 @@ func (a *applier) flush() error {
 			return err
 		}
 		if b.Ledger.Dirty {
-			if err := b.Store(); err != nil {
+			if err := e.storeBatch(tx); err != nil {
 				return err
 			}
 		}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
-	"golang.org/x/sys/unix"
 
 	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/bolt/system"
@@ -74,11 +73,6 @@ func TestRest_KeepsTheFile(t *testing.T) {
 	require.False(t, rested(t, e, 2), "it is being copied")
 	require.NoError(t, copier.Close())
 	waitFor(t, func() bool { return e.copies.held.Load() == 0 })
-
-	if unix.Setxattr(e.path, "user.note", []byte("x"), 0) == nil {
-		require.ErrorContains(t, s.vacuumIfDue(e, next), "extended attributes")
-		require.NoError(t, unix.Removexattr(e.path, "user.note"))
-	}
 
 	require.NoError(t, withoutWrites(e, func() error {
 		return e.handle.DB.Update(func(tx *bbolt.Tx) error {

@@ -15,8 +15,8 @@ import (
 
 // commit implements [Engine.Commit] with a journal: the group becomes one journal record. A group
 // bypasses the journal (see commitDirect) if it does not fit, or if it contains something that a
-// journal record cannot express: a purge, a trim, restored events, or a write to a machine with a
-// corrupt head. The caller must hold Engine.writing.
+// journal record cannot express: a purge or another erasure, a trim, restored events, or a write to
+// a machine with a corrupt head. The caller must hold Engine.writing.
 func (j *journalWriter) commit(steps []engine.Step, out []engine.Result) error {
 	e := j.e
 	if err := e.writableErr(); err != nil {
@@ -109,7 +109,7 @@ func (j *journalWriter) expose(lsn uint64) {
 func (j *journalWriter) journalable(steps []engine.Step) (ok, larger bool) {
 	for i := range steps {
 		for k := range steps[i].Writes {
-			if w := &steps[i].Writes[k]; w.Purge || w.TrimTo > 0 || len(w.Restore) > 0 {
+			if w := &steps[i].Writes[k]; w.Purge || w.Erase || w.TrimTo > 0 || len(w.Restore) > 0 {
 				return false, false
 			}
 		}
@@ -207,7 +207,7 @@ func (j *journalWriter) transactDirect(steps []engine.Step, out []engine.Result)
 			return errNoStep
 		}
 		e.counts.willReach(b.Ledger.Counters.Pos)
-		err := b.Store()
+		err := e.storeBatch(tx)
 		if err == nil {
 			counts, err = layout.ReadCounts(tx)
 		}

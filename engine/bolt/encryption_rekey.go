@@ -28,21 +28,9 @@ func rekey(ctx context.Context, e *Engine) ([]engine.KeyUse, error) {
 	if err := changeKey(e); err != nil {
 		return nil, err
 	}
-	if e.journal != nil { // groups in the journal may be encrypted with an older key
-		if err := e.journal.checkpoint(nil); err != nil {
-			return nil, err
-		}
+	if err := reencrypt(ctx, e, func(key uint32) bool { return key != keys.Used() }); err != nil {
+		return nil, err
 	}
-	due := func(v []byte) bool {
-		id, ok := format.KeyID(v)
-		return ok && id != keys.Used()
-	}
-	for _, bucket := range buckets.Encrypted {
-		if err := rewriteValues(ctx, e, bucket, due, layout.ReencryptValue); err != nil {
-			return nil, err
-		}
-	}
-	_ = exclusively(e, func() error { e.changes.Rewritten(e.counters.Pos); return nil })
 	use, err := keyUse(ctx, e)
 	if err == nil {
 		err = forgetUnusedKeys(e, use)
@@ -51,6 +39,61 @@ func rekey(ctx context.Context, e *Engine) ([]engine.KeyUse, error) {
 		e.opt.logger.Info("all data is now encrypted with the current key", "file", e.path, "key", keys.Used(), "use", use)
 	}
 	return use, err
+}
+
+// mayHavePlaintext reports whether the engine has keys, but its file is not known to be encrypted.
+func (e *Engine) mayHavePlaintext() bool { return e.opt.keys != nil && !e.cleanup.get().Encrypted }
+
+// encryptRest encrypts the values from before the file had a key. Once that is done, it costs nothing.
+func encryptRest(ctx context.Context, e *Engine) error {
+	if !e.mayHavePlaintext() {
+		return nil
+	}
+	if err := lockWithin(ctx, &e.opt.keys.Changing); err != nil {
+		return err
+	}
+	defer e.opt.keys.Changing.Unlock()
+	if !e.mayHavePlaintext() {
+		return nil
+	}
+	return reencrypt(ctx, e, func(key uint32) bool { return key == 0 })
+}
+
+// reencrypt rewrites the values whose key is outdated, which must include the unencrypted ones (key
+// 0). Their old form stays in free pages, so it owes a vacuum. The caller holds Keyring.Changing.
+func reencrypt(ctx context.Context, e *Engine, outdated func(key uint32) bool) error {
+	if e.journal != nil { // groups in the journal may be encrypted with an older key
+		if err := e.journal.checkpoint(nil); err != nil {
+			return err
+		}
+	}
+	due := func(v []byte) bool {
+		id, ok := format.KeyID(v)
+		return ok && outdated(id)
+	}
+	var latest *buckets.Tx // that has rewritten a value
+	rewrite := func(w *layout.Writer, t *buckets.Tree, k []byte) error {
+		if w.Tx != latest {
+			latest = w.Tx
+			if err := e.cleanup.owe(w.Tx); err != nil {
+				return err
+			}
+		}
+		return layout.ReencryptValue(w, t, k)
+	}
+	for _, bucket := range buckets.Encrypted {
+		if err := rewriteValues(ctx, e, bucket, due, rewrite); err != nil {
+			return err
+		}
+	}
+	return exclusively(e, func() error {
+		state := e.cleanup.get()
+		if state.Since != 0 || latest != nil { // An interrupted call may have done the rewriting.
+			e.changes.Rewritten(e.counters.Pos)
+		}
+		state.Encrypted = true
+		return e.update(func(tx *buckets.Tx) error { return e.cleanup.put(tx, state) })
+	})
 }
 
 // changeKey switches to the current key of Options.Keys for all new values. It first lists the key

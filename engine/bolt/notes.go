@@ -104,7 +104,7 @@ func noteNames(ctx context.Context, e *Engine) (names []string, err error) {
 		names = nil
 		cur := tx.Meta.Cursor()
 		for k, _ := cur.Seek([]byte(buckets.NotePrefix)); bytes.HasPrefix(k, []byte(buckets.NotePrefix)); k, _ = cur.Next() {
-			if name := string(k[len(buckets.NotePrefix):]); name != record.NoteIDs {
+			if name := string(k[len(buckets.NotePrefix):]); name != record.NoteIDs && name != layout.CleanupNote {
 				names = append(names, name)
 			}
 		}

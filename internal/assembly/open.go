@@ -70,7 +70,7 @@ func Open(ctx context.Context, path string, opts *config.Options, doc savepoint.
 	inherit(ctx, db)
 	db.Start()
 	warnIgnoredOptions(ctx, db, opts)
-	startServices(db)
+	startServices(ctx, db)
 	abort := func() { _ = Close(db) } // It would only repeat that the backup is behind.
 	if err := db.Backup.AwaitFirstCopy(ctx, &db.OpenReport, abort); err != nil {
 		return nil, savepoint.Outwardf("open %s: %w", path, err)

@@ -73,6 +73,7 @@ func openCopy(ctx context.Context, db *core.DB, path string, o config.Options) (
 	if err != nil {
 		return nil, err
 	}
+	staged.Cleaner.Abandon()
 	// Open has mistaken the copy for a restored backup.
 	if err := staged.Projections.CopyTimeline(ctx, db.Projections); err != nil {
 		return nil, errors.Join(err, Close(staged))
@@ -86,6 +87,7 @@ func openCopy(ctx context.Context, db *core.DB, path string, o config.Options) (
 
 // closeWith calls discard, which replaces or removes the database's file, and closes the database.
 func closeWith(db *core.DB, discard func() error) error {
+	db.Cleaner.Abandon()
 	if runtime.GOOS == "windows" { // discard fails there while any process has the file open
 		if err := Close(db); err != nil {
 			return err

@@ -46,7 +46,6 @@ func (e redactMove) Apply(g *redactTable, m savepoint.Meta) error {
 
 func redactOpen[S any](t *testing.T, path string, k savepoint.Kind[S]) *savepoint.Store[S] {
 	o := newRelease(0).options
-	o.VacuumAtPurge = true
 	db, err := savepoint.Open(path, &o)
 	require.NoError(t, err)
 	t.Cleanup(func() { db.Close() })

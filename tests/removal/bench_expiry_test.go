@@ -26,20 +26,16 @@ import (
 func BenchmarkPurgeAfter(b *testing.B) {
 	games, err := strconv.Atoi(cmp.Or(os.Getenv("PURGE_GAMES"), "2000"))
 	require.NoError(b, err)
-	for _, vacuum := range []bool{false, true} {
-		b.Run(fmt.Sprint("VacuumAtPurge=", vacuum), func(b *testing.B) {
-			for range b.N {
-				purgeDuringPlay(b, games, vacuum)
-			}
-		})
+	for range b.N {
+		purgeDuringPlay(b, games)
 	}
 }
 
-func purgeDuringPlay(b *testing.B, games int, vacuum bool) {
+func purgeDuringPlay(b *testing.B, games int) {
 	const players, inPlay = 64, 5000
 	b.StopTimer()
 	ctx := b.Context()
-	db := dbtest.Open(b, filepath.Join(b.TempDir(), "game.db"), &savepoint.Options{RetainEvery: -1, VacuumAtPurge: vacuum})
+	db := dbtest.Open(b, filepath.Join(b.TempDir(), "game.db"), &savepoint.Options{RetainEvery: -1})
 	s, err := savepoint.Register(db, expiring(savepoint.RetentionPolicy{PurgeAfter: time.Millisecond}))
 	require.NoError(b, err)
 	id := func(n int) string { return fmt.Sprintf("%08x", uint32(n)*2654435761) } // as scattered as random IDs

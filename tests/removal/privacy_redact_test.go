@@ -57,7 +57,7 @@ func forgetGuest(r *savepoint.Record[party]) error {
 
 func TestRedact_LeavesNoCopy(t *testing.T) {
 	ctx, path := t.Context(), dbtest.NewPath(t)
-	o := savepoint.Options{NoCompression: true, VacuumAtPurge: true, Hooks: []savepoint.Hooks{{
+	o := savepoint.Options{NoCompression: true, Hooks: []savepoint.Hooks{{
 		Violations: func(s savepoint.State[savepoint.Doc]) []string { return []string{fmt.Sprint(s.Value, " is too small")} },
 	}}}
 	s, must := dbtest.OpenKind(t, path, o, partyKind()), dbtest.Must(t)

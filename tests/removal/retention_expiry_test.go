@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -339,32 +338,20 @@ func TestPurgeAfter_WaitsForAProjection(t *testing.T) {
 	})
 }
 
-// vacuumCounter is an engine whose first vacuum fails, and whose commits take a millisecond.
-type vacuumCounter struct {
-	*faulty.Engine
-	engine.File // nil
-	vacuums     atomic.Int64
-}
+// slowPurges is an engine whose purges take a millisecond.
+type slowPurges struct{ *faulty.Engine }
 
-func (e *vacuumCounter) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
+func (e *slowPurges) Commit(ctx context.Context, steps []engine.Step, out []engine.Result) error {
 	if steps[0].Writes[0].Purge {
 		time.Sleep(time.Millisecond)
 	}
 	return e.Engine.Commit(ctx, steps, out)
 }
 
-func (e *vacuumCounter) Vacuum(context.Context, int64) (rep engine.VacuumReport, err error) {
-	if e.vacuums.Add(1) == 1 {
-		err = savepoint.ErrDiskFull
-	}
-	return rep, err
-}
-
-func TestPurgeAfter_BatchesAndOneVacuum(t *testing.T) {
+func TestPurgeAfter_Batches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		e, o := &vacuumCounter{Engine: faulty.New(faulty.KeepOpen())}, onRequest
-		o.VacuumAtPurge = true
+		e, o := &slowPurges{Engine: faulty.New(faulty.KeepOpen())}, onRequest
 		dbtest.UseWith(t, dbtest.OnEngine(e), o, expiring(afterAnHour), func(s *tallies) {
 			for n := range 300 {
 				finishGames(t, s, fmt.Sprint(n))
@@ -373,12 +360,10 @@ func TestPurgeAfter_BatchesAndOneVacuum(t *testing.T) {
 			time.Sleep(time.Hour)
 			commits := e.Commits()
 			rep, err := s.DB().Retain(ctx)
-			assert.ErrorIs(t, err, savepoint.ErrDiskFull)
+			assert.NoError(t, err)
 			assert.Equal(t, 300, rep.Purged)
 			assert.Less(t, e.Commits()-commits, 10)
 		})
-		dbtest.UseWith(t, dbtest.OnEngine(e), o, expiring(afterAnHour), func(s *tallies) { ageBy(t, s.DB(), time.Hour) })
-		assert.EqualValues(t, 2, e.vacuums.Load(), "only the one that failed is repeated")
 	})
 }
 

@@ -24,6 +24,7 @@ type Ledger struct {
 	from     uint64          // the last position before the group
 	Dirty    bool            // at least one step was accepted
 	Edit     bool            // see engine.Change.Edit
+	Erased   bool            // an accepted step has purged a machine, or has Write.Erase
 	Damaged  bool            // the group uses a machine whose head is corrupt
 	full     error           // if not nil, the error for every step that frees no space
 
@@ -66,6 +67,7 @@ func (l *Ledger) begin(c layout.Counters) {
 	l.from = c.Pos
 	l.Damaged = false
 	l.Edit = false
+	l.Erased = false
 	if l.machines == nil {
 		l.machines = map[string]*machineState{}
 		l.phases = layout.PhaseNames{}
@@ -115,6 +117,7 @@ func (l *Ledger) take(s *engine.Step) error {
 		w := &s.Writes[i]
 		m := l.owners[i]
 		l.Edit = l.Edit || editsStoredData(w)
+		l.Erased = l.Erased || w.Erase || (w.Purge && m.exists)
 		if w.Purge {
 			l.purge(m)
 		} else {

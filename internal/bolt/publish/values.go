@@ -54,6 +54,9 @@ func cutStoredValue(b []byte) (v ValueChange, rest []byte, err error) {
 
 var errValues = errors.New("the change's list of keys and values is truncated")
 
+// ofOneFile reports whether key is that of the note which describes the pages of its own file.
+func ofOneFile(key []byte) bool { return bytes.Equal(key, layout.NoteKey(layout.CleanupNote)) }
+
 // NotesAndEras returns a change that replaces all notes and eras with those in tx. It returns nil if
 // that change is too large to be published. It omits the indexes of idempotency keys, which grow
 // with the logs, and which a copy builds again from those.
@@ -69,8 +72,14 @@ func NotesAndEras(tx *buckets.Tx) []byte {
 					break
 				}
 			}
-			if t.Number == buckets.MetaNumber && !bytes.HasPrefix(k, []byte(buckets.NotePrefix)) {
+			if t.Number == buckets.MetaNumber && !bytes.HasPrefix(k, []byte(buckets.NotePrefix)) || ofOneFile(k) {
 				continue
+			}
+			v := v
+			if id, ok := format.KeyID(v); ok && id == 0 && tx.Keys != nil { // from before the first key
+				if encrypted, err := layout.Reencrypted(tx, v); err == nil {
+					v = encrypted
+				}
 			}
 			put := ValueChange{op: opPut, bucket: byte(t.Number), key: k, value: v}
 			state = put.append(state)
@@ -119,6 +128,9 @@ func (v *ValueChange) Apply(tx *buckets.Tx) error {
 	default:
 		return fmt.Errorf("%w: cannot apply an unknown change to bucket %d, key %q", engine.ErrNewer, v.bucket, v.key)
 	}
+	if ofOneFile(v.key) { // Earlier releases publish it like any other note.
+		return nil
+	}
 	switch v.op {
 	case opPut:
 		if id, _ := format.KeyID(v.value); id > 0 { // the copy's list of keys may not include this one
@@ -135,7 +147,9 @@ func (v *ValueChange) Apply(tx *buckets.Tx) error {
 		var keys [][]byte
 		cur := t.Cursor()
 		for k, _ := cur.Seek(prefix); k != nil && bytes.HasPrefix(k, prefix); k, _ = cur.Next() {
-			keys = append(keys, slices.Clone(k))
+			if !ofOneFile(k) {
+				keys = append(keys, slices.Clone(k))
+			}
 		}
 		for _, k := range keys {
 			if err := t.Remove(k); err != nil {

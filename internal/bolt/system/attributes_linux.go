@@ -18,20 +18,26 @@ func KeepAccessTime(f *os.File) {
 	}
 }
 
-// HasAttributes reports whether a file has extended attributes or an ACL. It ignores the labels of
-// security modules, which a new file gets automatically.
-func HasAttributes(f *os.File) bool {
-	names := make([]byte, 4096)
-	n, err := unix.Flistxattr(int(f.Fd()), names)
-	if err != nil {
-		return errors.Is(err, unix.ERANGE)
+// KeepAttributes gives f the extended attributes of other, which include its ACL. It skips the
+// labels of security modules, which a new file gets automatically.
+func KeepAttributes(f, other *os.File) error {
+	const longest = 64 << 10 // of the list of names, and of a value
+	buf := make([]byte, longest)
+	n, err := unix.Flistxattr(int(other.Fd()), buf)
+	if err != nil { // The file system has none.
+		return nil
 	}
-	for name := range strings.SplitSeq(string(names[:n]), "\x00") {
-		if name != "" && !strings.HasPrefix(name, "security.") {
-			return true
+	var all error
+	for name := range strings.SplitSeq(string(buf[:n]), "\x00") {
+		if name == "" || strings.HasPrefix(name, "security.") {
+			continue
 		}
+		if n, err = unix.Fgetxattr(int(other.Fd()), name, buf); err == nil {
+			err = unix.Fsetxattr(int(f.Fd()), name, buf[:n], 0)
+		}
+		all = errors.Join(all, os.NewSyscallError("copy "+name, err))
 	}
-	return false
+	return all
 }
 
 // ChangeTime returns when the file's content or attributes last changed. Unlike the modification

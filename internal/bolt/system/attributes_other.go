@@ -10,9 +10,8 @@ import (
 // KeepAccessTime is not implemented on this system.
 func KeepAccessTime(*os.File) {}
 
-// HasAttributes always returns true. The check for extended attributes is not implemented on this
-// system, so every file is assumed to have some.
-func HasAttributes(*os.File) bool { return true }
+// KeepAttributes does nothing, because it is not implemented on this system.
+func KeepAttributes(_, _ *os.File) error { return nil }
 
 // ChangeTime returns the zero time, because it is not implemented on this system.
 func ChangeTime(os.FileInfo) time.Time { return time.Time{} }

@@ -32,6 +32,22 @@ type File interface {
 	Keys() ([]uint32, error)
 	// KeyChecks returns the encryption.Key.Check of each of those keys, by ID.
 	KeyChecks() (map[uint32][8]byte, error)
+
+	// Cleanup reports what has yet to be removed from the file. It never blocks.
+	Cleanup() Cleanup
+	// Content returns how many bytes a vacuum would copy.
+	Content() int64
+	// EncryptRest encrypts the values from before the file had a key, if there are any.
+	EncryptRest(ctx context.Context) error
+	// VacuumIfOwed vacuums the file if it holds erased bytes, and reports whether it has. Unlike
+	// Vacuum, it fails if the free pages may help to repair the file.
+	VacuumIfOwed(ctx context.Context, rate int64) (replaced bool, err error)
+}
+
+// Cleanup describes the bytes of a file that should no longer be readable.
+type Cleanup struct {
+	Since     time.Time // of the oldest erasure that no vacuum has followed; zero if there is none
+	Plaintext bool      // there are keys, but some values may be unencrypted
 }
 
 // Protection describes how a database's data is protected.

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/encryption"
+	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/storage/xaes"
 )
 
@@ -34,7 +35,7 @@ var ErrKey = encryption.ErrKey
 // *Keyring has no keys: it encrypts nothing, and opening an encrypted value fails with an error
 // that matches ErrKey. A Keyring is safe for concurrent use.
 type Keyring struct {
-	Changing sync.Mutex // held during a key change, until no older key is needed
+	Changing pace.Mutex // held during a key change, until no older key is needed
 
 	source  encryption.Keys
 	current atomic.Pointer[encryption.Key] // the key for new values; nil before the first Use

@@ -192,16 +192,17 @@ func (f chatFile) salvage(t *testing.T, keys encryption.Keys) (chatFile, *salvag
 	return to, report
 }
 
+// The dictionaries may hold text of purged games, so the file loses them without being asked.
 func TestDictionaries_ReadAndWrite(t *testing.T) {
 	eachChatFile(t, func(t *testing.T, f chatFile) {
-		before := f.dependents(t)
 		f.intactSnapshots(t)
-		f.requireGames(t, storedLines)
 		c := f.open(t)
 		c.play(t, storedLines, storedLines+3)
 		require.NoError(t, c.db.Close())
+		if runtime.GOOS != "windows" {
+			require.Empty(t, f.dependents(t))
+		}
 		f.requireGames(t, storedLines+3)
-		require.LessOrEqual(t, f.dependents(t)["snapshots"], before["snapshots"], "no new snapshot uses a dictionary")
 	})
 }
 
@@ -250,11 +251,12 @@ func TestDictionaries_Rekey(t *testing.T) {
 	eachChatFile(t, func(t *testing.T, f chatFile) {
 		want := f.intactSnapshots(t)
 		f.keys = onlyKeys{1, 2}
-		c := f.open(t)
-		use, err := c.db.Rekey(t.Context())
+		e, err := bolt.Open(f.path, &bolt.Options{Keys: f.keys}) // A database would remove them at Close.
+		require.NoError(t, err)
+		use, err := e.Rekey(t.Context())
 		require.NoError(t, err)
 		require.Len(t, use, 1)
-		require.NoError(t, c.db.Close())
+		require.NoError(t, e.Close())
 		f.keys = onlyKeys{2}
 		require.Equal(t, want, f.intactSnapshots(t))
 

@@ -19,7 +19,7 @@ func (w *world) opPurge(n name) {
 	w.Purged = append(w.Purged, n)
 	if w.change("Purge", n, nil, want, func() error { return w.stores[n.Kind].Purge(ctx, n.ID) }) {
 		w.expectPurgeReport(n, old)
-		w.use("purge", "vacuumatpurge")
+		w.use("purge")
 	}
 }
 
@@ -276,7 +276,7 @@ func (w *world) opRedact(n name) {
 		w.redactKept(n, red, m, want)
 	case w.change(red.String(), n, m, want, func() error { return w.redactDespiteDoubt(n, red) }):
 		w.checkArchiveWarning(n, old)
-		w.use("redact", "vacuumatpurge")
+		w.use("redact")
 		if red.everywhere {
 			w.use("everywhere")
 		}
@@ -306,7 +306,7 @@ func (w *world) redactKept(n name, red *redaction, m *machine, want error) {
 		w.commit(n, m)
 		w.checkRedacted(n, red.who)
 		w.checkMailRedacted(n, red.who)
-		w.use("redact", "vacuumatpurge")
+		w.use("redact")
 	}
 }
 

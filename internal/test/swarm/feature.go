@@ -121,7 +121,7 @@ var features = []feature{
 	{"background", 45, []string{"retention"}, anywhere},
 	{"expiry", 30, nil, anywhere},
 	{"vacuum", 30, nil, replacing},
-	{"vacuumatpurge", 20, []string{"purge"}, replacing},
+	{"cleanup", 20, []string{"purge"}, replacing},
 
 	// Restarts and deployments.
 	{"reopen", 70, nil, anywhere},

@@ -65,6 +65,7 @@ func init() {
 		{"migrate", "migrate", 1, true, (*world).opMigrate},
 		{"abandon", "abandon", 5, true, (*world).opAbandon},
 		{"handback", "command", 2, true, (*world).opHandBack},
+		{"cleanup", "cleanup", 1, false, (*world).opCleanup},
 		{"vacuum", "vacuum", 1, true, (*world).opVacuum},
 		{"rekey", "encryption", 1, true, (*world).opRekey},
 		{"days", "days", 2, true, (*world).opDays},

@@ -170,7 +170,6 @@ func (s *setup) options() *sp.Options {
 		HideIDs:       s.on("hideids"),
 		KeyStore:      s.keyStore(),
 		NoCompression: s.on("uncompressed"),
-		VacuumAtPurge: s.on("vacuumatpurge"),
 		Shared:        s.on("shared"),
 		RetainEvery:   -1,
 		NoVerify:      s.on("recorded"), // See checkVerification.

@@ -3,7 +3,6 @@ package retainer
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -295,7 +294,6 @@ func (p *pass) expireSnapshots(k *kind, m *Candidate, n *memo, old Cutoff) (int,
 	if len(drop) == 0 || p.dryRun {
 		return len(drop), nil
 	}
-	p.storePendingWork(k, nil)
 	return k.machines.DropSnapshots(p.ctx, m, drop)
 }
 
@@ -327,24 +325,4 @@ func (p *pass) countExpired(purged, segments, snapshots int) {
 	defer p.mu.Unlock()
 	p.stats.Purged += int64(purged)
 	p.stats.Expired += int64(segments + snapshots)
-}
-
-// vacuum calls Env.Vacuum once if this pass, or an interrupted one, has removed expired data.
-func (p *pass) vacuum() error {
-	done := false
-	for _, k := range p.kinds {
-		if !k.expiry.note.Vacuum || p.env.Vacuum == nil {
-			continue
-		}
-		removedData := k.expiry.owesVacuum || p.rep.Purged+p.rep.Expired > 0
-		if !done && removedData {
-			if err := p.env.Vacuum(p.ctx); err != nil {
-				return fmt.Errorf("vacuum after deleting expired data: %w", err)
-			}
-			done = true
-		}
-		k.expiry.note.Vacuum = false
-		p.storeExpiry(k)
-	}
-	return nil
 }

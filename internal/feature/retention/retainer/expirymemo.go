@@ -17,7 +17,6 @@ type expiryState struct {
 	note       expiryNote
 	inherited  []purging // note.Purging at the start of the pass
 	unfinished []purging // found by this pass
-	owesVacuum bool      // note.Vacuum at the start of the pass
 }
 
 // A memo spares a pass from reading the log and the archive of a machine of which nothing is due.
@@ -46,10 +45,10 @@ type purging struct{ Number, Pos uint64 }
 type expiryNote struct {
 	Sightings []sighting
 	Purging   []purging
-	Vacuum    bool // expired data may be in the file's free space
 }
 
-var expiryNotes = notes.Declare[expiryNote](notes.Spec{Name: record.NoteExpiry, What: "the progress of a kind's expiry", IfCorrupt: notes.Ignore})
+var expiryNotes = notes.Declare[expiryNote](notes.Spec{Name: record.NoteExpiry, What: "the progress of a kind's expiry", IfCorrupt: notes.Ignore,
+	Removed: []string{"Vacuum"}})
 
 var maxMemos = threshold.New("retention.maxMemos", 1<<16, 1)
 
@@ -129,26 +128,21 @@ func (p *pass) beginExpiry(k *kind) (err error) {
 	}
 	x.inherited = x.note.Purging
 	x.unfinished = nil
-	x.owesVacuum = x.note.Vacuum
 	return nil
 }
 
 // storePendingWork stores what a later pass has to finish if the process dies during the next
 // deletions.
 func (p *pass) storePendingWork(k *kind, batch []*Purge) {
+	if !p.env.DeletesKeys {
+		return
+	}
 	x := &k.expiry
-	vacuum := p.env.Vacuum != nil && !x.note.Vacuum
-	keys := p.env.DeletesKeys && len(batch) > 0
-	if keys {
-		x.note.Purging = slices.Concat(x.inherited, x.unfinished)
-		for _, b := range batch {
-			x.note.Purging = append(x.note.Purging, purging{b.machine.Number, b.machine.Pos})
-		}
+	x.note.Purging = slices.Concat(x.inherited, x.unfinished)
+	for _, b := range batch {
+		x.note.Purging = append(x.note.Purging, purging{b.machine.Number, b.machine.Pos})
 	}
-	if vacuum || keys {
-		x.note.Vacuum = p.env.Vacuum != nil
-		p.storeExpiry(k)
-	}
+	p.storeExpiry(k)
 }
 
 // endExpiry stores the sightings of the oldest machines. After a sweep over all machines, it

@@ -83,10 +83,9 @@ type Env struct {
 	Gone        func(error) bool // reports whether an error means that a machine does not exist
 
 	// These are for Policy.PurgeAfter.
-	Purges       int                         // how many purges may be queued at a time
-	DeletesKeys  bool                        // a purge may make a machine unreadable before it removes it
-	BeforePurges func(context.Context)       // is called before each batch
-	Vacuum       func(context.Context) error // erases removed data from free space; may be nil
+	Purges       int                   // how many purges may be queued at a time
+	DeletesKeys  bool                  // a purge may make a machine unreadable before it removes it
+	BeforePurges func(context.Context) // is called before each batch
 }
 
 // Machines provides the operations that need the states or the locks of a kind's machines.
@@ -228,9 +227,6 @@ func (r *Retainer) retain(ctx context.Context, gentle bool) (*report.Retain, err
 	p := &pass{Retainer: r, ctx: ctx, gentle: gentle, rep: &report.Retain{}}
 	start := time.Now()
 	err := r.catalog.Callbacks.Run(p.run)
-	if err == nil {
-		err = p.vacuum()
-	}
 	p.updateFailing(err)
 	p.rep.Took = time.Since(start)
 	r.mu.Lock()
