@@ -86,13 +86,12 @@ func TestOptional_ReloadKeepsConnections(t *testing.T) {
 	assert.Same(t, conn, g.viewers[0])
 }
 
-func TestOptional_WarnsOfARegisteredTypeThatCannotBeStored(t *testing.T) {
+func TestOptional_RejectsARegisteredTypeThatCannotBeStored(t *testing.T) {
 	s := inMemory(t, keep.Kind[clients]{})
 	save(t, s, "g", &clients{host: new(socket)})
-	assert.Empty(t, lossy(s.Machines().DB()))
-	save(t, s, "h", &clients{host: new(tangled)})
-	require.Len(t, lossy(s.Machines().DB()), 1)
-	assert.Contains(t, lossy(s.Machines().DB())[0], "a *keep_test.tangled is taken for a connection and comes back as nil")
+	_, err := s.Save(t.Context(), "h", &clients{host: new(tangled)})
+	assert.ErrorIs(t, err, savepoint.ErrBadEvent)
+	assert.ErrorContains(t, err, "tangled.out")
 }
 
 func TestTag_ForcesAField(t *testing.T) {
@@ -267,7 +266,7 @@ func doubtfulKind() keep.Kind[doubtful] {
 	return keep.Kind[doubtful]{Name: "game", Packages: []string{"bufio"}, Skip: []string{"Scanner.err"}}
 }
 
-func TestDoubts_AreErrorsOnlyForANewProgram(t *testing.T) {
+func TestDoubts_AreRejected(t *testing.T) {
 	const doubt = `Scanner.split, through doubtful.words, is a function that only its own package can set, so it would be nil after a load: convert the *bufio.Scanner to a plain type with keep.Convert in Kind.Conversions, or list "Scanner.split" in Kind.Skip`
 	path := tempFile(t)
 	db, k := open(t, path, nil), doubtfulKind()
@@ -276,17 +275,12 @@ func TestDoubts_AreErrorsOnlyForANewProgram(t *testing.T) {
 	assert.Contains(t, found[0], doubt)
 
 	k.Attach = func(string, *doubtful) {}
-	save(t, register(t, db, k), "g", new(doubtful))
-	assert.Contains(t, strings.Join(lossy(db), ""), doubt, "Attach may repair it")
-	require.NoError(t, db.Close())
+	assert.Equal(t, found, problems(t, db, k), "with Attach")
 
-	db = open(t, path, nil)
-	register(t, db, doubtfulKind())
-	assert.Contains(t, strings.Join(lossy(db), ""), doubt, "games are stored")
-
-	k = doubtfulKind()
 	k.Skip = append(k.Skip, "Scanner.split")
-	assert.Empty(t, lossy(inMemory(t, k).Machines().DB()))
+	save(t, register(t, db, k), "g", new(doubtful))
+	require.NoError(t, db.Close())
+	assert.Equal(t, found, problems(t, open(t, path, nil), doubtfulKind()), "with stored games")
 
 	assert.Contains(t, problems(t, open(t, savepoint.Memory, nil), keep.Kind[holder[unique.Handle[string]]]{Packages: []string{"unique"}})[0], "means nothing in another process")
 }
@@ -303,10 +297,15 @@ func TestDoubts_Precision(t *testing.T) {
 	save(t, s, "g", &doubtful{pot: new(big.Float).SetPrec(64).SetInt64(1)})
 
 	k.Attach = func(string, *doubtful) {}
-	s = inMemory(t, k)
-	save(t, s, "g", fine)
-	save(t, s, "h", fine)
-	assert.Len(t, lossy(s.Machines().DB()), 1)
+	path := tempFile(t)
+	for _, id := range []string{"first start", "restart"} {
+		db := open(t, path, nil)
+		s = register(t, db, k)
+		save(t, s, id, new(doubtful))
+		_, err = s.Save(t.Context(), "g", fine)
+		assert.ErrorIs(t, err, savepoint.ErrBadEvent, id)
+		require.NoError(t, db.Close())
+	}
 
 	k.Attach, k.Conversions = nil, []keep.Conversion{keep.Convert((*big.Float).GobEncode, func(b []byte) (*big.Float, error) {
 		f := new(big.Float)
@@ -341,8 +340,8 @@ func TestDoubts_OfValuesThatMayNeverBeStored(t *testing.T) {
 	for _, g := range []*game{{server: new(lexer)}, {extra: new(lexer)}} {
 		s := inMemory(t, k)
 		save(t, s, "g", &game{server, server})
-		assert.Empty(t, lossy(s.Machines().DB()))
-		save(t, s, "h", g)
-		assert.Contains(t, strings.Join(lossy(s.Machines().DB()), ""), "Scanner.split, through lexer.words, is a function")
+		_, err := s.Save(t.Context(), "h", g)
+		assert.ErrorIs(t, err, savepoint.ErrBadEvent)
+		assert.ErrorContains(t, err, "Scanner.split, through lexer.words, is a function")
 	}
 }

@@ -46,7 +46,7 @@ func register(db *savepoint.DB, k *anyKind) (*store, error) {
 		}
 		g.rooms.registry = registryAt(db, names, k.Name, k.goType)
 	}
-	machines, err := savepoint.Register(db, g.machines(k.Attach != nil))
+	machines, err := savepoint.Register(db, g.machines())
 	if err != nil {
 		return nil, err
 	}

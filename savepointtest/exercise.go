@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/liap-tui/savepoint"
@@ -16,10 +16,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
-// replays is the number of times that Exercise replays a machine. One replay might not expose code
-// that depends on map iteration order or on a random source.
-const replays = 4
-
 // Exercise registers k in an in-memory database and calls play, which must append events. It may
 // use the ID that it receives and any others, for example for a second ending. Exercise then checks
 // the properties that savepoint relies on in every machine of the kind that has not been purged,
@@ -27,17 +23,23 @@ const replays = 4
 //
 //   - Every event of the kind was appended at least once, to any of the machines.
 //   - Every event and state is unchanged by encoding and decoding: no encoding method loses data,
-//     and no struct inside an any turns into a map. Values of type any are only sampled after 256
-//     writes of an event type.
+//     and no struct inside an any turns into a map.
 //   - If Kind.Normalized is set, every Apply leaves the state normalized, as that field describes.
 //     Exercise checks this after every event, even for large states.
 //   - Only Apply changes a state. An event's Check method, the kind's Phase, Validate,
 //     SnapshotWhen, Timer and Labels functions, and the callbacks of View and Update only read it.
 //   - The see function of a view only reads the state, as view.NewIncremental requires. Every call
 //     is checked, so create the View in play, and Load it for each player after each move.
-//   - Each machine is replayed several times, and each replay yields the stored states. This fails
-//     if an Apply reads a clock or a random source or depends on map iteration order, or if your
-//     code keeps the pointer from View or Machine.State and writes through it later.
+//   - Apply is deterministic. Each event is applied many times to copies of the state before it,
+//     and once while the clock shows another time. This fails if an Apply reads a clock, a random
+//     source or a variable that changes, or depends on map iteration order.
+//   - No Apply puts a package-level slice, map or pointer into the state, except in unexported
+//     fields of a type that encodes itself.
+//   - A replay of each machine yields the stored states. This fails if your code keeps the pointer
+//     from View or Machine.State and writes through it later.
+//
+// A server does not look for nondeterminism or shared memory, so let play reach every branch of
+// each Apply.
 //
 // Exercise overrides the kind's strategy with Hybrid, which stores both events and snapshots, and
 // takes a snapshot every three events. An error from play also fails the test.
@@ -46,12 +48,12 @@ const replays = 4
 // called with seed 0. To use a different seed, call FixSeed with s.DB() at the start of play.
 func Exercise[S any](t testing.TB, k savepoint.Kind[S], play func(ctx context.Context, s *savepoint.Store[S], id string) error) {
 	t.Helper()
-	if err := exercise(context.Background(), k, play); err != nil {
+	if err := exercise(context.Background(), t, k, play); err != nil {
 		t.Errorf("savepointtest: exercise %q: %v", k.Name, err)
 	}
 }
 
-func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context.Context, *savepoint.Store[S], string) error) (err error) {
+func exercise[S any](ctx context.Context, t testing.TB, k savepoint.Kind[S], play func(context.Context, *savepoint.Store[S], string) error) (err error) {
 	k.Strategy, k.Retention = savepoint.Hybrid, savepoint.RetentionPolicy{}
 	k.Snapshot = savepoint.SnapshotPolicy{Events: 3, Keep: -1}
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -101,7 +103,11 @@ func exercise[S any](ctx context.Context, k savepoint.Kind[S], play func(context
 		return fmt.Errorf("the play function did not append the events %q: append each at least once", slices.Sorted(maps.Keys(missing)))
 	}
 	for _, id := range ids {
-		if err := checkReplays(ctx, s, id); err != nil {
+		err := bridge.Of(db).CheckPurity(ctx, k.Name, id, func(fn func()) { atAnotherTime(t, fn) })
+		if err == nil {
+			err = checkReplay(ctx, s, id)
+		}
+		if err != nil {
 			return fmt.Errorf("machine %q: %w", id, err)
 		}
 	}
@@ -118,31 +124,36 @@ func checkRecords[S any](ctx context.Context, s *savepoint.Store[S], k *savepoin
 		if err := askTimer(ctx, s, k.Timer, id, rec.Seq); err != nil {
 			return err
 		}
-		if err := roundTrip(rec.Event); err != nil {
-			return fmt.Errorf("record %d, event %q: %w", rec.Seq, rec.Name, err)
-		}
 	}
 	return nil
 }
 
-// checkReplays returns an error unless each replay of a machine produces its stored states.
-func checkReplays[S any](ctx context.Context, s *savepoint.Store[S], id string) error {
-	for range replays {
-		rep, err := s.Verify(ctx, id)
-		if err != nil {
-			return err
-		}
-		if !rep.OK() && len(rep.Divergences) == 0 {
-			return errors.New(rep.String())
-		}
-		if !rep.OK() {
-			return fmt.Errorf("the replayed state differs from the stored one: %s", rep.Divergences[0])
-		}
+// atAnotherTime calls fn while time.Now returns another time, if the test allows that.
+func atAnotherTime(tb testing.TB, fn func()) {
+	now := time.Now()
+	if inBubble := now == now.Round(0); inBubble { // A fake clock has no monotonic reading.
+		time.Sleep(time.Second + time.Millisecond + time.Microsecond + time.Nanosecond)
+		fn()
+	} else if t, ok := tb.(*testing.T); ok {
+		synctest.Test(t, func(*testing.T) { fn() })
+	} else {
+		fn()
 	}
-	return nil
 }
 
-// losses returns an error for each value that was found to change when it is encoded and decoded.
+// checkReplay returns an error unless a replay of a machine produces its stored states.
+func checkReplay[S any](ctx context.Context, s *savepoint.Store[S], id string) error {
+	rep, err := s.Verify(ctx, id)
+	switch {
+	case err != nil || rep.OK():
+		return err
+	case len(rep.Divergences) == 0:
+		return errors.New(rep.String())
+	}
+	return fmt.Errorf("the replayed state differs from the stored one: %s", rep.Divergences[0])
+}
+
+// losses returns an error for each Apply that has broken the promise of Kind.Normalized.
 func losses(db *savepoint.DB) error {
 	var lost []error
 	for _, r := range db.Health().Reasons {
@@ -179,35 +190,4 @@ func askTimer[S any](ctx context.Context, s *savepoint.Store[S], timer func(*sav
 		err = errors.New("Kind.Timer changed a state that it may only read: only Apply may change it")
 	}
 	return err
-}
-
-// roundTrip returns an error if an event differs after encoding and decoding it.
-func roundTrip(ev any) error {
-	if ev == nil { // a record without data, such as a deletion
-		return nil
-	}
-	typ := reflect.TypeOf(ev)
-	if typ.Kind() == reflect.Pointer {
-		typ = typ.Elem()
-	}
-	b, err := codec.Marshal(ev)
-	if err != nil {
-		return err
-	}
-	again := reflect.New(typ).Interface()
-	if err := codec.Unmarshal(b, again); err != nil {
-		return err
-	}
-	was, err := codec.Normalize(ev)
-	if err != nil {
-		return err
-	}
-	is, err := codec.Normalize(again)
-	if err != nil {
-		return err
-	}
-	if !codec.Equal(was, is) && !codec.SameValues(reflect.Indirect(reflect.ValueOf(ev)).Interface(), reflect.ValueOf(again).Elem().Interface()) {
-		return fmt.Errorf("the event differs after an encoding round trip: %v", codec.Diff(was, is, 5))
-	}
-	return nil
 }

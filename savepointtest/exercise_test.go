@@ -101,7 +101,7 @@ func TestExercise_SeveralMachines(t *testing.T) {
 			})
 		}
 		assert.Empty(t, second("seats"))
-		assert.Contains(t, second("random"), `machine "second": the replayed state differs`)
+		assert.Contains(t, second("random"), `machine "second": record 2: Apply of event "act" is not deterministic`)
 	}
 }
 
@@ -134,9 +134,9 @@ func TestExercise(t *testing.T) {
 		want string
 	}{
 		{"good", acts("seats", "", "", "", ""), ""},
-		{"a clock", acts("", "clock", "", ""), "replayed state differs"},
-		{"chance", acts("", "random"), "replayed state differs"},
-		{"the order of a map", acts(append([]string{"seats"}, slices.Repeat([]string{"order"}, 20)...)...), "replayed state differs"},
+		{"a clock", acts("", "clock", "", ""), "not deterministic"},
+		{"chance", acts("", "random"), "not deterministic"},
+		{"the order of a map", acts("seats", "order"), "not deterministic"},
 		{"a Check that changes", acts("", "check"), "Check of event act changed a state"},
 		{"a pointer kept from View", keep, "replayed state differs"},
 		{"a see that changes once", seeChanges, "the see function of a view changed a state"},
@@ -166,7 +166,7 @@ func TestExercise(t *testing.T) {
 			_, err := s.Append(ctx, id, half{1})
 			return errors.Join(err, acts("")(ctx, s, id))
 		})
-	}), "differs after an encoding round trip")
+	}), "changes in a round trip")
 }
 
 func TestReplay(t *testing.T) {

@@ -30,8 +30,8 @@ import (
 //
 // NewIncremental saves nothing under SnapshotOnly or with Kind.Recorded, because the state is then
 // copied for every move. Otherwise the state is still copied after each snapshot, and after the
-// machine has left the cache. It is also copied once the kind is found to have a nondeterministic
-// Apply, a function that mutates states, or a false Kind.Normalized.
+// machine has left the cache. It is also copied once the kind is found to have a false
+// Kind.Normalized.
 func NewIncremental[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) V) *View[S, V] {
 	v := New(games, see)
 	v.incremental.Store(true)

@@ -117,7 +117,7 @@ const (
 	Lossy                    // its methods restore a different value
 	Omitted                  // omitempty drops it, although it is not the zero value
 	Untyped                  // in an any, a struct or a self-encoding value becomes a map or bytes
-	Converted                // in an any, a number, string, slice or map becomes its document type
+	Converted                // in an any, a number, string, slice or map becomes its document type; harmless
 )
 
 // A Finding describes one value that does not survive a round trip.
@@ -133,7 +133,7 @@ type Finding struct {
 }
 
 // Audit examines the value that v points to, without modifying it. It returns the first finding for
-// each combination of fault, type and field.
+// each combination of fault, type and field, except for Converted.
 func (a *Auditor) Audit(v any, scope Scope) []Finding {
 	w := auditing{scope: scope}
 	w.walk(a.plan, reflect.ValueOf(v).Elem())
@@ -251,12 +251,11 @@ func (w *auditing) dynamic(v reflect.Value) {
 		return
 	}
 	if _, registered := NameOfType(t); !registered && !isDocumentContainer(t) {
-		fault, changes := faultInAny(t)
-		if changes && w.scope&Interfaces != 0 {
-			w.add(Finding{Fault: fault, Type: t})
-		}
-		if fault == Untyped { // Its methods are never asked to decode it.
-			return
+		if fault, report := faultInAny(t); fault == Untyped {
+			if report && w.scope&Interfaces != 0 {
+				w.add(Finding{Fault: fault, Type: t})
+			}
+			return // Its methods are never asked to decode it.
 		}
 	}
 	if p := auditPlanOf(t); p != nil {

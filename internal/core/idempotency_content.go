@@ -153,7 +153,7 @@ func (c *keyedContent) caveat(k *KnownKey) string {
 	if k.Version != c.Kind.PackedVersion || slices.ContainsFunc(c.forms(k.Version), c.isEarlier) {
 		return " (or for the same write in another release, whose record is no longer stored for comparison: check the machine's state)"
 	}
-	auditor := c.Kind.audit.state
+	auditor := c.Kind.audit
 	if c.typ != nil {
 		auditor = c.typ.audit.auditor
 	}

@@ -15,7 +15,7 @@ import (
 // Package record describes how it is stored. The invariants here are:
 //
 //   - Kind.Recorded decides only what is written. Reads follow the records.
-//   - Only Replay.Reapply and Replay.Rerun run the Apply of a recorded event.
+//   - Only Replay.Reapply, Replay.Rerun and Kind.ApplyAlone run the Apply of a recorded event.
 //   - Neither a machine's tail nor a record.StateTail contains a recorded event.
 
 // RecordedAt is like [machinelog.Entry.RecordedState], but its error names the corrupt part of the log.

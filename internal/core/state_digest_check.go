@@ -205,7 +205,7 @@ func (k *Kind) EncodingCaveat() string {
 	if !k.SelfCoded() {
 		return ""
 	}
-	return caveatFor(k.audit.state)
+	return caveatFor(k.audit)
 }
 
 func caveatFor(a *codec.Auditor) string {

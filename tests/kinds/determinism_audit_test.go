@@ -77,7 +77,7 @@ func TestUndecodableState_IsRejected(t *testing.T) {
 			ctx, db := t.Context(), dbtest.Open(t, savepoint.Memory, nil)
 			s, err := savepoint.Register(db, matchKind(strategy))
 			require.NoError(t, err)
-			const ticks = 1000 // far beyond the writes that other checks sample
+			const ticks = 1000
 			for range ticks {
 				s.Go(ctx, "g", notation{})
 			}
@@ -273,51 +273,84 @@ type shown struct {
 
 func (shown) Apply(*parlor, savepoint.Meta) error { return nil }
 
-func TestLosses_AreReported(t *testing.T) {
-	for name, c := range map[string]struct {
-		write    any // an event or a state
-		words    []string
-		degraded bool
+// A write that would change a value fails and leaves no trace, however many writes precede it.
+func TestLosses_FailTheWrite(t *testing.T) {
+	cases := map[string]struct {
+		write any      // an event or a state
+		words []string // of the error; nil if the write succeeds
 	}{
-		"method, Save":    {parlor{Holes: []holeCard{{Rank: 7}}}, []string{"parlor.Holes[0].Rank in the state of parlor", "MarshalText"}, true},
-		"method, Apply":   {sketched{Hole: 7}, []string{"parlor.Holes[1].Rank", "holeCard"}, true},
-		"method, event":   {shown{Card: holeCard{Rank: 7}}, []string{"shown.Card.Rank in event parlor/shown"}, true},
-		"any, Save":       {parlor{Canvas: []any{&penStroke{}}}, []string{"parlor.Canvas[0]", "penStroke", "savepoint.RegisterType"}, true},
-		"any, event":      {shown{Extra: penStroke{}}, []string{"shown.Extra in event parlor/shown", "savepoint.RegisterType"}, true},
-		"any, Apply":      {sketched{Value: "pointer"}, []string{"parlor.Canvas[1]", "*kinds_test.penStroke"}, true},
-		"any, in a slice": {sketched{Value: "slice"}, []string{"[]kinds_test.penStroke"}, true},
-		"any, in a map":   {sketched{Value: "nested"}, []string{"parlor.Canvas[1][", "pen"}, true},
-		"any, as bytes":   {sketched{Value: "text"}, []string{"*big.Int"}, true},
-		"any, int":        {sketched{Value: "int"}, []string{"level=WARN", "parlor.Canvas[1]", "comes back as int64"}, false},
-		"nothing":         {sketched{Value: "plain"}, nil, false},
-	} {
+		"method, Save":    {parlor{Holes: []holeCard{{Rank: 7}}}, []string{"parlor.Holes[0].Rank", "MarshalText"}},
+		"method, Apply":   {sketched{Hole: 7}, []string{"parlor.Holes[1].Rank", "holeCard"}},
+		"method, event":   {shown{Card: holeCard{Rank: 7}}, []string{`event "shown"`, "shown.Card.Rank"}},
+		"any, Save":       {parlor{Canvas: []any{&penStroke{}}}, []string{"parlor.Canvas[0]", "penStroke", "savepoint.RegisterType"}},
+		"any, event":      {shown{Extra: penStroke{}}, []string{"shown.Extra", "savepoint.RegisterType"}},
+		"any, Apply":      {sketched{Value: "pointer"}, []string{"parlor.Canvas[1]", "*kinds_test.penStroke"}},
+		"any, in a slice": {sketched{Value: "slice"}, []string{"[]kinds_test.penStroke"}},
+		"any, in a map":   {sketched{Value: "nested"}, []string{"parlor.Canvas[1][", "penStroke"}},
+		"any, as bytes":   {sketched{Value: "text"}, []string{"*big.Int"}},
+		"any, int":        {sketched{Value: "int"}, nil},
+		"nothing":         {sketched{Value: "plain"}, nil},
+	}
+	for name, k := range storageModes(parlorKind()) {
 		t.Run(name, func(t *testing.T) {
+			ctx := t.Context()
 			db, closeAndLog := openLogged(t)
-			s, err := savepoint.Register(db, savepoint.Kind[parlor]{Name: "parlor",
-				Events: savepoint.Events[parlor]{"sketched": sketched{}, "shown": shown{}}, Unrecorded: true})
+			s, err := savepoint.Register(db, k)
 			require.NoError(t, err)
-			for i := range 20 {
-				if ev, ok := c.write.(savepoint.Event[parlor]); ok {
-					_, err = s.Append(t.Context(), fmt.Sprint(i), ev)
-				} else {
-					_, err = s.Save(t.Context(), fmt.Sprint(i), c.write.(parlor))
+			for range 300 {
+				s.Go(ctx, "g", sketched{})
+				s.Go(ctx, "g", shown{})
+			}
+			for name, c := range cases {
+				before := dbtest.Load(t, s, "g")
+				_, err := s.Update(ctx, "g", func(m *savepoint.Machine[parlor]) error {
+					if ev, ok := c.write.(savepoint.Event[parlor]); ok {
+						return m.Append(ev, sketched{}) // The second event would hide the loss.
+					}
+					return m.Save(c.write.(parlor))
+				})
+				if c.words == nil {
+					assert.NoError(t, err, name)
+					continue
 				}
-				require.NoError(t, err)
+				require.Error(t, err, name)
+				dbtest.AssertError(t, err, savepoint.ErrBadEvent, c.words...)
+				assert.Equal(t, before, dbtest.Load(t, s, "g"), name)
 			}
-			health, log := db.Health(), closeAndLog()
-			shared := strings.Count(log, " field=parlor.Canvas[1] ") // That memory is from parlorValues.
-			assert.Equal(t, min(1, len(c.words)), strings.Count(log, "\n")-shared, log)
-			for _, w := range c.words {
-				assert.Contains(t, log, w)
-			}
-			if !c.degraded {
-				assert.Empty(t, health.Reasons)
-				return
-			}
-			require.Len(t, health.Reasons, 1)
-			assert.Equal(t, "lossy", health.Reasons[0].What)
-			assert.Contains(t, health.String(), "degraded")
-			assert.Contains(t, health.Reasons[0].Text, c.words[0])
+			assert.Empty(t, db.Health().Reasons)
+			assert.Empty(t, closeAndLog())
+		})
+	}
+}
+
+func parlorKind() savepoint.Kind[parlor] {
+	return savepoint.Kind[parlor]{Name: "parlor", Events: savepoint.Events[parlor]{"sketched": sketched{}, "shown": shown{}}}
+}
+
+func TestLosses_FromNew(t *testing.T) {
+	path, k := dbtest.NewPath(t), parlorKind()
+	dbtest.WithKind(t, path, savepoint.Options{}, k, func(s *savepoint.Store[parlor]) {
+		dbtest.AppendAll[parlor](t, s, "g", shown{})
+	})
+	k.New = func() parlor { return parlor{Holes: []holeCard{{Rank: 7}}} }
+	_, err := savepoint.Register(dbtest.Open(t, path, nil), k)
+	require.ErrorAs(t, err, new(*savepoint.KindError))
+	dbtest.AssertError(t, err, nil, "Kind.New", "parlor.Holes[0].Rank")
+}
+
+// Unrecorded events that put a struct into an any are replayed, exported and imported as before.
+func TestLosses_StoredEarlierStillLoad(t *testing.T) {
+	path, k := dbtest.NewPath(t), storageModes(parlorKind())["unrecorded"]
+	k.Strategy = savepoint.EventSourced
+	dbtest.WithKind(t, path, savepoint.Options{}, k, func(s *savepoint.Store[parlor]) {
+		parlorValues["later"] = map[string]any{"X": 1, "Y": 2} // what the struct becomes
+		dbtest.AppendAll[parlor](t, s, "g", sketched{Value: "later"})
+	})
+	parlorValues["later"] = penStroke{1, 2}
+	for _, path := range []string{dbtest.Reimport(t, path, k), path} {
+		dbtest.WithKind(t, path, savepoint.Options{}, k, func(s *savepoint.Store[parlor]) {
+			dbtest.AppendAll[parlor](t, s, "g", shown{})
+			assert.Equal(t, map[string]any{"X": int64(1), "Y": int64(2)}, dbtest.Load(t, s, "g").Value.Canvas[1])
 		})
 	}
 }

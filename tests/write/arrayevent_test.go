@@ -27,7 +27,7 @@ var canvases = savepoint.Kind[canvas]{Name: "canvas", Events: savepoint.Events[c
 // Decoding changes a signaling NaN of type float32 to a quiet one.
 func TestArrayEvent_SameAsInAReplay(t *testing.T) {
 	s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{}, canvases)
-	for range 10 { // The first few get a second run.
+	for range 10 {
 		dbtest.AppendAll(t, s, "a", aimed{})
 	}
 	dbtest.AppendAll(t, s, "a", aimed{[1]float32{math.Float32frombits(0x7f800001)}})

@@ -39,15 +39,10 @@ type Patched struct {
 	// first migration. from and to are the versions of that migration, in the packed form that
 	// record.SplitVersion decodes.
 	Losses func(stored []string, from, to uint64) ([]graphdoc.Loss, error)
-	// Doubts lists the reasons why a game would probably not come back intact. They are problems,
-	// unless Repairs is set or games are already stored. Then they are only warnings, because the
-	// application may have worked with an earlier release, which did not report them.
-	Doubts  []string
-	Repairs bool // the kind has an Attach function, or belongs to the command-line tool
 	// Registered is called when Register has accepted the kind. first is the Patched of the kind's
-	// first registration in this database. tolerant means that doubts are warnings. warn logs one,
-	// and degrades the database's health.
-	Registered func(first *Patched, tolerant bool, warn func(text string))
+	// first registration in this database. warn logs a warning, and degrades the database's
+	// health.
+	Registered func(first *Patched, warn func(text string))
 	// Rooms is private to package keep, whose Stores of one kind share it.
 	Rooms any
 	// Removing is called with a machine locked, when it is about to be deleted or purged, even if

@@ -2,7 +2,6 @@ package graph
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -13,7 +12,7 @@ import (
 )
 
 // A doubt is a reason why a value probably does not come back intact. Unlike a problem, it does not
-// keep the value from being stored, and the application may repair it.
+// keep a stored value from being read.
 
 // convertAdvice is the remedy that works for any type.
 func convertAdvice(t reflect.Type) string {
@@ -89,19 +88,15 @@ func (c *Codec) doubtsIn(start *plan) (doubts []string) {
 	return slices.Compact(doubts)
 }
 
-// warnings reports the doubts that only values show.
+// warnings reports the locks that a load cannot restore.
 type warnings struct {
 	report   func(text string) // nil until SetWarnings is called
-	tolerant bool
 	reported sync.Map
 }
 
-// SetWarnings makes c call report once for each doubt that it finds in a value. Unless tolerant is
-// set, Encode fails instead for a value that would lose precision. SetWarnings must be called
-// before the Codec is in use.
-func (c *Codec) SetWarnings(report func(text string), tolerant bool) {
-	c.warnings.report, c.warnings.tolerant = report, tolerant
-}
+// SetWarnings makes c call report once for each field that no longer shares its lock after a load.
+// It must be called before the Codec is in use.
+func (c *Codec) SetWarnings(report func(text string)) { c.warnings.report = report }
 
 func (c *Codec) warn(text string) {
 	if w := &c.warnings; w.report != nil {
@@ -111,21 +106,16 @@ func (c *Codec) warn(text string) {
 	}
 }
 
-func (c *Codec) warnAll(texts []string) {
-	for _, text := range texts {
-		c.warn(text)
+// checkDoubts fails if the value at a has a type whose doubts were deferred.
+func (e *encoder) checkDoubts(p *plan, a address) {
+	if len(p.doubts) > 0 {
+		e.fail(a, fmt.Errorf("would not come back intact: %s", p.doubts[0]))
 	}
 }
 
-// checkPrecision reports if the leaf at a, whose encoding is b, would lose its precision.
+// checkPrecision fails if the leaf at a, whose encoding is b, would lose its precision.
 func (e *encoder) checkPrecision(p *plan, a address, b []byte) {
-	lost := p.leaf.LostPrecision(b, a.pointer(p.typ))
-	if lost == "" {
-		return
+	if lost := p.leaf.LostPrecision(b, a.pointer(p.typ)); lost != "" {
+		e.fail(a, fmt.Errorf("is a %v, whose encoding methods lose its %s, so later results would differ: %s, or list %q in Kind.Packages", p.typ, lost, convertAdvice(p.typ), p.typ.PkgPath()))
 	}
-	text := fmt.Sprintf("is a %v, whose encoding methods lose its %s, so later results would differ: %s, or list %q in Kind.Packages", p.typ, lost, convertAdvice(p.typ), p.typ.PkgPath())
-	if !e.warnings.tolerant {
-		e.fail(a, errors.New(text))
-	}
-	e.warn(e.place.field.goName + " " + text)
 }

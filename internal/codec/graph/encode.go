@@ -541,6 +541,8 @@ func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 		e.fail(a, errors.New("holds a game, so the path probably leads through a server to its other games: name the server in Kind.External, or list the field that points to it in Kind.Skip"))
 	case ct == nil:
 		e.failUnregistered(a, v.Type())
+	case ct.problem != "":
+		e.fail(a, fmt.Errorf("holds a %v, which is registered but cannot be stored: %s", ct.typ, ct.problem))
 	case ct.builtin && ct.name == "bool":
 		return codec.AppendBool(b, v.Bool())
 	case ct.builtin && ct.name == "int":
@@ -550,7 +552,7 @@ func (e *encoder) dynamic(b []byte, p *plan, a address, depth int) []byte {
 	case ct.builtin && ct.name == "string":
 		return codec.AppendString(b, v.String())
 	}
-	e.warnAll(ct.plan.doubts)
+	e.checkDoubts(ct.plan, a)
 	if v.Kind() == reflect.Pointer && !ct.plan.external {
 		e.recentPointer, e.recentWord = ct, *at[address](a)
 	}

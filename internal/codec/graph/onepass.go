@@ -77,7 +77,7 @@ func (e *encoder) occupy(k nodeKey) {
 // remember is assumed to be unshared, and is written in place.
 func (e *encoder) assumedReference(b []byte, p *plan, a address, k nodeKey, target address, depth int) []byte {
 	if p.external {
-		e.warnAll(p.doubts)
+		e.checkDoubts(p, a)
 	}
 	if e.notable.mayHave(k.start) {
 		if n, _ := e.nodes.find(k); n != nil {

@@ -1,7 +1,6 @@
 package graph
 
 import (
-	"fmt"
 	"reflect"
 	"slices"
 
@@ -148,10 +147,8 @@ func (c *Codec) isState(v reflect.Value) bool {
 		return true
 	}
 	ct := c.concrete[v.Type()]
-	if ct != nil && ct.problem != "" {
-		c.warn(fmt.Sprintf("a %v is taken for a connection and comes back as nil, because it cannot be stored although it is registered: %s", ct.typ, ct.problem))
-	}
-	return ct != nil && ct.problem == "" && (!ct.builtin || ct.plan.locks)
+	// A registered type that cannot be stored fails the save, instead of coming back as nil.
+	return ct != nil && (ct.problem != "" || !ct.builtin || ct.plan.locks)
 }
 
 func (c *Codec) stateInElements(p *plan, v reflect.Value) (state reflect.Value, found, changed bool) {

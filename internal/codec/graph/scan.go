@@ -135,7 +135,7 @@ func (e *encoder) scanValue(p *plan, a address, owner *plan, depth int) {
 			return
 		}
 		if p.external {
-			e.warnAll(p.doubts)
+			e.checkDoubts(p, a)
 		}
 		c := claim{e.nodes.get(k), a, p, e.place, p.op == opPointer && owner == p.elem}
 		c.node.at = target

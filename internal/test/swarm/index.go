@@ -15,6 +15,7 @@ type index struct {
 	Seats   map[handle]bool // a set, because erased players share a name
 	Pending pending         // nil, a thrown or an *armed
 	Zoned   zoned
+	Spare   any // nil in every stored state; see opStray
 }
 
 // A tally is a struct key.

@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"slices"
 	"strings"
 	"sync"
 
@@ -25,11 +26,23 @@ func (mv move) checkOrStray(c *core) error {
 	return mv.check(c)
 }
 
-// opStray changes a small recorded state in Check, View or Update, and then makes a move. The model
-// ignores the change, so every later comparison checks that it was not recorded.
+// strayApplies holds, for a move that is being made, a mistake that its first Apply makes.
+var strayApplies sync.Map
+
+// strayInApply makes the mistake that strayApplies has for the move, if any.
+func (mv move) strayInApply(c *core, x *index) {
+	if mistake, ok := strayApplies.LoadAndDelete(mv); ok {
+		mistake.(func(*core, *index))(c, x)
+	}
+}
+
+// opStray makes a move in a recorded game, together with a mistake of the application. A change by
+// Check or View is undone, and shared memory is copied. A change by the callback of an Update fails
+// the write, and so does a value that storing would change. Every later comparison checks that the
+// mistake was not recorded.
 func (w *world) opStray(n name) {
 	m := w.Model[n]
-	if !w.recordsMoves(n) || w.keeps(n) || m.missing() != nil || !w.isSmall(m.last().State) {
+	if !w.recordsMoves(n) || w.keeps(n) || m.missing() != nil {
 		return
 	}
 	mv := move{Name: "peek", N: w.rng.Int64()}
@@ -37,41 +50,41 @@ func (w *world) opStray(n name) {
 	if w.predict(wr).err != nil {
 		return
 	}
-	for range 20 { // The library checks a kind's first calls in another way.
-		_, err := w.stores[n.Kind].view(n.ID)
-		w.must("View", err)
-		_, err = w.stores[n.Kind].update(n.ID, &callback{steps: []step{{what: "refuse"}}})
-		w.expect("Update", errRule, err)
-	}
-	found := w.db.Stats().Mutations.Count
-	switch where := w.rng.IntN(3); {
-	case where == 0 && w.withinBudget():
+	defer strayApplies.Delete(mv)
+	var shared []string
+	reported := w.db.Stats().Mutations.Count
+	switch w.rng.IntN(5) {
+	case 0:
 		w.log("the Check of the next move changes the state")
 		strayChecks.Store(mv, true)
 		defer strayChecks.Delete(mv)
-	case where == 1:
-		w.log("a View changes the state")
+		reported++
+	case 1:
+		w.log("a View changes the state") // The game may be evicted before the change is found.
 		w.must("View", w.stores[n.Kind].(eventStore).strayInView(n.ID))
-		found = -1 // The game may be evicted with the change, which then is never found.
+	case 2:
+		steps := []step{{what: "move", move: mv}}
+		wr = w.newUpdate(n, slices.Insert(steps, w.rng.IntN(2), step{what: "stray"}), true)
+	case 3:
+		w.log("the Apply of the next move puts an unregistered struct into an any")
+		strayApplies.Store(mv, func(_ *core, x *index) { x.Spare = tally{} })
+		wr.plan = func(*draft) error { return sp.ErrBadEvent }
 	default:
-		wr = w.newUpdate(n, []step{{what: "stray"}, {what: "move", move: mv}}, true)
+		w.log("the Apply of the next move shares memory")
+		strayApplies.Store(mv, func(c *core, _ *index) {
+			shared = slices.Clone(c.Players)
+			c.Players = shared
+		})
 	}
 	w.write(wr)
-	if w.db.Stats().Mutations.Count == found {
+	clear(shared)
+	if w.db.Stats().Mutations.Count < reported {
 		w.fail("a stray change is not reported", "%v", n)
 	}
-	w.checkLatest(n)
+	st, err := w.stores[n.Kind].view(n.ID)
+	w.must("View", err)
+	w.sameState("View", n, w.Model[n].seq(), st)
 	w.use("stray")
-}
-
-// isSmall reports whether the library certainly counts a state as small.
-func (s *setup) isSmall(g game) bool {
-	return g.Core.Padding == "" && !isLowered("sampling.SmallState")
-}
-
-// withinBudget reports whether the kinds certainly have the budget to compare a state before each move.
-func (s *setup) withinBudget() bool {
-	return !s.on("overbudget") && !s.on("big") && !s.on("streak")
 }
 
 func (t typedStore[S]) strayInView(id string) error {

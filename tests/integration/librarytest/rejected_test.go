@@ -3,7 +3,7 @@ package librarytest
 import (
 	"path/filepath"
 	"regexp"
-	"strings"
+	"slices"
 	"testing"
 
 	"github.com/emirpasic/gods/maps/treemap"
@@ -29,19 +29,6 @@ func requireRejected[L any](t *testing.T, kind keep.Kind[Room[L]], cause string)
 	_, err := keep.Register(open(t, savepoint.Memory), kind)
 	require.ErrorAs(t, err, new(*savepoint.KindError))
 	requireAdvice(t, err.Error(), cause)
-}
-
-func requireWarned[L any](t *testing.T, db *savepoint.DB, kind keep.Kind[Room[L]], cause string) *keep.Store[Room[L]] {
-	t.Helper()
-	rooms, err := keep.Register(db, kind)
-	require.NoError(t, err)
-	var texts []string
-	for _, reason := range db.Health().Reasons {
-		require.Equal(t, "lossy", reason.What)
-		texts = append(texts, reason.Text)
-	}
-	requireAdvice(t, strings.Join(texts, "\n"), cause)
-	return rooms
 }
 
 // kind returns a kind without a conversion.
@@ -89,16 +76,12 @@ func (l library[L]) testRejected(t *testing.T, cause, causeWithPackages string) 
 	require.Regexp(t, `RegisterType .*, and list "`+regexp.QuoteMeta(l.module)+`[^"]*" in Kind.Packages`, err.Error())
 }
 
-// No game could be saved, so Attach repairs nothing, but the program has always started.
-func TestWarned_Chess(t *testing.T) {
-	rooms := requireWarned(t, open(t, savepoint.Memory), attached(chessLibrary.kind()), "its field notation")
-	_, err := rooms.Save(t.Context(), "a", chessLibrary.newRoom())
-	require.ErrorIs(t, err, savepoint.ErrBadEvent)
-	requireAdvice(t, err.Error(), "lose notation")
+func TestRejected_DespiteAttach(t *testing.T) {
+	requireRejected(t, attached(chessLibrary.kind()), "its field notation")
 }
 
-// Rebuilding a value in Attach works, and listing the functions in Skip then ends the warning.
-func TestWarned_RepairedInAttach(t *testing.T) {
+// Rebuilding a value in Attach works, and listing the functions in Skip tells Register so.
+func TestRejected_UnlessRepairedInAttach(t *testing.T) {
 	kind := fsmLibrary.kind(fsmLibrary.module)
 	kind.Skip = []string{"FSM.transitionerObj"}
 	requireRejected(t, kind, "FSM.callbacks")
@@ -111,13 +94,13 @@ func TestWarned_RepairedInAttach(t *testing.T) {
 		}
 		r.rules = turn
 	}
-	requireWarned(t, open(t, savepoint.Memory), kind, "FSM.callbacks")
+	requireRejected(t, kind, "FSM.callbacks")
 
 	kind.Skip = append(kind.Skip, "FSM.callbacks", "FSM.transition")
 	keeptest.Restarts(t, kind, fsmLibrary.newRoom, fsmLibrary.play)
 }
 
-func TestWarned_StoredGames(t *testing.T) {
+func TestRejected_StoredGames(t *testing.T) {
 	type oldRanking ranking
 	type oldMap treemap.Map
 	type oldFSM fsm.FSM
@@ -132,7 +115,7 @@ func TestWarned_StoredGames(t *testing.T) {
 	})
 }
 
-// testStoredGames stores a game through Packages, and then follows the warning and docs/ADOPTING.md
+// testStoredGames stores a game through Packages, and then follows the error and docs/ADOPTING.md
 // to a conversion. skip holds the entry of Kind.Skip that L needs, if any, and then that of Old.
 func testStoredGames[L, Old any](t *testing.T, l library[L], cause string, cast func(*Old) *L, skip ...string) {
 	path := filepath.Join(t.TempDir(), "games.db")
@@ -142,12 +125,21 @@ func testStoredGames[L, Old any](t *testing.T, l library[L], cause string, cast 
 	for n := range moves / 2 {
 		l.play(want, n)
 	}
-	_, err := requireWarned(t, db, attached(kind), cause).Save(t.Context(), "a", want)
+	_, err := keep.Register(db, kind)
+	require.Error(t, err)
+	skipping := kind
+	for _, advice := range regexp.MustCompile(`list "([^"]+)" in Kind.Skip`).FindAllStringSubmatch(err.Error(), -1) {
+		skipping.Skip = append(slices.Clip(skipping.Skip), advice[1])
+	}
+	rooms, err := keep.Register(db, skipping)
+	require.NoError(t, err)
+	_, err = rooms.Save(t.Context(), "a", want)
 	require.NoError(t, err)
 	require.NoError(t, db.Close())
 
 	db = open(t, path)
-	requireWarned(t, db, kind, cause)
+	_, err = keep.Register(db, kind)
+	require.ErrorContains(t, err, cause)
 	require.NoError(t, db.Close())
 
 	db = open(t, path)
@@ -161,7 +153,7 @@ func testStoredGames[L, Old any](t *testing.T, l library[L], cause string, cast 
 	kind.Migrations = []keep.Migration{{From: savepoint.V(1, 0, 0), To: kind.Version, Up: func(old *Room[Old]) (*Room[L], error) {
 		return &Room[L]{players: old.players, rules: cast(old.rules), seen: old.seen}, nil
 	}}}
-	rooms, err := keep.Register(db, kind)
+	rooms, err = keep.Register(db, kind)
 	require.NoError(t, err)
 	require.Empty(t, db.Health().Reasons)
 	state, err := rooms.Load(t.Context(), "a")
