@@ -53,6 +53,7 @@ type Index struct {
 	env     Env
 	Base    uint64
 	through uint64 // all keys up to this record are listed
+	scan    *scan  // what an interrupted Scan has read, or nil
 
 	mu       sync.Mutex // guards the rest against the task that stores entries
 	root     node       // the zero node if nothing is stored
@@ -124,40 +125,56 @@ func (x *Index) Add(k *record.Key, deletes bool) {
 	x.through = k.Seq
 }
 
+// A scan holds the keys of the records after Index.through, up to record at.
+type scan struct {
+	at             uint64
+	head           record.Head // The lives are relative until the last one is known.
+	found, deletes []entry
+}
+
+// add reads the key of record seq.
+func (s *scan) add(seq uint64, env *record.Envelope, deletionSum uint64) {
+	before := s.head.Life
+	s.head.FollowLife(env)
+	switch last := len(s.found) - 1; {
+	case env.Key == "":
+	case env.KeySum == deletionSum:
+		s.found = append(s.found, entry{hashOf(env.Key, before), seq})
+		s.deletes = append(s.deletes, entry{hashOf(env.Key, AnyLife), seq})
+	case last >= 0 && s.found[last] == entry{hashOf(env.Key, before), seq - 1}: // the same write
+		s.found[last] = entry{hashOf(env.Key, s.head.Life), seq}
+	default:
+		s.found = append(s.found, entry{hashOf(env.Key, s.head.Life), seq})
+	}
+	s.at = seq
+}
+
 // Scan reads the keys up to record to from the log. life is the machine's life after that record,
 // and deletionSum the KeySum of a Delete. Corrupt records and those in gaps have no keys.
+//
+// After an error, the next call continues where this one has stopped, because a long log may take
+// more time than one move has.
 func (x *Index) Scan(ctx context.Context, to, life, deletionSum uint64, gaps record.Gaps) error {
-	var found, deletes []entry
-	h := record.Head{Life: math.MaxUint32} // The lives are relative until the last one is known.
-	_, err := x.env.Log.Walk(ctx, machinelog.Records(x.through, to).Gaps(gaps), func(e *machinelog.Entry) error {
-		env := e.Record
-		if env == nil || e.GivenUp {
-			return nil
-		}
-		before := h.Life
-		h.FollowLife(env)
-		switch last := len(found) - 1; {
-		case env.Key == "":
-		case env.KeySum == deletionSum:
-			found = append(found, entry{hashOf(env.Key, before), e.Seq})
-			deletes = append(deletes, entry{hashOf(env.Key, AnyLife), e.Seq})
-		case last >= 0 && found[last] == entry{hashOf(env.Key, before), e.Seq - 1}: // the same write
-			found[last] = entry{hashOf(env.Key, h.Life), e.Seq}
-		default:
-			found = append(found, entry{hashOf(env.Key, h.Life), e.Seq})
+	if x.scan == nil {
+		x.scan = &scan{at: x.through, head: record.Head{Life: math.MaxUint32}}
+	}
+	s := x.scan
+	_, err := x.env.Log.Walk(ctx, machinelog.Records(s.at, to).Gaps(gaps), func(e *machinelog.Entry) error {
+		if e.Record != nil && !e.GivenUp {
+			s.add(e.Seq, e.Record, deletionSum)
 		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	for i := range found {
-		found[i].hash += uint32(life - h.Life)
+	for i := range s.found {
+		s.found[i].hash += uint32(life - s.head.Life)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.unstored = append(append(x.unstored, found...), deletes...)
-	x.through = to
+	x.unstored = append(append(x.unstored, s.found...), s.deletes...)
+	x.through, x.scan = to, nil
 	return nil
 }
 
