@@ -59,15 +59,18 @@ func splitOf(ctx context.Context, db *core.DB, changed []jointChange) (split Spl
 	return split, ctx.Err()
 }
 
-// changesTo is like changesOf, for a return to s. latest is the head after record now. If the kind
-// keeps no records, only the time of its latest transaction is known, and one change stands for all.
+// changesTo is like changesOf, for a return to s. latest is the head after record now. If records
+// after s were compacted or never kept, only the time of the machine's latest transaction is known,
+// and one change stands for all that they may have had.
 func changesTo(
 	ctx context.Context, db *core.DB, k *core.Kind, id string, now uint64, latest *record.Head, s *core.LoadedState,
 ) ([]jointChange, error) {
-	if at := latest.Bounds.Joint; !savepoint.KeepsEvents(k.Strategy) && at != 0 && at > s.Head.Updated {
-		return []jointChange{{key: k.KeyOf(id), time: at, undone: true}}, nil
+	changed, err := changesOf(ctx, db, k, id, now, s.Seq)
+	unlogged := !savepoint.KeepsEvents(k.Strategy) || s.Seq < latest.Base
+	if at := latest.Bounds.Joint; unlogged && at != 0 && at > s.Head.Updated {
+		changed = append(changed, jointChange{key: k.KeyOf(id), time: at, undone: true})
 	}
-	return changesOf(ctx, db, k, id, now, s.Seq)
+	return changed, err
 }
 
 // changesOf is like jointChanges, but ignores the errors that concern only this machine.
@@ -185,7 +188,7 @@ func (s Split) WithinKind(db *core.DB, k *core.Kind) bool {
 // A jointChange is a record of a transaction that is in effect in only one of two states.
 type jointChange struct {
 	key    string // of its machine
-	pos    uint64 // 0 if the machine keeps no records
+	pos    uint64 // 0 if the record is not in the log
 	time   int64
 	tx     record.Transaction
 	undone bool // it is in effect in the state that the machine leaves

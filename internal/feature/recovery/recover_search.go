@@ -30,7 +30,7 @@ func (r *recoverer) search(ctx context.Context) (*core.LoadedState, error) {
 			return nil, err
 		}
 		if first == nil {
-			first = err
+			first, r.intact = err, !core.IsDamaged(err)
 		}
 		best = core.Furthest(best, prefix)
 	}

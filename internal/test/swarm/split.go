@@ -119,6 +119,8 @@ func (w *world) checkSplit(n name, m *machine, seq uint64, rep *report.Recover) 
 	}
 	if w.snapshotOnly(n) {
 		most = 1 // Only the time of its latest transaction is known, even if that was taken back.
+	} else if seq < m.MaxBase {
+		most++ // That time also stands for the compacted records.
 	}
 	if rep.Joint < least || rep.Joint > most {
 		w.fail("Recover: records of transactions", "%v: want %d to %d, got %d", n, least, most, rep.Joint)
