@@ -15,6 +15,12 @@ func HasOmitEmpty(t reflect.Type) bool {
 		switch t.Kind() {
 		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 			return has(t.Elem())
+		case reflect.Interface:
+			for _, variant := range RegisteredTypes() {
+				if variant.Implements(t) && has(variant) {
+					return true
+				}
+			}
 		case reflect.Struct:
 			for f := range t.Fields() {
 				if (f.IsExported() || f.Anonymous) && (omitsEmpty(t, f) || has(f.Type)) {

@@ -151,7 +151,8 @@ func (db *DB) checkReplay(ctx context.Context, at Address, st any, h *record.Hea
 // than the players saw. Equal values can have another digest after an encoding method or the option
 // omitempty has changed.
 func (k *Kind) mismatchIsCertain(h *record.Head) bool {
-	return k.Patched == nil && !h.DoubtfulSums && !k.SelfCoded() && !codec.HasOmitEmpty(k.StateType)
+	omits := k.HadOmitEmpty || codec.HasOmitEmpty(k.StateType)
+	return k.Patched == nil && !h.DoubtfulSums && !k.SelfCoded() && !omits
 }
 
 // OtherProcessor returns text to append to the report of a replay that differs, if another
