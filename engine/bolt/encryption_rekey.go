@@ -23,7 +23,9 @@ func rekey(ctx context.Context, e *Engine) ([]engine.KeyUse, error) {
 	if keys == nil {
 		return nil, fmt.Errorf("%w: no keys were set when %s was opened", encryption.ErrKey, e.path)
 	}
-	keys.Changing.Lock()
+	if err := lockWithin(ctx, &keys.Changing); err != nil { // A backup may be encrypting the file.
+		return nil, err
+	}
 	defer keys.Changing.Unlock()
 	if err := changeKey(e); err != nil {
 		return nil, err
