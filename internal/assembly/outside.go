@@ -108,6 +108,9 @@ func joinOutside(ctx context.Context, db *core.DB) (err error) {
 func readClaim(db *core.DB) {
 	db.Claim.OnlyUser = db.Options.OnlyUser
 	if db.Options.KeyStore == nil && db.Options.Archive == nil && len(db.Options.Mirrors) == 0 {
+		if db.HasFile() {
+			db.Claim.Follow(db.Background, db.Notes, db.Path)
+		}
 		return
 	}
 	ctx := db.Background

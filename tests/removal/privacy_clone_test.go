@@ -206,6 +206,7 @@ func TestMovedDisk_RegainsOwnership(t *testing.T) {
 			v := newVolume(t, test.erasable, test.leased)
 			shared, url := v.shared(), v.opt.Backup.URL
 			v.move()
+			require.NoError(t, os.RemoveAll(v.path+".lease")) // With it, Open demands the backup.
 			v.opt.Backup.URL = ""
 			log, err := v.purge()
 			assert.ErrorContains(t, err, "this database is a copy")

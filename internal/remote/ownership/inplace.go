@@ -2,6 +2,7 @@ package ownership
 
 import (
 	"context"
+	"strings"
 
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 )
@@ -14,7 +15,7 @@ func InPlace(ctx context.Context, s notes.Store, tag [4]byte, path string) bool 
 		return false
 	}
 	now := PlaceOf(path)
-	if now.Host == c.Place.Host && now.Path == c.Place.Path {
+	if now.Host == strings.TrimSuffix(c.Place.Host, beforeCopying) && now.Path == c.Place.Path {
 		return true
 	}
 	c.MoveTo(now, Taken)

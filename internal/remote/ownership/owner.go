@@ -18,6 +18,8 @@ var claimNote = notes.Declare[Claim](notes.Spec{Name: record.NoteOutside, What: 
 type Owner struct {
 	Claim
 	OnlyUser bool // no other database needs the data, whatever its tag
+
+	unused Claim // see Follow
 }
 
 // An Opening describes the database that calls [Owner.Load].
@@ -52,6 +54,17 @@ func (o *Owner) Load(ctx context.Context, s notes.Store, db Opening) (err error)
 	})
 }
 
+// Follow replaces Load for a database that is opened without its external data, as by a command. If
+// the claim is for the file at path, [Owner.ClaimNewFile] then keeps it so.
+func (o *Owner) Follow(ctx context.Context, s notes.Store, path string) {
+	c, err := claimNote.Read(ctx, s)
+	now := PlaceOf(path)
+	now.Host = c.Place.Host
+	if err == nil && now == c.Place && now.Born != 0 {
+		o.unused = c
+	}
+}
+
 // NoteCopied records that the file is a copy, even if it has the original's host and path. The next
 // call of [Owner.Load] draws the consequences.
 func NoteCopied(ctx context.Context, s notes.Store) error {
@@ -75,9 +88,13 @@ const beforeCopying = " (the file that this one was copied from)"
 func (o *Owner) ClaimNewFile(ctx context.Context, s notes.Store) error {
 	c := o.Claim
 	if c.Place.Path == "" {
+		c = o.unused
+	}
+	if c.Place.Path == "" {
 		return nil
 	}
-	c.Place = PlaceOf(c.Place.Path)
+	file := PlaceOf(c.Place.Path)
+	c.Place.Number, c.Place.Born = file.Number, file.Born
 	return claimNote.Write(ctx, s, c)
 }
 
