@@ -35,6 +35,7 @@ func TestDB_Kinds(t *testing.T) {
 			require.NoError(t, err)
 			wallets, err := savepoint.Register(s.DB(), document.Kind("wallet"))
 			require.NoError(t, err)
+			dbtest.Must(t)(savepoint.Register(s.DB(), document.Kind("lobby")))
 			_, err = wallets.Save(ctx, "\U0010ffff", savepoint.Doc{"coins": 1}) // the greatest id
 			require.NoError(t, err)
 		})
@@ -51,7 +52,7 @@ func TestDB_Kinds(t *testing.T) {
 	})
 }
 
-// TestDB_Kinds_NotRegistered registers a kind under a mistyped name. A minute after Open, the log
+// TestDB_Kinds_NotRegistered leaves out a stored kind. A minute after Open, the log
 // and Stats report the kind that is in the file. Stats reports it only until it is registered.
 func TestDB_Kinds_NotRegistered(t *testing.T) {
 	eng := faulty.New(faulty.KeepOpen())
@@ -59,9 +60,7 @@ func TestDB_Kinds_NotRegistered(t *testing.T) {
 	dbtest.Use(t, at, table.Kind(), func(s *savepoint.Store[table.State]) { table.Note(t, s, "g", 1) })
 	dbtest.Bubble(t, func(t *testing.T, _ context.Context) {
 		var log bytes.Buffer
-		mistyped := table.Kind()
-		mistyped.Name = "tabel"
-		dbtest.UseWith(t, at, savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}, mistyped, func(s *savepoint.Store[table.State]) {
+		dbtest.UseWith(t, at, savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}, hoard.Kind(), func(s hoard.With) {
 			time.Sleep(59 * time.Second) // on the bubble's fake clock
 			assert.Empty(t, s.DB().Stats().Unregistered)
 			time.Sleep(2 * time.Second)
@@ -70,12 +69,7 @@ func TestDB_Kinds_NotRegistered(t *testing.T) {
 			assert.Empty(t, s.DB().Stats().Unregistered)
 		})
 		assert.Contains(t, log.String(), "kind=table machines=1")
-		assert.NotContains(t, log.String(), "kind=tabel")
-		assert.Contains(t, log.String(), "new=tabel others=[table]", "it is logged a few seconds after Register, too")
-
-		log.Reset()
-		dbtest.UseWith(t, at, savepoint.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}, mistyped, func(*savepoint.Store[table.State]) {})
-		assert.Contains(t, log.String(), "new=tabel others=[table]", "a kind is new until its first machine is stored")
+		assert.NotContains(t, log.String(), "kind="+hoard.Kind().Name)
 	})
 }
 
@@ -243,10 +237,15 @@ func TestKind_FormerNames(t *testing.T) {
 // machines.
 func TestKind_FormerNames_Refused(t *testing.T) {
 	at := dbtest.Somewhere(t)
-	dbtest.Use(t, at, table.Kind(), func(s *savepoint.Store[table.State]) { table.Begin(t, s, "g", 1); table.Begin(t, s, "h", 1) })
 	lobby := table.Kind()
 	lobby.Name = "lobby"
-	dbtest.Use(t, at, lobby, func(s *savepoint.Store[table.State]) { table.Begin(t, s, "new", 1) })
+	dbtest.Use(t, at, table.Kind(), func(s *savepoint.Store[table.State]) {
+		table.Begin(t, s, "g", 1)
+		table.Begin(t, s, "h", 1)
+		lobbies, err := savepoint.Register(s.DB(), lobby)
+		require.NoError(t, err)
+		table.Begin(t, lobbies, "new", 1)
+	})
 	path, o := at(savepoint.Options{})
 	db := dbtest.Open(t, path, o)
 	lobby.FormerNames = []string{"table"}
@@ -264,20 +263,4 @@ func TestKind_FormerNames_Refused(t *testing.T) {
 	_, err = savepoint.Register(db, lobby)
 	dbtest.AssertError(t, err, nil, "FormerNames", "control character")
 	assert.Equal(t, uint64(2), dbtest.Load(t, s, "g").Seq)
-}
-
-// A kind without machines has no note in the database, so it is new at every start. That is no
-// reason for a warning if the other kinds are registered after it.
-func TestRegister_EmptyKindFirst(t *testing.T) {
-	dbtest.Bubble(t, func(t *testing.T, _ context.Context) {
-		var log bytes.Buffer
-		o := savepoint.Options{Engine: faulty.New(faulty.KeepOpen()), Logger: slog.New(slog.NewTextHandler(&log, nil))}
-		dbtest.WithKind(t, "kept", o, hoard.Kind(), func(s hoard.With) { hoard.WriteSecret(t, s, 1) })
-		dbtest.WithKind(t, "kept", o, table.Kind(), func(s *savepoint.Store[table.State]) {
-			time.Sleep(time.Second)
-			dbtest.Must(t)(savepoint.Register(s.DB(), hoard.Kind()))
-			time.Sleep(time.Hour / 2)
-		})
-		assert.NotContains(t, log.String(), "mistyped")
-	})
 }

@@ -299,7 +299,6 @@ func TestStore_List_Older(t *testing.T) {
 	var log bytes.Buffer
 	k := lobby.Kind(0)
 	k.Version = savepoint.V(1, 1, 0)
-	k.Phase = func(l *lobby.State) string { return "phase of 1.1" }
 	k.Labels = func(l *lobby.State) []string {
 		switch l.Players[0] {
 		case "ann":
@@ -316,8 +315,7 @@ func TestStore_List_Older(t *testing.T) {
 	}
 	_, err := s.Append(ctx, "cid", lobby.Entered{Player: "dan"})
 	require.NoError(t, err)
-	assert.Equal(t, []string{"cid"}, dbtest.ListIDs(t, s, savepoint.ListOptions{Label: "room", Phase: "phase of 1.1"}))
-	assert.Equal(t, []string{"ann", "bob"}, dbtest.ListIDs(t, s, savepoint.ListOptions{Phase: "waiting"}))
+	assert.Equal(t, []string{"cid"}, dbtest.ListIDs(t, s, savepoint.ListOptions{Label: "room", Phase: "waiting"}))
 	require.NoError(t, db.Close())
 	lines := slices.DeleteFunc(strings.Split(log.String(), "\n"), func(line string) bool { return !strings.Contains(line, "compute the labels") })
 	slices.Sort(lines)

@@ -147,7 +147,8 @@ func TestRegister_SaysToKeepTheSetting(t *testing.T) {
 		old := open(t, path, older)
 		must(old.Append(t.Context(), "g", raised{1}))
 		require.NoError(t, old.DB().Close())
-		games := open(t, path, sp.Kind[notedGame]{Name: "dice", Version: version, Events: sp.Events[notedGame]{"raised": noted{}}, Unrecorded: true})
+		games := open(t, path, sp.Kind[notedGame]{Name: "dice", Version: version, Events: sp.Events[notedGame]{"raised": noted{}},
+			Unrecorded: true, Phase: func(*notedGame) string { return "raising" }})
 		must(games.Append(t.Context(), "g", noted{1}))
 		require.NoError(t, games.DB().Close())
 		_, err := sp.Register(open(t, path, tallies).DB(), older)

@@ -50,6 +50,7 @@ func TestTargetField_AfterAWithdrawnRelease(t *testing.T) {
 	playOnce(t, path, target, noted{1})
 	withdrawn := older
 	withdrawn.Without = []string{"Note"}
+	withdrawn.Phase, withdrawn.Legal = nil, nil
 	playOnce(t, path, withdrawn, raised{1})
 	old := open(t, path, target)
 	must(old.Append(ctx, "g", noted{1}))

@@ -24,12 +24,15 @@ type Patched struct {
 	Phase func(game any) string
 	// WarnIfMissed logs if Deadline or External does not apply to a game's latest *keep.Document.
 	WarnIfMissed func(log *slog.Logger, id string, document any)
+	// ListedBy holds Phase and Labels as the application has declared them, which may be nil.
+	ListedBy []any
 	// Shape describes the game type.
 	Shape string
 	// Codec encodes the game type.
 	Codec interface {
 		ReusedFields(earlier, previous string) ([]string, error)
 		WatchExternal(name string)
+		Integers() map[reflect.Type][]string
 	}
 	// NewSchema returns the schema of the given stored Shapes, or nil if one of them is corrupt.
 	NewSchema func(shapes []string) graphdoc.Schema

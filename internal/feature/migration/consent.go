@@ -39,7 +39,7 @@ func withdrawConsent(ctx context.Context, db *core.DB, k *core.Kind) error {
 		return err
 	}
 	prior := core.Attached[kindStart](k).priorRollbackTime
-	if leavesRollbacks(db) && k.RollbackTime != prior {
+	if IsTool(db) && k.RollbackTime != prior {
 		// Register has taken this tool for the previous release.
 		if err := kindnote.RollbackTime.Of(k.StoredName).Write(ctx, db.Notes, prior); err != nil {
 			return err

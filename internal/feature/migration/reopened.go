@@ -35,7 +35,7 @@ func PutInPlay(ctx context.Context, db *core.DB, k *core.Kind, id string) error 
 
 // checkNoOlderMayStart returns ErrOlderMayStart if the kind has to stay as an older release can read it.
 func checkNoOlderMayStart(ctx context.Context, db *core.DB, k *core.Kind) error {
-	if leavesRollbacks(db) || rollbackOf(k) != nil {
+	if IsTool(db) || rollbackOf(k) != nil {
 		return ErrOlderMayStart
 	}
 	if err := endSuspended(ctx, db, k); err != nil {

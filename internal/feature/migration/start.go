@@ -24,7 +24,8 @@ type processStart struct {
 // LeaveRollbacks keeps Register from canceling a rollback, because this process is only a tool.
 func LeaveRollbacks(db *core.DB) { core.Attached[processStart](db).leaveRollbacks = true }
 
-func leavesRollbacks(db *core.DB) bool { return core.Attached[processStart](db).leaveRollbacks }
+// IsTool reports whether LeaveRollbacks was called.
+func IsTool(db *core.DB) bool { return core.Attached[processStart](db).leaveRollbacks }
 
 // SuccessorFailed declares that this process has opened the database again after a failed handover.
 func SuccessorFailed(db *core.DB) { core.Attached[processStart](db).resumed = true }
@@ -82,7 +83,7 @@ func NoteRelease(db *core.DB, k *core.Kind) {
 		db.Log.Warn("cannot record the start of a kind's version: if it was being rolled back, run migrate",
 			"kind", k.Name, "error", err)
 	}
-	if r == nil || db.Options.Shared || leavesRollbacks(db) {
+	if r == nil || db.Options.Shared || IsTool(db) {
 		return
 	}
 	m := &Migrator{DB: db, Kind: k, rep: new(savepoint.MigrateReport), starting: true}

@@ -41,6 +41,15 @@ func (c *checker) isEmpty(ctx context.Context, k *core.Kind) bool {
 	return err == nil && !found
 }
 
+// unlessEmpty returns problems with stored values, unless the kind has no machines and no other
+// server can create one.
+func (c *checker) unlessEmpty(ctx context.Context, k *core.Kind, problems []string) []string {
+	if len(problems) > 0 && !c.db.Options.Shared && c.isEmpty(ctx, k) {
+		return nil
+	}
+	return problems
+}
+
 // conflictsWith reports whether Register would object to a note with one shape of one version. A
 // shape that cannot be read is left for Register to report.
 func conflictsWith(k *core.Kind, n *kindnote.Note) bool {

@@ -4,39 +4,11 @@ import (
 	"context"
 	"errors"
 	"reflect"
-	"slices"
 	"sync"
-	"time"
 
 	"github.com/liap-tui/savepoint/internal/core"
-	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 )
-
-// WarnIfNew is called for a kind k that is new to the database. It logs a warning if the database
-// has machines of other kinds that are still not registered after newKindGrace, or at Close. In
-// that case, k may be one of those kinds under a mistyped or changed name.
-func WarnIfNew(db *core.DB, k *core.Kind) {
-	names, err := db.Kinds.StoredNames(db.CommitContext)
-	names = slices.DeleteFunc(names, db.Kinds.Has)
-	if err != nil || len(names) == 0 || db.Closed.Load() {
-		return // WarnUnregistered looks again, and reports an error.
-	}
-	db.Tasks.Go("look for a mistyped kind", func(ctx context.Context) {
-		_ = pace.Rest(ctx, newKindGrace) // Close ends the wait, not the check.
-		known := func(name string) bool {
-			return db.Kinds.Has(name) || db.LeftByRollback(db.CommitContext, name)
-		}
-		names = slices.DeleteFunc(names, known)
-		if len(names) > 0 {
-			db.Log.Warn("a new kind was registered, but the database has machines of unregistered kinds: was the name mistyped, or the kind renamed without Kind.FormerNames?",
-				"new", k.Name, "others", names)
-		}
-	})
-}
-
-// newKindGrace is how long WarnIfNew waits for the application to register its other kinds.
-const newKindGrace = 5 * time.Second
 
 // NoteFinal stores the final phases of a kind, so that a release without the kind can tell whether
 // any of its machines is in play.
