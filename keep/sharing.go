@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"sync/atomic"
 	"weak"
 
 	"github.com/liap-tui/savepoint"
@@ -19,12 +20,18 @@ type sharer struct {
 	store    weak.Pointer[store]
 	game     weakGame
 	bindings *bindings
+	refused  *atomic.Bool // its tracked.collected
 }
 
 // checkSharing returns an error if the latest encoding of a game has found a change in a value that
 // two games in play hold. doc is that encoding.
 func (s *store) checkSharing(game any, t *tracked, doc []byte) error {
+	finished := s.typ.finished(doc)
 	for _, change := range t.holder.Changes() {
+		// The other game has reported the change, and can go on only once this one has ended.
+		if finished && refusesAnother(change, t) {
+			continue
+		}
 		games := s.sharers(change)
 		if games != nil && !t.collected.Swap(true) { // The server may have dropped one of the structs.
 			runtime.GC()
@@ -35,14 +42,21 @@ func (s *store) checkSharing(game any, t *tracked, doc []byte) error {
 			continue
 		}
 		return classified{fmt.Errorf("%s leads to a value that has changed while %s and %s share it, and each would be loaded with its own copy: "+
-			"list the field in Kind.Skip and set it in Kind.Attach; or, if the value has moved to another game, first save or delete the game that it has left",
+			"list the field in Kind.Skip and set it in Kind.Attach; or, if the value has moved to another game, first save, finish or delete the game that it has left",
 			s.typ.codec.SharedField(game, &t.holder, change), games[0], games[1]), savepoint.ErrBadEvent}
 	}
 	t.collected.Store(false)
-	if s.typ.finished(doc) { // Its players may go on to other games.
+	if finished { // Its players may go on to other games.
 		t.holder.Release()
 	}
 	return nil
+}
+
+// refusesAnother reports whether a changed value has a holder other than t whose saves are refused.
+func refusesAnother(change graph.Change, t *tracked) bool {
+	return slices.ContainsFunc(change.Holders(), func(h *graph.Holder) bool {
+		return h != &t.holder && h.Owner.(sharer).refused.Load()
+	})
 }
 
 // sharers names two games in play in the Store's database that hold a changed value. It returns nil
