@@ -155,6 +155,9 @@ func (b *Board) Erase(ctx context.Context, player string) error {
 	if player == "" {
 		return b.wrap(fmt.Errorf("%w: the ID of the player to erase is empty", savepoint.ErrBadID))
 	}
+	if err := b.removeName(ctx, b.scoreID(player)); err != nil && !isFaultOfGame(ctx, err) {
+		return b.wrap(err)
+	}
 	_, err := b.scores.Save(ctx, b.scoreID(player), Score{Erased: true})
 	return b.wrap(err)
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // Earlier releases have stored each player's name in the score. This file removes those names. The
-// first sweep does that, unless a purge or a redaction meets such a name before. Until then, Top
-// ignores them.
+// first sweep does that, unless a purge, a redaction or Erase meets such a name before. Until then,
+// Top ignores them.
 
 // removeNameOfWinner makes sure that no name is stored for the counted winner of a game.
 func (b *Board) removeNameOfWinner(ctx context.Context, id string) error {
@@ -24,12 +24,18 @@ func (b *Board) removeNameOfWinner(ctx context.Context, id string) error {
 	if err != nil || marker.Value.Winner == "" {
 		return unlessGone(err)
 	}
-	if has, err := b.hasName(ctx, marker.Value.Winner); !has {
+	return b.removeName(ctx, marker.Value.Winner)
+}
+
+// removeName makes sure that no name is stored in a score. Unlike overwriting the score, that also
+// clears the database's free space.
+func (b *Board) removeName(ctx context.Context, scoreID string) error {
+	if has, err := b.hasName(ctx, scoreID); !has {
 		return err
 	}
 	// Finding the sources of one score takes as long as finding those of all.
 	return exclusively(ctx, b.tidying, func() error {
-		if has, err := b.hasName(ctx, marker.Value.Winner); !has { // Another call has removed it.
+		if has, err := b.hasName(ctx, scoreID); !has { // Another call has removed it.
 			return err
 		}
 		return b.tidyScores(ctx)
