@@ -175,7 +175,7 @@ func reasonsBetween(ctx context.Context, d *database, a, b *shown) (lines []stri
 	if a.Seq == b.Seq {
 		return nil
 	}
-	between := savepoint.EventRange{After: min(a.Seq, b.Seq), To: max(a.Seq, b.Seq)}
+	between := savepoint.EventRange{After: min(a.Seq, b.Seq), To: max(a.Seq, b.Seq), InFile: true}
 	for r, err := range d.Events(ctx, b.Kind, b.ID, between) {
 		if err != nil || (r.Because == "" && !display.IsNewGame(&r.Meta)) { // Both states are exact anyway.
 			continue
