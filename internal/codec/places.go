@@ -80,9 +80,11 @@ func NonZeroFields(p any) map[string]bool {
 			return !encodesAsZero(v)
 		case kind == reflect.Struct:
 			for _, f := range layoutOf(t, keys).fields {
-				at := fieldPath(path, f.name)
-				if field, err := v.FieldByIndexErr(f.at); err == nil && visit(field, at) {
-					found[at], set = true, true
+				field, err := v.FieldByIndexErr(f.at)
+				for _, name := range [...]string{f.name, f.alias()} { // A Change uses the old name.
+					if at := fieldPath(path, name); err == nil && name != "" && visit(field, at) {
+						found[at], set = true, true
+					}
 				}
 			}
 		case kind == reflect.Slice || kind == reflect.Array:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
+	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/service/catalog"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
@@ -74,14 +75,21 @@ func (c *checker) checkListed(ctx context.Context, k *core.Kind) (problems []str
 	return problems, nil
 }
 
-// overlooked is attached to a kind that a tool has registered, and holds what checkListed has found.
-type overlooked struct{ problems []string }
+// overlooked is attached to a kind that a tool has registered, and holds what checkRenamed has found
+// in a new kind, or checkListed in another.
+type overlooked struct {
+	problems []string
+	err      error
+}
 
 // Overlooked returns the problems for which a server would reject a registered kind, but a command
 // or a read-only database does not.
 func Overlooked(ctx context.Context, db *core.DB, k *core.Kind) ([]string, error) {
-	problems, err := renamed(ctx, db, k)
-	return append(problems, core.Attached[overlooked](k).problems...), err
+	if k.IsNew && migration.IsTool(db) {
+		return renamed(ctx, db, k)
+	}
+	o := core.Attached[overlooked](k)
+	return o.problems, o.err
 }
 
 // sample chooses machines whose heads may be stale. It takes turns among their combinations of a

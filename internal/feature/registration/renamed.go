@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/codec/graphdoc"
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -22,12 +23,17 @@ import (
 const leaderboardPackage = "github.com/liap-tui/savepoint/project/leaderboard"
 
 // checkRenamed rejects a kind for which renamed finds a problem. A tool registers only the
-// kinds that it needs, so it is exempt.
+// kinds that it needs, so it is exempt, but may ask for the problem with [Overlooked].
 func (c *checker) checkRenamed(ctx context.Context, k *core.Kind, _ *kindnote.Note) ([]string, error) {
-	if c.isTool() {
+	if migration.IsTool(c.db) { // A command need not list the kinds in the order of the server.
 		return nil, nil
 	}
-	return renamed(ctx, c.db, k)
+	problems, err := renamed(ctx, c.db, k)
+	if c.isTool() {
+		*core.Attached[overlooked](k) = overlooked{problems, err}
+		return nil, nil
+	}
+	return problems, err
 }
 
 // renamed returns a problem if k looks like a kind that has machines and is not registered, and an

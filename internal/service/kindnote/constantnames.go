@@ -14,8 +14,8 @@ import (
 const maxConstants = 1024
 
 // counter matches the name of a last constant that only counts the others, such as numSuits. It
-// moves whenever a constant is appended.
-var counter = regexp.MustCompile(`^_|^(?:[nN]um|[mM]ax|NUM|MAX)[A-Z_]|.(?:Count|Max|COUNT|MAX|_count|_max)$|(?i:sentinel)$|^count$`)
+// moves whenever a constant is appended. With -trimprefix, stringer calls SuitCount just Count.
+var counter = regexp.MustCompile(`^_|^(?:n|[nN]um|[mM]ax|NUM|MAX)[A-Z_]|(?:Count|Max|Num|COUNT|MAX|_count|_max)$|(?i:sentinel)$|^(?:count|max|num)$`)
 
 // namesOf returns the names of the constants of an integer type, by number. A number has the empty
 // name if it is no constant, or shares its name with another. The result is empty if the type has no

@@ -98,8 +98,12 @@ func (n *Note) MovedConstants(c Constants, reads Reads) (problems []string) {
 func (u *numbering) moved(old *numbering) string {
 	for was, name := range old.Names {
 		if is := slices.Index(u.Names, name); name != "" && is >= 0 && is != was {
-			return fmt.Sprintf("the constant %q of %s is stored as %d, but is now %d, so stored values would change their meaning: "+
+			problem := fmt.Sprintf("the constant %q of %s is stored as %d, but is now %d, so stored values would change their meaning: "+
 				"give the constants their former numbers, and add new ones at the end", u.spelled[is], u.Type, was, is)
+			if was == len(old.Names)-1 && is == len(u.Names)-1 {
+				problem += "; if it only counts the others, declare it as an int"
+			}
+			return problem
 		}
 	}
 	return ""
