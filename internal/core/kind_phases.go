@@ -101,7 +101,7 @@ func (m *Machine) CheckPhaseOf(db *DB, st *any) error {
 	if m.Kind.Legal == nil {
 		return nil
 	}
-	phase, err := db.PhaseOfLoaded(m.Kind, m.ID, st)
+	phase, err := db.PhaseOfLoaded(m.Kind, st)
 	if err != nil || m.Kind.mayStorePhase(phase) {
 		return err
 	}
@@ -154,7 +154,7 @@ func (db *DB) RecomputePhase(k *Kind, h *savepoint.Head, st *any) {
 	if !h.Upcast {
 		return
 	}
-	if phase, err := db.PhaseOfLoaded(k, h.ID, st); err == nil {
+	if phase, err := db.PhaseOfLoaded(k, st); err == nil {
 		h.Phase = phase
 	}
 }

@@ -282,7 +282,7 @@ func (a *attempt) replayFromNew(ctx context.Context) (*LoadedState, error) {
 	if err := a.replay.Begin(0, enc); err != nil {
 		return nil, err
 	}
-	phase, err := a.db.PhaseOfLoaded(k, a.ID, &a.replay.State)
+	phase, err := a.db.PhaseOfLoaded(k, &a.replay.State)
 	if err != nil {
 		return nil, a.corrupt("state", 0, err)
 	}
@@ -329,7 +329,7 @@ func (a *attempt) compareRecord(e *record.Envelope, before string) error {
 		return fmt.Errorf("the record was written by version %s of the kind, so there is no way to verify that New still returns the same initial state as in that version",
 			savepoint.UnpackVersion(e.Version))
 	}
-	after, err := a.db.PhaseOfLoaded(a.Kind, a.ID, &a.replay.State)
+	after, err := a.db.PhaseOfLoaded(a.Kind, &a.replay.State)
 	if err != nil {
 		return err
 	}

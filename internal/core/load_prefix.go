@@ -23,7 +23,7 @@ func (p *validPrefix) extend(a *attempt, seq uint64) {
 	if covered || a.replay.Name == record.Deleted {
 		return
 	}
-	if a.db.validLoaded(a.Kind, a.ID, &a.replay.State) == nil {
+	if a.db.validLoaded(a.Kind, &a.replay.State) == nil {
 		p.found = true
 		p.seq = seq
 	}
@@ -62,7 +62,7 @@ func (db *DB) readUnverified(ctx context.Context, q StateQuery, p *validPrefix) 
 	if err == nil || IsOutage(err) || best == nil || best.Seq != q.To {
 		return s, err
 	}
-	if best.Head.Deleted || db.validLoaded(q.Kind, q.ID, &best.State) == nil {
+	if best.Head.Deleted || db.validLoaded(q.Kind, &best.State) == nil {
 		return best, nil
 	}
 	return nil, err

@@ -91,7 +91,7 @@ func (b *mergeBase) resolve(d *Draft, c *savepoint.ConflictError, enc []byte) ([
 		savepoint.AskForBase(c)
 		return nil, c
 	}
-	current, err := k.Encode(d.Value())
+	current, err := EncodeProven(d.DB, d.Machine, d, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -59,7 +59,7 @@ func publicHead(ctx context.Context, db *core.DB, a core.Address, s *core.Loaded
 	h.Pos = pos
 	// An import gives a snapshot the phase of its record, which a newer version may have named.
 	if pos > 0 && env.Reason == record.Migrated && !h.Upcast && !h.Deleted {
-		if phase, err := db.PhaseOfLoaded(a.Kind, a.ID, &s.State); err == nil {
+		if phase, err := db.PhaseOfLoaded(a.Kind, &s.State); err == nil {
 			h.Phase = phase
 		}
 	}

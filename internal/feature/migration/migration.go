@@ -180,7 +180,7 @@ func (m *Migrator) listedSame(ctx context.Context, id string) (same bool) {
 		return false
 	}
 	err = m.DB.Callbacks.Run(func() error {
-		want, err := feed.ListedAs(m.DB, k, id, r.Seq, &r.Latest, &r.State)
+		want, err := feed.ListedAs(m.DB, k, r.Seq, &r.Latest, &r.State)
 		same = want.Problem(k.Catalog, &r.Latest) == "" && (k.Labels == nil || want.Labels != nil)
 		return err
 	})

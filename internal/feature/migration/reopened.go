@@ -25,7 +25,7 @@ func PutInPlay(ctx context.Context, db *core.DB, k *core.Kind, id string) error 
 		if !d.Machine.Exists() || !k.Upcasts(d.Head.Version) { // It may have changed since the caller read it.
 			return nil
 		}
-		if phase, err := db.PhaseOfLoaded(k, id, &d.Machine.Live); err != nil || k.Final[phase] {
+		if phase, err := db.PhaseOfLoaded(k, &d.Machine.Live); err != nil || k.Final[phase] {
 			return err
 		}
 		return d.MigrateHere(savepoint.Because("reopened"))

@@ -170,7 +170,7 @@ func (c *checker) listedAs(ctx context.Context, k *core.Kind, id string) (h reco
 			s, err := c.db.ReadState(ctx, q)
 			if err == nil && feed.CanBeStale(k, &s.Latest) {
 				h, certain = s.Latest, s.FirstApplied == 0 && s.TailEnd == 0
-				want, err = feed.ListedAs(c.db, k, id, s.Seq, &h, &s.State)
+				want, err = feed.ListedAs(c.db, k, s.Seq, &h, &s.State)
 			}
 			return err
 		})

@@ -99,7 +99,7 @@ func (t *trial) replay(ctx context.Context, r *rehearser, k *core.Kind, id strin
 	if err != nil || len(t.Differences) > 0 || !feed.CanBeStale(k, &s.Head) || s.Seq != s.Stored.Seq {
 		return err
 	}
-	if want, err := feed.ListedAs(db, k, id, s.Seq, &s.Head, &s.State); err == nil {
+	if want, err := feed.ListedAs(db, k, s.Seq, &s.Head, &s.State); err == nil {
 		if problem := want.Problem(k.Catalog, &s.Head); problem != "" {
 			t.stale = true
 			return functionError{fmt.Errorf("after record %d: %s", s.Seq, problem)}

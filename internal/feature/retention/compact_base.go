@@ -177,7 +177,7 @@ func (c *compaction) nameOwnPhase() {
 	if r.Start(&c.base) != nil {
 		return
 	}
-	if phase, err := c.db.PhaseOfLoaded(k, c.id, &r.State); err == nil {
+	if phase, err := c.db.PhaseOfLoaded(k, &r.State); err == nil {
 		c.base.Phase = phase
 	}
 }

@@ -22,7 +22,7 @@ func (v *Verifier) disclose(how []string) []string {
 // differingLabels returns text to append to Verify's report of a stale head, or "" if the labels
 // are up to date.
 func (v *Verifier) differingLabels(seq uint64) string {
-	want, err := feed.ListedAs(v.DB, v.Kind, v.Machine.ID, seq, &v.Head, &v.replay.State)
+	want, err := feed.ListedAs(v.DB, v.Kind, seq, &v.Head, &v.replay.State)
 	if err != nil || !want.LabelsDiffer(v.Kind.Catalog, &v.Head) {
 		return ""
 	}
