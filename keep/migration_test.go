@@ -190,10 +190,10 @@ func TestMigration_Faulty(t *testing.T) {
 	}
 }
 
-// A new minor version needs no migration, and its Phase and Labels still apply to the stored games.
+// A new minor version needs no migration, and its Labels still apply to the stored games.
 func TestMigration_NewFunctions(t *testing.T) {
 	deploy := deploys(t)
-	save(t, register(t, deploy(), keep.Kind[match]{Name: "match"}), "m", &match{phase: "lobby", players: map[string]bool{"ann": true}})
+	save(t, register(t, deploy(), keep.Kind[match]{Name: "match", Phase: matches.Phase}), "m", &match{phase: "lobby", players: map[string]bool{"ann": true}})
 	k := matches
 	k.Version, k.Legal = savepoint.V(1, 1, 0), nil
 	require.Equal(t, []string{"m"}, listed(t, register(t, deploy(), k), savepoint.ListOptions{Label: "player:ann"}))

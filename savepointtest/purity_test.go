@@ -107,7 +107,7 @@ func TestExercise_SlowClock(t *testing.T) {
 		exerciseCamp(t, "year")
 		return
 	}
-	cmd := long.Self("-test.run=^"+t.Name()+"$")
+	cmd := long.Self("-test.run=^" + t.Name() + "$")
 	cmd.Env = append(os.Environ(), child+"=1")
 	out, err := cmd.CombinedOutput()
 	assert.Error(t, err)

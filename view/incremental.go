@@ -28,9 +28,9 @@ import (
 // warning and likewise reverts to the behavior of New. That happens if the result contains a cycle,
 // a func, a channel, or a reference in an unexported field or map key; a time.Time is allowed.
 //
-// NewIncremental saves nothing under SnapshotOnly or with Kind.Recorded, because the state is then
-// copied for every move. Otherwise the state is still copied after each snapshot, and after the
-// machine has left the cache. It is also copied once the kind is found to have a false
+// NewIncremental saves nothing without Kind.Unrecorded, or under SnapshotOnly, because the state is
+// then copied for every move. Otherwise the state is still copied after each snapshot, and after
+// the machine has left the cache. It is also copied once the kind is found to have a false
 // Kind.Normalized.
 func NewIncremental[S, V any](games *savepoint.Store[S], see func(state *S, viewer string) V) *View[S, V] {
 	v := New(games, see)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/gob"
 	"iter"
-	"log/slog"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -59,15 +58,13 @@ func init() { savepoint.RegisterType("spell", spell{}) }
 // plainMap is like a Doc, except that the library does not know it.
 type plainMap map[string]any
 
-// saveAndLoad stores value in a state of type S. It returns what comes back, and the log.
-func saveAndLoad[S ~map[string]any](t *testing.T, value any) (loaded any, log string) {
-	var b bytes.Buffer
-	o := savepoint.Options{Logger: slog.New(slog.NewTextHandler(&b, nil))}
-	s := dbtest.OpenKind(t, savepoint.Memory, o, savepoint.Kind[S]{Name: "map"})
-	dbtest.Must(t)(s.Save(t.Context(), "a", S{"x": value}))
-	loaded = dbtest.Load(t, s, "a").Value["x"]
-	require.NoError(t, s.DB().Close())
-	return loaded, b.String()
+// saveAndLoad stores value in a state of type S, and returns what comes back.
+func saveAndLoad[S ~map[string]any](t *testing.T, value any) (loaded any, err error) {
+	s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{}, savepoint.Kind[S]{Name: "map"})
+	if _, err := s.Save(t.Context(), "a", S{"x": value}); err != nil {
+		return nil, err
+	}
+	return dbtest.Load(t, s, "a").Value["x"], nil
 }
 
 func TestDoc_IgnoresRegisteredTypes(t *testing.T) {
@@ -79,9 +76,10 @@ func TestDoc_IgnoresRegisteredTypes(t *testing.T) {
 }
 
 func TestDoc_IsNotAudited(t *testing.T) {
-	const finding = "comes back as"
-	_, log := saveAndLoad[plainMap](t, int32(1))
-	require.Contains(t, log, finding)
-	_, log = saveAndLoad[savepoint.Doc](t, int32(1))
-	assert.NotContains(t, log, finding)
+	type unregistered struct{ Damage int }
+	_, err := saveAndLoad[plainMap](t, unregistered{3})
+	require.ErrorContains(t, err, "RegisterType")
+	got, err := saveAndLoad[savepoint.Doc](t, unregistered{3})
+	require.NoError(t, err)
+	assert.Equal(t, map[string]any{"Damage": int64(3)}, got)
 }

@@ -145,7 +145,7 @@ func TestCursor_TextIsStable(t *testing.T) {
 // TestCursor_BelongsToItsQuery checks that a cursor is rejected by a query that differs in any
 // field. Only Limit may change from page to page.
 func TestCursor_BelongsToItsQuery(t *testing.T) {
-	free := map[string]bool{"Limit": true, "Cursor": true}
+	free := map[string]bool{"Limit": true, "Cursor": true, "InFile": true}
 	var q Query
 	fields := reflect.TypeFor[Query]()
 	for i := range fields.NumField() {

@@ -40,6 +40,9 @@ func (c *checker) checkRenamed(ctx context.Context, k *core.Kind, _ *kindnote.No
 // earlier program has registered that kind but not k. If no program is on record, as after an import,
 // k may be an old kind that has never had a machine.
 func renamed(ctx context.Context, db *core.DB, k *core.Kind) (problems []string, err error) {
+	if db.Options.Shared { // Another server may have registered the other kind.
+		return nil, nil
+	}
 	if !k.IsNew || k.Untyped() || k.StateType.PkgPath() == leaderboardPackage {
 		return nil, nil
 	}

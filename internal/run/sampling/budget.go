@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A kind may encode a megabyte of states a second for the digests of ordinary writes, or with
-// Kind.Recorded for the comparisons before them. It may use one second's share at once.
+// A kind may encode a megabyte of states a second for the digests of ordinary writes. It may use
+// one second's share at once.
 const (
 	digestPerByte = time.Microsecond
 	digestBurst   = time.Second
