@@ -63,7 +63,7 @@ func TestBuckets_Memory(t *testing.T) {
 	table.Begin(t, s, "g", 3)
 	u, err := db.Buckets(t.Context())
 	require.NoError(t, err)
-	assert.Equal(t, map[string]int64{"events": 4, "machines": 1, "notes": 3, "snapshots": 1}, entries(u), "the notes of the kind, of the last kind's number and of the processor")
+	assert.Equal(t, map[string]int64{"events": 4, "machines": 1, "notes": 4, "snapshots": 1}, entries(u), "the notes of the kind, of its programs, of the last kind's number and of the processor")
 	assert.Zero(t, u.Pages+u.PageBytes+u.FileBytes+u.FreePages+u.SystemPages)
 	assert.Zero(t, u.Journal)
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -56,8 +57,18 @@ func (narrowDeal) Apply(*hiddenTable[int8], savepoint.Meta) error     { return n
 func hiddenKind(deal savepoint.Event[hiddenTable[int]]) savepoint.Kind[hiddenTable[int]] {
 	return savepoint.Kind[hiddenTable[int]]{
 		Name: "table", Events: savepoint.Events[hiddenTable[int]]{"deal": deal}, Recorded: true,
-		Labels: func(g *hiddenTable[int]) []string { return g.Deck },
+		Labels: hiddenLabels,
 	}
+}
+
+// otherLabels changes hiddenLabels in a way that Register cannot notice.
+var otherLabels atomic.Bool
+
+func hiddenLabels(g *hiddenTable[int]) []string {
+	if otherLabels.Load() {
+		return []string{"card:" + g.Deck[0]}
+	}
+	return g.Deck
 }
 
 // A disclosure collects what a database says to its operators.
@@ -125,9 +136,10 @@ func TestPrivacy_ChangedRuleNamesPaths(t *testing.T) {
 
 func TestPrivacy_ChangedLabelsAreNotQuoted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := hiddenKind(hiddenDeal{})
-		k.Labels = func(g *hiddenTable[int]) []string { return []string{"card:" + g.Deck[0]} }
-		said := disclosedBy(t, storeHidden(t), k, verifyShows(t, `Labels returns ["card:secret0"]`))
+		path := storeHidden(t)
+		otherLabels.Store(true)
+		defer otherLabels.Store(false)
+		said := disclosedBy(t, path, hiddenKind(hiddenDeal{}), verifyShows(t, `Labels returns ["card:secret0"]`))
 		assert.Contains(t, said, "Labels")
 	})
 }

@@ -106,11 +106,15 @@ func TestChangedPhase_IsRejected(t *testing.T) {
 			rejected := func(path string, o savepoint.Options) {
 				db := dbtest.Open(t, path, &o)
 				_, err := savepoint.Register(db, k)
+				want := []string{"but Phase returns", "add a migration"}
 				if o.ReadOnly {
 					require.NoError(t, err)
 					err = db.Rehearse(t.Context())
+					if k.Version == old.Version { // The replay notices it first.
+						want = []string{"a replay differs", "phase"}
+					}
 				}
-				dbtest.AssertError(t, err, nil, "but Phase returns", "add a migration")
+				dbtest.AssertError(t, err, nil, want...)
 				require.NoError(t, db.Close())
 			}
 			rejected(path, savepoint.Options{})

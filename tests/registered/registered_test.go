@@ -185,7 +185,7 @@ func TestUnregisteredTypeIsRejected(t *testing.T) {
 		assert.ErrorContains(t, err, "Piece: the interface holds a registered_test.Ghost, which is not registered: call savepoint.RegisterType")
 		_, err = s.Append(t.Context(), "g", Haunted{})
 		assert.ErrorIs(t, err, savepoint.ErrBadEvent)
-		assert.ErrorContains(t, err, "Pieces[{0 0}] holds a registered_test.Ghost")
+		assert.ErrorContains(t, err, "Pieces[...] holds a registered_test.Ghost")
 		_, err = s.Save(t.Context(), "g", Board{Pieces: map[Square]Piece{{}: Ghost{}}})
 		assert.ErrorContains(t, err, "RegisterType")
 		requireState(t, s, want)

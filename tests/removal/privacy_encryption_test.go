@@ -47,7 +47,7 @@ func TestEncryption_OfAProgram(t *testing.T) {
 		require.NotEmpty(t, byActor.Records)
 		return fmt.Sprintf("%+v\n%+v\n%+v\n%+v", st, byActor, byName, kinds)
 	}
-	s := table.Register(t, dbtest.Open(t, path, nil))
+	s := table.Register(t, dbtest.Open(t, path, &savepoint.Options{IgnoreEnv: true}))
 	table.Begin(t, s, "g", 6)
 	want := answers(s)
 	require.NoError(t, s.DB().Close())

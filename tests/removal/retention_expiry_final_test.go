@@ -131,11 +131,18 @@ func TestPurgeAfter_ANewFinalPhaseInARollingDeploy(t *testing.T) {
 
 func TestPurgeAfter_TheCurrentCodeNamesANewFinalPhase(t *testing.T) {
 	withPausedGame(t, func(t *testing.T, r *releases) {
+		changed, phase := false, r.kind.Phase
+		r.kind.Phase = func(s *tally.State) string { // Register would reject a change that it notices.
+			if changed {
+				return "pause"
+			}
+			return phase(s)
+		}
 		r.run(false, func(s *tallies) {
 			finishGames(t, s, "ended")
 			ageBy(t, s.DB(), 10*day-time.Minute)
 		})
-		r.kind.FinalAsStored, r.kind.Phase = true, func(*tally.State) string { return "pause" }
+		r.kind.FinalAsStored, changed = true, true
 		r.run(true, func(s *tallies) {
 			assert.Zero(t, ageBy(t, s.DB(), 23*time.Hour).Purged)
 			assert.Equal(t, 2, ageBy(t, s.DB(), time.Hour).Purged)
@@ -149,7 +156,14 @@ func TestPurgeAfter_TheCurrentCodeDecidesForKeepGames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, path, o := t.Context(), dbtest.NewPath(t), onRequest
 		o.Retention = afterAnHour
-		k := keep.Kind[room]{Name: "room", Phase: func(*room) string { return "over" }, Final: []string{"over"}, FinalAsStored: true}
+		changed := false
+		phase := func(r *room) string { // Register would reject a change that it notices.
+			if changed {
+				return r.Phase
+			}
+			return "over"
+		}
+		k := keep.Kind[room]{Name: "room", Phase: phase, Final: []string{"over"}, FinalAsStored: true}
 		db := dbtest.Open(t, path, &o)
 		rooms, err := keep.Register(db, k)
 		require.NoError(t, err)
@@ -158,7 +172,7 @@ func TestPurgeAfter_TheCurrentCodeDecidesForKeepGames(t *testing.T) {
 		}
 		require.NoError(t, db.Close())
 
-		k.Phase = func(r *room) string { return r.Phase }
+		changed = true
 		db = dbtest.Open(t, path, &o)
 		rooms, err = keep.Register(db, k)
 		require.NoError(t, err)

@@ -84,13 +84,20 @@ func TestEnded_TimerAfterAChangedPhase(t *testing.T) {
 		var failing atomic.Bool
 		stored := memory.New()
 		k := lobby.Expiring(time.Minute)
-		k.Phase = func(*lobby.State) string { return "playing" }
+		changed := false
+		k.Phase = func(s *lobby.State) string { // Register would reject a change that it notices.
+			if changed {
+				return s.Phase()
+			}
+			return "playing"
+		}
 		db, s := lobby.Open(t, "games", savepoint.Options{Engine: faulty.WrapMemory(stored, faulty.KeepOpen())}, k)
 		dbtest.AppendAll(t, s, "g", lobby.Entered{Player: "ann"})
 		require.NoError(t, db.Close())
 
 		o := savepoint.Options{Engine: failingWhile(stored, &failing), Cache: savepoint.CacheOptions{Off: true}}
-		s = dbtest.OpenKind(t, "games", o, lobby.Expiring(time.Minute))
+		changed = true
+		s = dbtest.OpenKind(t, "games", o, k)
 		dbtest.StartTimers(t, s)
 		time.Sleep(time.Second)
 		require.Equal(t, "waiting", dbtest.Load(t, s, "g").Phase)

@@ -138,8 +138,9 @@ func TestOriginal_05_RecoveryReplaysRecentEvents(t *testing.T) {
 // TestOriginal_06_RetentionKeepsTheCreatedState: retention by count dropped the "created" event
 // silently, and the state was rebuilt without it.
 func TestOriginal_06_RetentionKeepsTheCreatedState(t *testing.T) {
-	path, o := dbtest.Engines["file"](t), &savepoint.Options{RetainEvery: -1, Retention: savepoint.RetentionPolicy{MaxRecords: 10, Batch: 1}}
+	o := &savepoint.Options{RetainEvery: -1, Retention: savepoint.RetentionPolicy{MaxRecords: 10, Batch: 1}}
 	for _, st := range []savepoint.Strategy{savepoint.Hybrid, savepoint.EventSourced, savepoint.Versioned} {
+		path := dbtest.NewPath(t)
 		db, err := savepoint.Open(path, o)
 		require.NoError(t, err)
 		k := document.Kind(st.String())
@@ -191,7 +192,7 @@ func TestOriginal_07_LogKeepsMachinesApart(t *testing.T) {
 		}
 		for m := range 7 {
 			id, last := fmt.Sprint("g-", m), uint64(0)
-			for rec, err := range s.Events(ctx, id, savepoint.EventRange{}) {
+			for rec, err := range s.Events(ctx, id, savepoint.EventRange{InFile: true}) {
 				require.NoError(t, err)
 				assert.Equal(t, id, rec.ID, name)
 				assert.Equal(t, id, rec.To)

@@ -36,7 +36,7 @@ func rings(t *testing.T, s *savepoint.Store[alarm], start time.Time) map[string]
 	for h, err := range s.List(t.Context(), savepoint.ListOptions{}) {
 		require.NoError(t, err)
 		got[h.ID] = -1
-		for r, err := range s.Events(t.Context(), h.ID, savepoint.EventRange{}) {
+		for r, err := range s.Events(t.Context(), h.ID, savepoint.EventRange{InFile: true}) {
 			require.NoError(t, err)
 			if r.Name == "rang" {
 				assert.Equal(t, -1, got[h.ID], "%s rang twice", h.ID)
