@@ -20,7 +20,10 @@ import (
 // A few keys in a document are not fields of the game. "$keep" holds the phase, labels and
 // deadline. A shared value appears once with an "$id", and elsewhere as a "$ref" to that ID. While
 // a game is migrated only in memory, "$before" holds its unmigrated form; no write stores that key.
-type Document struct{ b []byte }
+type Document struct {
+	b     []byte
+	saved bool // b is known to be from a save by this process; see deadlineOf
+}
 
 // MarshalMsgpack returns the stored form, which docs/internals/FORMAT.md specifies. The caller must not
 // modify it.
@@ -34,7 +37,7 @@ func (d *Document) UnmarshalMsgpack(b []byte) error {
 	if codec.ClassOf(b[0]) != codec.Map {
 		return errors.New("the encoded game is not a MessagePack map of its fields")
 	}
-	d.b = bytes.Clone(b)
+	*d = Document{b: bytes.Clone(b)}
 	return nil
 }
 
@@ -108,6 +111,7 @@ func (d *Document) storedMeta() (m meta) {
 type Patch struct {
 	b       []byte
 	outline patch.Outline // of the document that b was just computed from
+	saved   bool          // for Document.saved
 	kindSlot
 }
 
@@ -140,6 +144,6 @@ func (p Patch) Apply(d *Document, _ savepoint.Meta) error {
 	if codec.ClassOf(b[0]) != codec.Map {
 		return &patch.Error{Problem: "it replaces the game with a value that has no fields"}
 	}
-	d.b = b
+	*d = Document{b: b, saved: p.saved}
 	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -120,58 +119,6 @@ func TestStoredMisfitIsReportedAndRepaired(t *testing.T) {
 	command(t, "verify", path)
 	out, ok = commandOn(t, "import", fileWithGame(t, "a", &Game{}), command(t, "export", path))
 	require.True(t, ok, "a repaired fault in the history: %s", out)
-}
-
-func TestLateDeadline(t *testing.T) {
-	type Game struct{ Ends time.Time }
-	k := keep.Kind[Game]{Deadline: func(g *Game) time.Time { return g.Ends }}
-	read := func(s *keep.Store[Game]) { load(t, s, "g"); load(t, s, "g") }
-	require.Empty(t, runRelease(t, fileWithGame(t, "g", &Game{}), k, read), "the game has no timer")
-
-	path := fileWithGame(t, "g", &Game{time.Unix(2e9, 0)})
-	require.Equal(t, 1, strings.Count(runRelease(t, path, k, read), "Kind.Deadline"))
-	require.Contains(t, runRelease(t, path, k, func(s *keep.Store[Game]) {
-		_, err := s.Machines().Verify(t.Context(), "g")
-		require.NoError(t, err)
-	}), "Kind.Deadline")
-	out, ok := commandOn(t, "verify", path, "", cli.KeepKind(keep.Kind[Game]{Name: "game", Deadline: k.Deadline}))
-	require.True(t, ok, out)
-	require.Contains(t, out, "Kind.Deadline")
-	require.Empty(t, runRelease(t, path, keep.Kind[Game]{Deadline: func(*Game) time.Time { panic("not attached") }}, read))
-	require.Empty(t, runRelease(t, path, keep.Kind[Game]{Deadline: k.Deadline, Version: savepoint.V(1, 1, 0)}, read))
-	runRelease(t, path, k, func(s *keep.Store[Game]) { save(t, s, "g", load(t, s, "g")) })
-	require.Empty(t, runRelease(t, path, k, read))
-}
-
-func TestLateExternal(t *testing.T) {
-	type Rules struct{ Rounds []int }
-	type Lobby struct {
-		sync.Mutex
-		Visits int
-	}
-	type Game struct {
-		Rules          *Rules
-		Lobby          *Lobby
-		Prices, Scores map[string]int
-	}
-	rules, lobby, prices := &Rules{[]int{3}}, &Lobby{}, map[string]int{"a": 1, "b": 2}
-	k := keep.Kind[Game]{External: map[string]any{"rules": rules, "lobby": lobby, "prices": prices}}
-	read := func(s *keep.Store[Game]) { load(t, s, "g") }
-	own := &Game{Rules: &Rules{[]int{5}}, Scores: map[string]int{"a": 2, "b": 1}}
-	require.Empty(t, runRelease(t, fileWithGame(t, "g", own), k, read))
-
-	path := fileWithGame(t, "g", &Game{Rules: rules, Lobby: lobby, Prices: prices})
-	lobby.Visits++
-	runRelease(t, path, k, func(s *keep.Store[Game]) { save(t, s, "other", own) })
-	require.Contains(t, runRelease(t, path, k, read), "[lobby prices rules]")
-	k.Without = []string{"prices"}
-	k.Attach = func(_ string, g *Game) { g.Rules, g.Lobby = rules, lobby }
-	require.Contains(t, runRelease(t, path, k, func(s *keep.Store[Game]) { save(t, s, "g", load(t, s, "g")) }), "[lobby rules]")
-	require.Empty(t, runRelease(t, path, k, read))
-
-	path = tempFile(t) // The name was always there, so the copy is intended.
-	runRelease(t, path, k, func(s *keep.Store[Game]) { save(t, s, "g", &Game{Rules: &Rules{[]int{3}}}) })
-	require.Empty(t, runRelease(t, path, k, read))
 }
 
 func TestSchemaWithoutGames(t *testing.T) {

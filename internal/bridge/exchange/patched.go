@@ -1,7 +1,6 @@
 package exchange
 
 import (
-	"log/slog"
 	"reflect"
 
 	"github.com/liap-tui/savepoint/internal/bridge/unexported"
@@ -22,8 +21,6 @@ type Patched struct {
 	Game func(document any) (any, error)
 	// Phase is keep.Kind.Phase, for a result of Game. It is nil if the kind has none.
 	Phase func(game any) string
-	// WarnIfMissed logs if Deadline or External does not apply to a game's latest *keep.Document.
-	WarnIfMissed func(log *slog.Logger, id string, document any)
 	// ListedBy holds Phase and Labels as the application has declared them, which may be nil.
 	ListedBy []any
 	// Shape describes the game type.
@@ -31,7 +28,7 @@ type Patched struct {
 	// Codec encodes the game type.
 	Codec interface {
 		ReusedFields(earlier, previous string) ([]string, error)
-		WatchExternal(name string)
+		CopiedExternals(previous string) ([]string, error)
 		Integers() map[reflect.Type][]string
 	}
 	// NewSchema returns the schema of the given stored Shapes, or nil if one of them is corrupt.

@@ -43,10 +43,6 @@ type decoder struct {
 	mixed     map[mixedField]bool   // the fields that keepOthers has seen
 	returns   []func()              // each puts back the other values of one of them
 
-	// These are collected only if external values are watched; see copies.go.
-	candidates []candidate // of this pass
-	named      []string    // the external values that the document refers to
-
 	quotes bool // messages may quote keys and values, because they are for a report and not for the log
 }
 
@@ -128,7 +124,7 @@ func (d *decoder) decode(root any, ids *Identities) (err error) {
 		d.lockers = nil
 		d.finish = nil
 		clear(d.shared)
-		d.candidates, d.filled = nil, nil
+		d.filled = nil
 		d.objects[0].pass, d.place = d.pass, place{container: a.number()}
 		d.fields(c.root, a, 0)
 		d.fillPending()
@@ -138,7 +134,7 @@ func (d *decoder) decode(root any, ids *Identities) (err error) {
 	for _, f := range append(d.finish, d.returns...) {
 		f()
 	}
-	ids.codec, ids.hosts, ids.inner, ids.copies = c, d.hosts, nil, d.copies()
+	ids.codec, ids.hosts, ids.inner = c, d.hosts, nil
 	for id, o := range d.objects {
 		o.start = o.at.number()
 		if id != 0 {

@@ -38,8 +38,6 @@ type Identities struct {
 
 	layout layout          // of the latest encoding or decoding
 	stored []versionLayout // oldest first
-
-	copies []string // see Copies
 }
 
 type identity struct {

@@ -120,9 +120,6 @@ func (d *decoder) externalRef(p *plan, a address, i int) bool {
 		return false
 	}
 	name, _, _ := codec.ReadString(d.b, value)
-	if d.watched != nil {
-		d.named = append(d.named, string(name))
-	}
 	if d.texts != nil {
 		d.texts[string(name)] = true
 	}
@@ -259,9 +256,6 @@ func (d *decoder) fill(p *plan, o *object, i int) int {
 	defer d.leave(o.home)
 	if d.lists {
 		d.filled = append(d.filled, o)
-	}
-	if p.external && d.watched != nil && p.conv == nil {
-		d.candidates = append(d.candidates, candidate{p, o.at})
 	}
 	if d.converts {
 		defer func(pending *pendingCopy, r need) { d.copy, d.reversing = pending, r }(d.copy, d.reversing)
