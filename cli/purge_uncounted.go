@@ -18,6 +18,6 @@ func checkCounted(ctx context.Context, d *database, game savepoint.Head) error {
 	if name == "" {
 		return nil
 	}
-	return fmt.Errorf("nothing was purged: the leaderboard %.60q has not counted the result of %s/%s: start the server, which counts it, and repeat the command",
+	return fmt.Errorf("nothing was purged: the leaderboard %.60q has not counted the result of %s/%s: start the server, which counts it, and repeat the command; if the leaderboard is no longer in use, add -uncounted",
 		name, game.Kind, game.ID)
 }

@@ -145,7 +145,7 @@ func TestPurge_TheCommandLosesNoWin(t *testing.T) {
 		return problems.String()
 	}
 	assert.Contains(t, purge("unread"), "start the server")
-	assert.Contains(t, purge("reused"), "start the server")
+	assert.Contains(t, purge("reused"), "-uncounted")
 	assert.Empty(t, purge("read"))
 	assert.Empty(t, purge("playing"))
 
