@@ -37,7 +37,9 @@
 // counts from the first pass that has to wait, and only while the database is open. Once that time
 // is up, retention ignores the projection until the projection makes progress again.
 //
-// Store.Compact and Store.Purge never wait. [Options.Aside] describes how Run reports the loss.
+// Store.Purge waits up to 10 seconds for the projections that run in its process, and Store.Compact
+// never waits. [Options.Aside] describes how Run reports a loss.
+//
 // Retention does not keep records that a projection has already read, so one that goes back to an
 // earlier position, or starts under a new name, may find them gone.
 //

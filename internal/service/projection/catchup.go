@@ -64,7 +64,11 @@ func (l *Leader) Overtime(ctx context.Context, fn func(context.Context)) {
 // limits how long the caller waits for them.
 func (r *Registry) Closing(ctx context.Context) (context.Context, context.CancelFunc) {
 	r.closing.Store(true)
-	limit := patience
+	return withinHalf(ctx, patience)
+}
+
+// withinHalf returns a context that ends after limit, or after half of the time that ctx has left.
+func withinHalf(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)/2)
 	}

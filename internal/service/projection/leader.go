@@ -35,6 +35,9 @@ type Leader struct {
 	reached atomic.Uint64            // see Reached
 	kinds   atomic.Pointer[[]string] // see Reads; nil unless this process runs the projection
 	page    atomic.Pointer[PageRead] // see SetPage
+
+	purging atomic.Int32               // the calls of AwaitRead from its handler
+	awaited atomic.Pointer[standstill] // see stuckAt
 }
 
 // Leader returns a Leader for the named projection.
@@ -51,7 +54,7 @@ func (r *Registry) Leader(name string) *Leader {
 
 // Lead is [Source.Lead]. It calls waiting whenever it sees that another process holds the lease.
 func (l *Leader) Lead(ctx context.Context, waiting func(), fn func(context.Context) error) error {
-	ctx, cancel := l.registry.env.Tasks.Bind(context.WithValue(ctx, handlerKey{}, true))
+	ctx, cancel := l.registry.env.Tasks.Bind(context.WithValue(ctx, handlerKey{}, l))
 	defer cancel(nil)
 	defer l.forgetPosition()
 	defer l.kinds.Store(nil)
