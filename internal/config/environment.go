@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/engine/bolt"
@@ -25,6 +26,7 @@ func (o *Options) CheckEnv(path string) error {
 		return nil
 	}
 	has := o.protection()
+	mustExist, _ := strconv.ParseBool(os.Getenv("DATABASE_MUST_EXIST"))
 	for _, v := range []struct {
 		name, risk string
 		covered    bool
@@ -35,6 +37,8 @@ func (o *Options) CheckEnv(path string) error {
 		{"SNAPSHOT_STORES", "no snapshot would be mirrored", len(o.Mirrors) > 0, false},
 		{"ENCRYPTION_KEY_FILE", "nothing would be encrypted", has.Encrypted, true},
 		{"KEY_STORE_URL", "there would be no key store", o.KeyStore != nil || o.KeyStoreURL != "", false},
+		{"DATABASE_MUST_EXIST", "a missing file would become an empty database", !mustExist || o.MustExist || o.Engine != nil, false},
+		{"PURGE_AFTER_DAYS", "old games would not be deleted", o.Retention.PurgeAfter != 0, false},
 	} {
 		read := slices.ContainsFunc(o.origins, func(s origin) bool { return s.from == fromVariable(v.name) })
 		if v.covered || read || os.Getenv(v.name) == "" {

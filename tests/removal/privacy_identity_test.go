@@ -85,7 +85,7 @@ func TestIdentity_ACopyInPlaceNeedsTheBackup(t *testing.T) {
 func TestIdentity_ImportDespiteMustExist(t *testing.T) {
 	t.Setenv("DATABASE_MUST_EXIST", "true")
 	from, to, kind := dbtest.NewPath(t), dbtest.NewPath(t), ledger.Kind(10)
-	dbtest.WithKind(t, from, savepoint.Options{}, kind, func(s *savepoint.Store[ledger.State]) { ledger.Write(t, s, "a", 1, 3) })
+	dbtest.WithKind(t, from, savepoint.Options{IgnoreEnv: true}, kind, func(s *savepoint.Store[ledger.State]) { ledger.Write(t, s, "a", 1, 3) })
 	run := func(args ...string) []byte {
 		var out, problems strings.Builder
 		require.Zero(t, cli.Run(t.Context(), args, strings.NewReader(""), &out, &problems, cli.Kind(kind)), "%s", &problems)
@@ -94,5 +94,5 @@ func TestIdentity_ImportDespiteMustExist(t *testing.T) {
 	export := filepath.Join(t.TempDir(), "games.jsonl")
 	require.NoError(t, os.WriteFile(export, run("export", from), 0o600))
 	run("import", to, export)
-	ledger.AssertState(t, dbtest.OpenKind(t, to, savepoint.Options{}, kind), "a", 3)
+	ledger.AssertState(t, dbtest.OpenKind(t, to, savepoint.Options{IgnoreEnv: true}, kind), "a", 3)
 }
