@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/looplab/fsm"
 )
 
@@ -107,5 +108,5 @@ func (f *FSM) saveTransition(ctx context.Context, e *fsm.Event) error {
 	if err != nil {
 		return err
 	}
-	return f.save(ctx, e.Src, State{e.Dst, metadata}, Fired{e.Event, e.Dst, e.Args, metadata})
+	return f.save(ctx, e.Src, State{e.Dst, metadata}, Fired{e.Event, e.Dst, codec.AsStored(e.Args), metadata})
 }

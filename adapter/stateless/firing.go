@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/qmuntal/stateless"
 )
 
@@ -58,7 +59,7 @@ func (f *firing) store(ctx context.Context, to stateless.State, args []any) erro
 	if err != nil {
 		return fmt.Errorf("fire %v at %s %q: %w", f.trigger, m.store.Kind(), m.id, err)
 	}
-	if err := m.store.save(ctx, m.id, f.from, Fired{Trigger: fmt.Sprint(f.trigger), To: name, Args: args}); err != nil {
+	if err := m.store.save(ctx, m.id, f.from, Fired{Trigger: fmt.Sprint(f.trigger), To: name, Args: codec.AsStored(args)}); err != nil {
 		return err
 	}
 	f.from, f.due = name, false

@@ -85,6 +85,7 @@ func TestMachine_ArgumentThatCannotBeStored(t *testing.T) {
 	err := m.Fire("go", "bob", make(chan int))
 	assert.ErrorIs(t, err, savepoint.ErrBadEvent)
 	assert.ErrorContains(t, err, "Args[1]")
+	assert.ErrorIs(t, m.Fire("go", struct{ Seen, hidden int }{1, 2}), savepoint.ErrBadEvent)
 	assert.Equal(t, "A", m.MustState())
 }
 

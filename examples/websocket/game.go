@@ -66,6 +66,7 @@ func kind(db *savepoint.DB) savepoint.Kind[Game] {
 			"opened": Opened{}, "joined": Joined{}, "started": Started{},
 			"raised": Raised{}, "called": Called{}, "timed out": TimedOut{},
 		},
+		Recorded:      true, // The default. Version 1.0 of this game did not record.
 		New:           func() Game { return Game{Phase: "open"} },
 		Phase:         func(g *Game) string { return g.Phase },
 		Labels:        labels,

@@ -76,7 +76,7 @@ func TestEncryption_OfAProgram(t *testing.T) {
 		assert.NotContains(t, string(text), secret)
 	}
 	for _, path := range []string{path, backup} {
-		for _, o := range []*savepoint.Options{nil, {ReadOnly: true}, {Encryption: encryption.File(dbtest.KeyFile(t, 1))}, {Encryption: encryption.File("none")}} {
+		for _, o := range []*savepoint.Options{{IgnoreEnv: true}, {ReadOnly: true}, {Encryption: encryption.File(dbtest.KeyFile(t, 1))}, {Encryption: encryption.File("none")}} {
 			_, err = savepoint.Open(path, o)
 			dbtest.AssertError(t, err, savepoint.ErrKey, path)
 		}
