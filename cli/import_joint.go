@@ -2,9 +2,12 @@ package cli
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/jsonl"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/text/sides"
@@ -23,16 +26,26 @@ type jointRecord struct {
 
 // sidesOfImport collects what an import shows of transactions across machines.
 type sidesOfImport struct {
-	records []jointRecord
+	allowed   bool // the user accepts a single side
+	input     *jsonl.Checker
+	populated bool // the database had machines
+	records   []jointRecord
 
 	// hidden is the time up to which some machine has only snapshots, which may contain the other
 	// side of any transaction. It is 0 if there is no such machine.
 	hidden int64
 }
 
+// begin notes what db holds before lines are stored in it.
+func (s *sidesOfImport) begin(ctx context.Context, db *savepoint.DB) error {
+	kinds, err := db.Kinds(ctx)
+	s.populated = slices.ContainsFunc(kinds, func(k savepoint.KindInfo) bool { return k.Machines+k.Deleted > 0 })
+	return err
+}
+
 // add notes a line that has been stored. It must be called before m.latest is advanced.
 func (s *sidesOfImport) add(m *importedMachine, l *jsonl.Line) {
-	if l.Joint {
+	if l.Joint && l.History {
 		s.records = append(s.records, jointRecord{m, l.Time, l.Transaction})
 	}
 	if l.Snapshot != nil && m.at > m.latest {
@@ -40,12 +53,18 @@ func (s *sidesOfImport) add(m *importedMachine, l *jsonl.Line) {
 	}
 }
 
-// warnOfSides warns if the import has stored only one side of some transactions.
-func (i *importer) warnOfSides() {
-	if n := i.joint.countOneSided(); n > 0 {
-		i.c.note("the import has stored only one side in %s: check that nothing that was traded exists twice or is missing",
+// check returns an error if only one side of some transactions has been added. A single export in an
+// empty database is consistent: it lacks the other machines entirely, as it does after their purge.
+func (s *sidesOfImport) check() error {
+	if s.allowed || (!s.populated && s.input.Exports <= 1) {
+		return nil
+	}
+	if n := s.countOneSided(); n > 0 {
+		return fmt.Errorf("the import adds only one side in %s, so what was traded may exist twice or not at all: "+
+			"export those machines together, or pass -one-sided if the other side is imported separately or no longer exists",
 			sides.Records(n, nil))
 	}
+	return nil
 }
 
 // countOneSided returns how many of the records lack another side of their transaction.

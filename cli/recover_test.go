@@ -56,7 +56,7 @@ func TestRecover_OfOneSideNeedsTakeBack(t *testing.T) {
 	}
 }
 
-func TestImport_OfOneMachineWarnsOfATransaction(t *testing.T) {
+func TestImport_OfOneSideNeedsAFlag(t *testing.T) {
 	path, db := traded(t)
 	export := func(machines ...string) string {
 		code, lines, errs := run(t, append([]string{"export", path}, machines...)...)
@@ -70,20 +70,20 @@ func TestImport_OfOneMachineWarnsOfATransaction(t *testing.T) {
 	require.NoError(t, db.Close())
 	assert.NotContains(t, repaired(t, "purge", path, "green", "-yes"), "transaction")
 
-	const warning = "of a transaction with other machines"
+	const refusal = "of a transaction with other machines"
 	assert.NotContains(t, repaired(t, "import", path, green), "transaction")
-	assert.Contains(t, repaired(t, "import", path, red), warning)
-	assert.Contains(t, repaired(t, "import", filepath.Join(t.TempDir(), "one.db"), red), warning)
+	notRepaired(t, refusal, "import", path, red)
+	repaired(t, "import", path, red, "-one-sided")
 	assert.NotContains(t, repaired(t, "import", filepath.Join(t.TempDir(), "all.db"), all), "transaction")
 
 	repaired(t, "purge", path, "red", "-yes")
 	repaired(t, "purge", path, "blue", "-yes")
 	assert.NotContains(t, repaired(t, "import", path, both), "transaction")
 	repaired(t, "purge", path, "red", "-yes")
-	assert.Contains(t, repaired(t, "import", path, all), warning, "only red is restored")
+	notRepaired(t, refusal, "import", path, all) // Only red would be restored.
 }
 
-func TestImport_OfACompactedSideDoesNotWarn(t *testing.T) {
+func TestImport_OfACompactedSideNeedsNoFlag(t *testing.T) {
 	path, db := traded(t)
 	require.NoError(t, db.Close())
 	db, err := savepoint.Open(path, nil)
@@ -97,5 +97,7 @@ func TestImport_OfACompactedSideDoesNotWarn(t *testing.T) {
 	require.Equal(t, 1, strings.Count(lines, `"joint"`))
 	file := filepath.Join(t.TempDir(), "export.jsonl")
 	require.NoError(t, os.WriteFile(file, []byte(lines), 0o600))
-	assert.NotContains(t, repaired(t, "import", filepath.Join(t.TempDir(), "all.db"), file), "transaction")
+	repaired(t, "purge", path, "red", "-yes")
+	repaired(t, "purge", path, "blue", "-yes")
+	assert.NotContains(t, repaired(t, "import", path, file), "transaction")
 }

@@ -77,6 +77,7 @@ type exportMarks struct {
 type Checker struct {
 	Partial  bool // the user allows lines to be missing
 	Unmarked bool // set if there were exported lines outside of any export marks
+	Exports  int  // how many marked exports have begun
 
 	began int             // the line on which the current export began; 0 between exports
 	lines uint64          // of the current export so far
@@ -117,6 +118,7 @@ func (c *Checker) Check(lines iter.Seq2[*Line, error]) iter.Seq2[*Line, error] {
 func (c *Checker) see(l *Line) {
 	if l.marks.first && c.began == 0 {
 		c.began, c.lines = l.Number, 0
+		c.Exports++
 	}
 	c.lines++
 	// Earlier releases printed no export marks. Their lines have a version and, if they are
