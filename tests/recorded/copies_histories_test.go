@@ -49,7 +49,7 @@ func TestCopies_Histories(t *testing.T) {
 			rep, err := other.Compact(t.Context(), "g", savepoint.AtSeq(5))
 			require.NoError(t, err)
 			require.EqualValues(t, 5, rep.Base)
-			text := other.requireReplay(5).redactExactly(redactOptions{}).exportText()
+			text := other.requireReplay(5).redactExactly(redactOptions{AsPlayed: true}).exportText()
 			require.NotContains(t, text, guest)
 			require.NotContains(t, text, "Z.Q.")
 		})
@@ -68,6 +68,6 @@ func TestRedact_DeletedGame(t *testing.T) {
 	s := newStudio(t).deploy(0, redactInitials).join().roll(2)
 	dbtest.Must(t)(s.Delete(t.Context(), "g"))
 	other := s.exportInto(s.exportText(), 1, redactInitials)
-	require.NoError(t, other.redactGuest(redactOptions{}))
+	require.NoError(t, other.redactGuest(redactOptions{AsPlayed: true}))
 	require.NotRegexp(t, guest+`|Z\.Q\.`, other.exportText())
 }

@@ -103,13 +103,13 @@ func TestRedact_OriginOfValues(t *testing.T) {
 			path := redactPlay(t, c.name, c.then)
 			redactDeal = c.today
 			tables := redactOpen(t, path, redactKind)
-			refusal := tables.Redact(t.Context(), "g", []uint64{1, 3}, func(r *savepoint.Record[redactTable]) error {
+			refusal := tables.RedactWith(t.Context(), "g", []uint64{1, 3}, func(r *savepoint.Record[redactTable]) error {
 				r.Actor = ""
 				if r.Seq == 1 {
 					r.Event = redactMove{Age: c.age}
 				}
 				return nil
-			})
+			}, savepoint.RedactOptions[redactTable]{AsPlayed: true})
 			st, err := tables.Load(t.Context(), "g")
 			require.NoError(t, err)
 			require.Contains(t, fmt.Sprint(st.Value, refusal), c.want)
@@ -143,10 +143,10 @@ func TestRedact_DroppedFieldsAndRollback(t *testing.T) {
 		Unrecorded: true,
 		Migrations: []savepoint.Migration{{From: redactKind.Version, To: next, Up: savepoint.StructMigration(up)}},
 	})
-	require.NoError(t, lobbies.Redact(t.Context(), "g", []uint64{1}, func(r *savepoint.Record[redactLobby]) error {
+	require.NoError(t, lobbies.RedactWith(t.Context(), "g", []uint64{1}, func(r *savepoint.Record[redactLobby]) error {
 		r.Event = redactEntered{"gone", 47}
 		return nil
-	}))
+	}, savepoint.RedactOptions[redactLobby]{AsPlayed: true}))
 	require.NoError(t, lobbies.DB().Close())
 	file, err := os.ReadFile(path)
 	require.NoError(t, err)

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -76,38 +75,20 @@ func TestRedact_DerivedValues(t *testing.T) {
 	for minor := range 2 {
 		s := newStudio(t).deploy(0, redactInitials).join().roll(4)
 		s.revertTo(savepoint.AtSeq(4))
-		var log strings.Builder
-		logged := func(r *release) { r.options.Logger = slog.New(slog.NewTextHandler(&log, nil)) }
-		s.roll(2).deploy(minor, redactInitials, logged).roll(2).redactExactly(redactOptions{}).requireVerified()
+		s.roll(2).deploy(minor, redactInitials).roll(2).redactExactly(redactOptions{AsPlayed: minor > 0}).requireVerified()
 		s.deploy(2).roll(2).requireReplay(1)
-		require.Equal(t, minor > 0, strings.Contains(log.String(), "are unchecked"))
 	}
-}
-
-// The application's own edit is no value of an old rule.
-func TestRedact_EditedStatesAreNotUnchecked(t *testing.T) {
-	var log strings.Builder
-	logged := func(r *release) { r.options.Logger = slog.New(slog.NewTextHandler(&log, nil)) }
-	s := newStudio(t).deploy(0, logged).join().roll(2)
-	require.NoError(t, s.redactGuest(redactOptions{State: func(g *dice, _ savepoint.Meta) error {
-		for i := range g.Rolls {
-			g.Rolls[i] += 10
-		}
-		return nil
-	}}))
-	require.NoError(t, s.DB().Close())
-	require.NotContains(t, log.String(), "are unchecked")
 }
 
 func TestRedact_RewordedMessage(t *testing.T) {
 	s := newStudio(t).deploy(0, redactSentence).join().roll(4)
-	s.deploy(1, redactBanner(func(p string) string { return "Go, " + p })).redactExactly(redactOptions{})
+	s.deploy(1, redactBanner(func(p string) string { return "Go, " + p })).redactExactly(redactOptions{AsPlayed: true})
 }
 
 func TestRedact_DoubtsAndRemedies(t *testing.T) {
 	s := newStudio(t).deploy(0, redactSentence).join().roll(4).deploy(1)
 	s.redactInVain(redactOptions{}, "State.Banner", "-everywhere", "RedactOptions.State")
-	s.redactExactly(redactOptions{Everywhere: true})
+	s.redactExactly(redactOptions{Everywhere: true, AsPlayed: true})
 
 	s = newStudio(t).deploy(0, redactBanner(strings.ToUpper)).join().roll(4).deploy(1)
 	s.redactInVain(redactOptions{Everywhere: true}, "another form", "RedactOptions.State")
@@ -154,7 +135,7 @@ func TestRedact_WhatOnlyARebuildDerived(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "Z.Q.", s.update(func(*savepoint.Machine[dice]) error { return nil }).Banner)
 	s.revertTo(savepoint.AtSeq(4))
-	s.deploy(2, redactInitials).redactExactly(redactOptions{})
+	s.deploy(2, redactInitials).redactExactly(redactOptions{AsPlayed: true})
 }
 
 func TestRedact_NondeterministicApply(t *testing.T) {
@@ -166,7 +147,7 @@ func TestRedact_NondeterministicApply(t *testing.T) {
 		g.Scores[player] += random.IntN(2)
 		return nil
 	})
-	newStudio(t).deploy(0, lucky, redactInitials).join().roll(20).redactExactly(redactOptions{})
+	newStudio(t).deploy(0, lucky, redactInitials).join().roll(20).redactExactly(redactOptions{AsPlayed: true})
 }
 
 func TestRedact_ArchivedErasableGame(t *testing.T) {
@@ -179,7 +160,7 @@ func TestRedact_ArchivedErasableGame(t *testing.T) {
 	s := newStudio(t).deploy(0, outside).join().roll(6).deploy(1, outside)
 	_, err := s.Compact(t.Context(), "g", savepoint.AtSeq(5))
 	require.NoError(t, err)
-	s.redactExactly(redactOptions{}).requireVerified().deploy(2, outside).roll(1).requireReplay(1)
+	s.redactExactly(redactOptions{AsPlayed: true}).requireVerified().deploy(2, outside).roll(1).requireReplay(1)
 }
 
 func TestRedact_Fork(t *testing.T) {
@@ -188,13 +169,13 @@ func TestRedact_Fork(t *testing.T) {
 	require.NoError(t, err)
 	_, err = s.Append(t.Context(), "fork", rolled{1})
 	require.NoError(t, err)
-	require.NoError(t, s.deploy(1).Redact(t.Context(), "fork", []uint64{head.Seq}, func(r *savepoint.Record[dice]) error {
+	require.NoError(t, s.deploy(1).RedactWith(t.Context(), "fork", []uint64{head.Seq}, func(r *savepoint.Record[dice]) error {
 		g := &r.Event.(*savepoint.Replaced[dice]).State
 		g.Seats[1] = "gone"
 		g.Scores["gone"] = 0
 		delete(g.Scores, guest)
 		return nil
-	}))
+	}, redactOptions{AsPlayed: true}))
 	st, err := s.Load(t.Context(), "fork")
 	require.NoError(t, err)
 	require.NotContains(t, fmt.Sprint(st.Value), guest)
@@ -224,9 +205,9 @@ func TestRedact_Command(t *testing.T) {
 
 		status, text = run("set", "Rolls[0]=9")
 		require.Zero(t, status, text)
-		status, text = run("redact", "2", "-clear", "Name", "-everywhere")
+		status, text = run("redact", "2", "-clear", "Name", "-everywhere", "-as-played")
 		require.Zero(t, status, text)
-		require.Equal(t, 1, strings.Count(text, "unchecked"), text)
+		require.Contains(t, text, "State.Scores")
 		st, err := s.deploy(1).redactSeen(guest, "").requireReplay(1).Load(t.Context(), "g")
 		require.NoError(t, err)
 		require.NotContains(t, fmt.Sprint(st.Value), guest)

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -17,7 +19,8 @@ import (
 //
 //  1. It is text, or a key, that differs only in forms of the erased text; see madeOf.
 //  2. An edited payload has the same change, as when Apply copies a number. Or a state that no move
-//     has computed has it in the same field, or in any field if it is text.
+//     has computed has it in the same field, or in any field if it is text. A flag or a digit
+//     that a payload loses counts only in a field of the same name; see mayCoincide.
 //  3. It divides an entry between an erased key and its replacement, as when only some records change.
 //
 // Rule 1 does not cover text that gains or loses another player's name; see changesKept.
@@ -97,7 +100,7 @@ func (e *Effects) Changed() []string { return sorted(e.changed) }
 type judgment struct {
 	*Effects
 	acceptsAll bool
-	inEvent    bool // the changes count in any field
+	inEvent    bool // the changes count in other fields too
 	restores   bool // the methods return the value without side effects
 
 	before, after []byte
@@ -144,12 +147,18 @@ func (j *judgment) value(was, now []byte, at spot) []byte {
 // other judges a change that rule 1 does not cover.
 func (j *judgment) other(was, now []byte, at spot) []byte {
 	anywhere := [3]string{"", unlessZero(was), unlessZero(now)}
-	change := anywhere
-	if !j.inEvent && !bothAre(codec.String, was, now) {
+	change, copied := anywhere, anywhere
+	if !bothAre(codec.String, was, now) {
+		if mayCoincide(was, now) {
+			copied[0] = "." + at.path[strings.LastIndexByte(at.path, '.')+1:]
+		}
 		change[0] = at.path
 	}
+	if j.inEvent {
+		change = copied
+	}
 	switch {
-	case j.accepted[change], j.accepted[anywhere] && !at.foreign:
+	case j.accepted[change], j.accepted[copied] && !at.foreign:
 	case j.acceptsAll:
 		j.accepted[change] = true
 	default:
@@ -158,6 +167,29 @@ func (j *judgment) other(was, now []byte, at spot) []byte {
 	}
 	j.changed[at.path] = true
 	return now
+}
+
+// mayCoincide reports whether a change sets or clears a flag or a number of one digit. A result, a
+// seat or a rank often changes in that way too, so an equal change does not show a copy.
+func mayCoincide(was, now []byte) bool {
+	a, b := magnitude(was), magnitude(now)
+	return min(a, b) == 0 && max(a, b) < 10
+}
+
+// magnitude returns the absolute value of an encoded number or bool, 0 for nil, and otherwise +Inf.
+func magnitude(encoded []byte) float64 {
+	if isNil(encoded) {
+		return 0
+	}
+	switch v := reflect.ValueOf(decoded(encoded)); {
+	case v.Kind() == reflect.Bool && v.Bool():
+		return 1
+	case v.Kind() == reflect.Bool:
+		return 0
+	case v.CanInt(), v.CanUint(), v.CanFloat():
+		return math.Abs(v.Convert(reflect.TypeFor[float64]()).Float())
+	}
+	return math.Inf(1)
 }
 
 // unlessZero returns an encoded value, or "" if it is nil or 0, which a struct may omit.

@@ -152,7 +152,11 @@ func (w *world) liveRedactActor(n name, seq uint64) bool {
 		return false
 	}
 	w.forgetWarnings()
-	if !w.repair(n, n, m, want, "redact", fmt.Sprint(seq), "-actor", "-yes") {
+	args := []string{fmt.Sprint(seq), "-actor", "-yes"}
+	if w.mayLeaveDoubt(old) { // No rule derives a value from the actor.
+		args = append(args, "-as-played")
+	}
+	if !w.repair(n, n, m, want, "redact", args...) {
 		return false
 	}
 	w.checkArchiveWarning(n, old)
