@@ -152,6 +152,7 @@ var repairs = map[string]func(s *dens){
 	"a past state": func(s *dens) { save(s.t, s.Store, "a", must(s.At(s.t.Context(), "a", savepoint.AtSeq(1))).Value) },
 }
 
+//lint:ignore U1000 only its type matters
 type holder[V any] struct{ v V }
 
 type effect interface{ power() int }

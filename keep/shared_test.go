@@ -16,6 +16,7 @@ import (
 )
 
 type coffer struct {
+	//lint:ignore U1000 only its type matters
 	mu     sync.Mutex
 	gold   int
 	items  []string
