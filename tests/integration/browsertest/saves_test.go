@@ -32,7 +32,13 @@ func TestPage_Saves(t *testing.T) {
 	db, err := savepoint.Open(newPath(t), &savepoint.Options{Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, db.Close()) })
-	s, err := keep.Register(db, keep.Kind[room]{Name: "room"})
+	phase := func(r *room) string { // A new game can follow only a finished one.
+		if r.IsWaitingForTheOpponentsAnswer {
+			return "over"
+		}
+		return "on"
+	}
+	s, err := keep.Register(db, keep.Kind[room]{Name: "room", Phase: phase, Final: []string{"over"}})
 	require.NoError(t, err)
 	g := &room{Players: []*player{{Name: "ann"}, {Name: "Maximiliana Featherstonehaugh"}}, Bids: map[string]int{"ann": 1},
 		PossibleActionsByRound: [][]action{{{"reveal a card", "nobody"}}, {{"fold", "nobody"}}}}
