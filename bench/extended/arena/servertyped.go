@@ -77,6 +77,7 @@ func openTypedServer(dir string, recorded bool) (s *typedServer, err error) {
 		Phase:         (*match).phase,
 		Final:         []string{"paid"},
 		FinalAsStored: true,
+		Recorded:      recorded,
 		Unrecorded:    !recorded,
 	})
 	if err == nil {

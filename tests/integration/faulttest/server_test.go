@@ -66,6 +66,7 @@ func (s *shard) open(ctx context.Context, c config, readOnly bool) (err error) {
 		return errors.Join(err, e.Close())
 	}
 	games, totals := gameKind, totalsKind
+	games.Recorded, totals.Recorded = c.Recorded, c.Recorded
 	games.Unrecorded, totals.Unrecorded = !c.Recorded, !c.Recorded
 	if s.games, err = savepoint.Register(s.db, games); err != nil {
 		return err

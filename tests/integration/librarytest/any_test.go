@@ -1,7 +1,6 @@
 package librarytest
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/google/btree"
@@ -31,6 +30,5 @@ func TestAny_DoubtsWaitForTheValue(t *testing.T) {
 
 	held = &League{ranking: btree.NewOrderedG[int](2)}
 	_, err = rooms.Save(t.Context(), "b", &Room[any]{rules: &held})
-	require.NoError(t, err)
-	require.Contains(t, fmt.Sprint(db.Health().Reasons), "copyOnWriteContext.less, through League.ranking")
+	require.ErrorContains(t, err, "would not come back intact: League.Final")
 }
