@@ -92,3 +92,23 @@ func TestUnprotected_MovedArchiveSurvivesLinks(t *testing.T) {
 	require.NoError(t, err)
 	assert.NotEmpty(t, entries)
 }
+
+// A mount, or a link to one kind's directory, keeps a check by name from seeing that the upload has
+// made no second copy.
+func TestUnprotected_MovedArchiveIsNoAlias(t *testing.T) {
+	path, dir := dbtest.NewPath(t), t.TempDir()
+	o := savepoint.Options{Backup: backup.Options{Directory: dir}}
+	archiveThreeMoves(t, path, archivesLocally)
+	kinds, err := os.ReadDir(path + ".archive")
+	require.NoError(t, err)
+	require.Len(t, kinds, 1)
+	require.NoError(t, os.CopyFS(filepath.Join(path+".archive", "another"), os.DirFS(filepath.Join(path+".archive", kinds[0].Name()))))
+	link := filepath.Join(dir, filepath.Base(path), "archive", kinds[0].Name())
+	require.NoError(t, os.MkdirAll(filepath.Dir(link), 0o700))
+	if err := os.Symlink(filepath.Join(path+".archive", kinds[0].Name()), link); err != nil {
+		t.Skip(err)
+	}
+	assert.ErrorContains(t, openAndClose(t, path, o), "remove the link or mount")
+	require.NoError(t, os.Remove(link))
+	requireThreeMoves(t, path, o)
+}
