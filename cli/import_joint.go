@@ -61,7 +61,7 @@ func (s *sidesOfImport) check() error {
 	}
 	if n := s.countOneSided(); n > 0 {
 		return fmt.Errorf("the import adds only one side in %s, so what was traded may exist twice or not at all: "+
-			"export those machines together, or pass -one-sided if the other side is imported separately or no longer exists",
+			"export those machines together, or pass -one-sided if the other side is imported separately, is already in the database, or no longer exists",
 			sides.Records(n, nil))
 	}
 	return nil

@@ -39,8 +39,7 @@ func vacuum(db *sp.DB) error {
 	return err
 }
 
-// A redaction removes a player from the log of a game. It also shortens the timers that the player
-// has set, so that it changes more than text.
+// A redaction removes a player from the log of a game.
 type redaction struct {
 	who         string
 	seqs        []uint64 // the records that change
@@ -84,9 +83,6 @@ func (w *world) planRedaction(n name, who string) *redaction {
 		}
 		if r.Actor == who {
 			r.Actor, r.Key = "", ""
-			if r.Move.Name == "arm" && !textOnly {
-				r.Move.N /= 100
-			}
 		}
 		switch {
 		case r.Reason == "migrated" && r.Name == "_replaced":
