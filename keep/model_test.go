@@ -193,6 +193,11 @@ func playModel(t *testing.T, seed uint64, met map[string]bool) {
 		case op == "reopen":
 			require.NoError(t, s.Machines().DB().Close())
 			start()
+			for i, d := range structs {
+				if d.seen == nil { // A struct that was refused can become outdated too.
+					structs[i] = new(modelStruct)
+				}
+			}
 		default:
 			continue
 		}

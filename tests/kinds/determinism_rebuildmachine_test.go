@@ -65,13 +65,18 @@ func TestStore_Rebuild(t *testing.T) {
 		ledger.Factor.Store(3)
 		db, s = ledger.Reopen(t, path, k, nil)
 		last := right[len(right)-1]
-		served, err := s.Load(ctx, "a")
-		require.NoError(t, err)
+		served, refused := s.Load(ctx, "a")
+		if refused != nil { // Without a snapshot, the replay contradicts what was played.
+			require.Equal(t, savepoint.EventSourced, st, refused)
+			require.ErrorIs(t, refused, savepoint.ErrProgram)
+		}
 		dry, err := s.Rebuild(ctx, "a", savepoint.RebuildOptions{DryRun: true})
 		require.NoError(t, err)
-		assert.Equal(t, served.Value != last, len(dry.Differences) > 0, "%v", dry.Differences)
+		if refused == nil {
+			assert.Equal(t, served.Value != last, len(dry.Differences) > 0, "%v", dry.Differences)
+		}
 		now, err := s.Load(ctx, "a")
-		require.NoError(t, err)
+		require.Equal(t, refused == nil, err == nil, err)
 		assert.Equal(t, served, now, "a dry run writes nothing")
 		rep, err := s.Rebuild(ctx, "a", savepoint.RebuildOptions{Reason: "the score", Actor: "ops"})
 		require.NoError(t, err)

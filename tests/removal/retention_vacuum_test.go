@@ -30,6 +30,11 @@ var smallJournal = &savepoint.Options{Journal: 1 << 20}
 
 // crowded leaves most of the file free by writing machines and purging all of them except "stays".
 func crowded(t testing.TB, s *savepoint.Store[counter.State]) {
+	crowdedBy(t, s, func(id string) error { return s.Purge(t.Context(), id) })
+}
+
+// crowdedBy is like crowded, but frees the space with remove.
+func crowdedBy(t testing.TB, s *savepoint.Store[counter.State], remove func(id string) error) {
 	for i := range 40 {
 		for range 10 {
 			s.Go(t.Context(), fmt.Sprint("gone-", i), counter.Counted{By: 1, Card: "7H", Note: noteOf(20_000)})
@@ -40,7 +45,7 @@ func crowded(t testing.TB, s *savepoint.Store[counter.State]) {
 	}
 	require.NoError(t, s.DB().Flush(t.Context()))
 	for i := range 40 {
-		require.NoError(t, s.Purge(t.Context(), fmt.Sprint("gone-", i)))
+		require.NoError(t, remove(fmt.Sprint("gone-", i)))
 	}
 }
 
@@ -145,7 +150,10 @@ func TestVacuum_AtOpen(t *testing.T) {
 	for i := range 600 {
 		s.Go(t.Context(), fmt.Sprint("large-", i%40), counter.Counted{By: 1, Card: "7H", Note: noteOf(18_000)})
 	}
-	crowded(t, s)
+	crowdedBy(t, s, func(id string) error { // After a purge, every Close would vacuum.
+		_, err := s.Compact(t.Context(), id, savepoint.Latest())
+		return err
+	})
 	require.NoError(t, db.Flush(t.Context()))
 	raw := dbfile.Killed(t, path) // Close would compact the pages
 	require.NoError(t, db.Close())

@@ -230,21 +230,29 @@ func (w *world) auditBoard(b *board) error {
 			least[id]++
 		}
 	}
-	best, err := b.Top(ctx, len(most)+1, "")
+	best, err := b.TopWithNames(ctx, len(most)+1, "", func(id string) (string, error) { return id, nil })
+	w.must("Board.TopWithNames", err)
+	for _, s := range best {
+		id := s.Name
+		if s.Wins < least[id] || s.Wins > most[id] {
+			return fmt.Errorf("kind %d: %s has %d wins, want %d to %d", b.kind, id, s.Wins, least[id], most[id])
+		}
+		delete(least, id)
+		w.use("leaderboard")
+	}
+	best, err = b.Top(ctx, len(most)+1, "")
 	w.must("Board.Top", err)
 	for _, s := range best {
+		if s.Name == "" { // None of the player's wins can be read.
+			continue
+		}
 		var id string
 		var score int64
 		_, err := fmt.Sscan(s.Name, &id, &score)
 		w.must("parse a winner's name", err)
-		if s.Wins < least[id] || s.Wins > most[id] {
-			return fmt.Errorf("kind %d: %s has %d wins, want %d to %d", b.kind, id, s.Wins, least[id], most[id])
-		}
 		if !slices.Contains(scores[id], score) && !slices.Contains(scores[id], unknown) {
 			return fmt.Errorf("kind %d: %s has won with the score %d, want one of %v", b.kind, id, score, scores[id])
 		}
-		delete(least, id)
-		w.use("leaderboard")
 	}
 	if len(least) > 0 {
 		return fmt.Errorf("kind %d: these wins are missing: %v", b.kind, least)

@@ -122,7 +122,7 @@ func (w *world) liveRecover(n name) {
 		d.restore(seq)
 		m = d.finish("")
 	}
-	w.repair(n, n, m, want, "recover", "-yes", "-by", "kim", "-to", fmt.Sprint(seq))
+	w.repair(n, n, m, want, "recover", "-yes", "-take-back", "-by", "kim", "-to", fmt.Sprint(seq))
 }
 
 func (w *world) liveFork(n name) {
