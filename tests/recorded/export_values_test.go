@@ -65,10 +65,11 @@ func exportValue[V any](t *testing.T, value V) {
 			require.Zero(t, status, "%s%s", &out, text)
 			require.Equal(t, want, read(redactOpen(t, path, k)), "imported")
 			boxes = redactOpen(t, path, k)
-			require.NoError(t, boxes.Redact(t.Context(), "g", []uint64{1}, func(r *savepoint.Record[exportBox[V]]) error {
+			changedRule := exportFilling == nil
+			require.NoError(t, boxes.RedactWith(t.Context(), "g", []uint64{1}, func(r *savepoint.Record[exportBox[V]]) error {
 				r.Event = exportFilled[V]{"gone"}
 				return nil
-			}))
+			}, savepoint.RedactOptions[exportBox[V]]{AsPlayed: changedRule}))
 			require.Equal(t, want, read(boxes), "redacted")
 			k.Version = savepoint.V(1, 1, 0)
 		}
