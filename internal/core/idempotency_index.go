@@ -136,7 +136,7 @@ func (db *DB) storedKey(ctx context.Context, m *Machine, name string, seq, life 
 }
 
 // dropKeyIndex removes the stored index of m's keys once the write of ack is durable, unless the
-// index lists records after seq.
+// index lists records after seq. The write must already be queued.
 func (db *DB) dropKeyIndex(m *Machine, seq uint64, ack *Ack) {
 	m.keyIndex = nil
 	keyindex.DropAfter(db.keyIndexEnv(m), seq, func(ctx context.Context) error {

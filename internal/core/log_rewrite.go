@@ -178,12 +178,12 @@ func (db *DB) PushHead(m *Machine, h *record.Head, w engine.Write, ack *Ack) *Ac
 	}
 	m.latest.Store(ack)
 	ack.describe(m.Kind, m.ID, &w, h)
+	db.pushWrite(ack, m, w, int64(len(w.Head))+BytesOf(&w))
 	if len(w.Restore) > 0 {
 		db.dropKeyIndex(m, w.Seq, ack)
 	} else if w.TrimTo > 0 {
 		db.dropKeyIndex(m, w.TrimTo, ack)
 	}
-	db.pushWrite(ack, m, w, int64(len(w.Head))+BytesOf(&w))
 	return ack
 }
 
@@ -196,8 +196,8 @@ func (db *DB) PushPurge(m *Machine, head *engine.Head, start time.Time) *Ack {
 	ack.digest = PurgeDigest(head.Number)
 	m.latest.Store(ack)
 	db.addWriteReport(ack, m, nil)
-	db.dropKeyIndex(m, head.Seq, ack)
 	db.pushWrite(ack, m, engine.Write{Machine: m.Key, Expect: head.Seq, Was: head.Token, Purge: true}, 0)
+	db.dropKeyIndex(m, head.Seq, ack)
 	return ack
 }
 
