@@ -194,7 +194,7 @@ func TestUnprotected_DirectoryIsAURL(t *testing.T) {
 	status, out := runTallyTool(t, "backups", "validate", path)
 	assert.Zero(t, status, out)
 
-	// A disk that is away is not replaced with an empty backup.
+	// A disk that is not mounted is not replaced with an empty backup.
 	own := filepath.Join(dir, filepath.Base(path))
 	require.NoError(t, os.Rename(own, "away"))
 	require.NoError(t, os.Remove(path))

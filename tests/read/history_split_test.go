@@ -128,7 +128,7 @@ func TestSplit_UndoAndRedo(t *testing.T) {
 
 	z.expect(z.one("a", undo, savepoint.TakeBack()), false, 10, 13)
 	z.expect(z.both(redo, undo), true, 10, 13) // The sides would only change places.
-	z.expect(z.one("b", undo), false, 10, 10)  // This mends the split.
+	z.expect(z.one("b", undo), false, 10, 10)  // This repairs the split.
 }
 
 func TestSplit_WithinATransaction(t *testing.T) {

@@ -128,7 +128,7 @@ func TestErased_LeavesAtClose(t *testing.T) {
 		s = f.open()
 		ledger.AssertState(t, s, "other", 3)
 		require.NoError(t, s.DB().Close())
-		assert.Equal(t, 1, f.vacuumed(), "nothing is owed any more")
+		assert.Equal(t, 1, f.vacuumed(), "no vacuum is due")
 	})
 }
 

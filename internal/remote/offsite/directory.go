@@ -11,7 +11,7 @@ import (
 
 // ResolveDirectory replaces o.Directory with the URL that it stands for, given the path of the
 // database file. If the URL's directory is missing, a server creates it, unless the file has used
-// it before: then its disk is away. A caller that is not a server gets no backup.
+// it before: then its disk is not mounted. A caller that is not a server gets no backup.
 func ResolveDirectory(o *backup.Options, path string, server bool) {
 	if o.Directory == "" {
 		return
