@@ -19,6 +19,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/contract"
+	"github.com/liap-tui/savepoint/internal/succession"
 )
 
 // Open opens a database and starts its services. opts may be nil. doc converts documents to and
@@ -42,6 +43,7 @@ func Open(ctx context.Context, path string, opts *config.Options, doc savepoint.
 	}
 	opt.AcceptLossOf = accepted
 	db := core.New(path, opt, upcalls{}, doc)
+	db.HandedOver = succession.Arriving(ctx) != nil
 	if db.Options.ReadOnly { // Otherwise prepareSideFiles does it.
 		findArchive(db)
 	}

@@ -32,8 +32,17 @@ func constantsOf(k *core.Kind) kindnote.Constants {
 }
 
 // checkConstants rejects a kind in which a constant has another number than in the stored data.
+//
+// The constants of an executable are fixed. If its names differ after a restart or a failed handover,
+// String reads them from a table that changes. Only the process that has introduced the program
+// compares them again, because that is how a test plays several releases.
 func (c *checker) checkConstants(ctx context.Context, k *core.Kind, n *kindnote.Note) ([]string, error) {
-	return c.unlessEmpty(ctx, k, n.MovedConstants(c.constants, readerOf(k).readsUnchanged)), nil
+	programs, err := kindnote.ReadPrograms(ctx, c.db.Notes, k.StoredName)
+	if err != nil {
+		return nil, err
+	}
+	restarted := slices.Contains(programs.Accepted, c.program) && (c.db.HandedOver || !programs.IntroducedHere())
+	return c.unlessEmpty(ctx, k, n.MovedConstants(c.constants, readerOf(k).readsUnchanged, restarted)), nil
 }
 
 // checkNewFields rejects a kind whose New gives a value to a field that the previous release lacked,

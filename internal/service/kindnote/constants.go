@@ -80,11 +80,15 @@ func (c Constants) successors(old *numbering, event string, reads Reads) []*numb
 }
 
 // MovedConstants returns a problem for each type in which a name has another number than in the
-// stored data.
-func (n *Note) MovedConstants(c Constants, reads Reads) (problems []string) {
+// stored data. If restarted is set, the code has not changed, so it compares only the types that
+// take the place of another.
+func (n *Note) MovedConstants(c Constants, reads Reads, restarted bool) (problems []string) {
 	for _, old := range n.numberings() {
 		for event := range old.In {
 			for _, now := range c.successors(&old, event, reads) {
+				if restarted && now.Type == old.Type {
+					continue
+				}
 				if problem := now.moved(&old); problem != "" {
 					problems = insertSorted(problems, problem)
 				}

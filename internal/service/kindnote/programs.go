@@ -2,6 +2,7 @@ package kindnote
 
 import (
 	"context"
+	"crypto/rand"
 	"slices"
 
 	"github.com/liap-tui/savepoint/internal/storage/notes"
@@ -19,7 +20,12 @@ type Programs struct {
 	// Relabeled is the time, in Unix microseconds, up to which machines may have been stored with
 	// the results of another Labels function. It is 0 if no such change has been found.
 	Relabeled int64
+	// Introducer identifies the process that was the last to add a program to Accepted.
+	Introducer string
 }
+
+// thisProcess is this process's value for Programs.Introducer.
+var thisProcess = rand.Text()
 
 var programsNote = notes.Declare[Programs](notes.Spec{Name: record.NotePrograms, What: "the list of the programs that have registered a kind", IfCorrupt: notes.Ignore})
 
@@ -33,9 +39,15 @@ func (p Programs) IsLatest(program string) bool {
 	return len(p.Accepted) > 0 && p.Accepted[len(p.Accepted)-1] == program
 }
 
+// IntroducedHere reports whether this process was the last to add a program.
+func (p Programs) IntroducedHere() bool { return p.Introducer == thisProcess }
+
 // AddProgram records that a program has registered a kind, and raises Relabeled to the given time.
 func AddProgram(ctx context.Context, s notes.Store, kind, program string, relabeled int64) error {
 	return programsNote.Of(kind).Update(ctx, s, func(p *Programs) error {
+		if !slices.Contains(p.Accepted, program) {
+			p.Introducer = thisProcess
+		}
 		all := append(slices.DeleteFunc(p.Accepted, func(other string) bool { return other == program }), program)
 		p.Accepted = all[max(0, len(all)-maxPrograms):]
 		p.Relabeled = max(p.Relabeled, relabeled)
