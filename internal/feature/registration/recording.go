@@ -7,6 +7,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/migration"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
 )
 
 // This file rejects a kind that sets neither Recorded nor Unrecorded, if recording its moves could
@@ -51,12 +52,29 @@ func (c *checker) playedUnrecorded(ctx context.Context, k *core.Kind, n *kindnot
 	if byDefault, err := kindnote.ByDefault.Of(k.StoredName).Read(ctx, c.db.Notes); byDefault || err != nil {
 		return false, err
 	}
-	if !n.Recorded {
-		return true, nil
-	}
-	// Some release has recorded, but only the log says whether the latest one has.
+	// Only the log says what the latest release has done. Under SnapshotOnly, it has no moves.
 	recorded, found, err := migration.LastMoveIsRecorded(ctx, c.db, k)
-	return found && !recorded, err
+	if found || err != nil || n.Recorded {
+		return found && !recorded, err
+	}
+	return c.hasCompacted(ctx, k)
+}
+
+// hasCompacted reports whether a compaction has removed records of any machine of a kind.
+func (c *checker) hasCompacted(ctx context.Context, k *core.Kind) (bool, error) {
+	for h, err := range heads.Scan(ctx, c.db.Engine, k.KeyOf(""), "", 0) {
+		if err != nil {
+			return false, err
+		}
+		if h.Err != nil || h.Head.Base == 0 {
+			continue
+		}
+		// If this machine cannot be read, the others tell.
+		if base, err := c.db.LogOf(k, h.ID).Base(ctx, h.Head.Base); err == nil && base.FollowsRemoved() {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // noteRecording remembers that a kind was accepted with the default, so that it starts again

@@ -25,7 +25,7 @@ func (w *world) switchRecording() {
 
 // mayRecordByDefault reports whether the kinds may leave Kind.Recorded unset.
 func (s *setup) mayRecordByDefault() bool {
-	return !s.on("switched") && !s.on("within") && !s.on("restrategy") && !s.Normalized
+	return !s.on("switched") && !s.on("within") && !s.Normalized
 }
 
 // checkUndecided checks that Register rejects a kind with unrecorded moves that sets neither
