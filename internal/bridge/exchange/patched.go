@@ -1,6 +1,7 @@
 package exchange
 
 import (
+	"iter"
 	"reflect"
 
 	"github.com/liap-tui/savepoint/internal/bridge/unexported"
@@ -28,7 +29,7 @@ type Patched struct {
 	// Codec encodes the game type.
 	Codec interface {
 		ReusedFields(earlier, previous string) ([]string, error)
-		CopiedExternals(previous string) ([]string, error)
+		CopiedExternals(previous string, docs iter.Seq[[]byte]) ([]string, error)
 		Integers() map[reflect.Type][]string
 	}
 	// NewSchema returns the schema of the given stored Shapes, or nil if one of them is corrupt.

@@ -1,0 +1,55 @@
+package registration
+
+import (
+	"context"
+	"iter"
+	"strings"
+
+	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/heads"
+	"github.com/liap-tui/savepoint/internal/storage/record"
+)
+
+// This file looks for stored copies of the values that are new in keep.Kind.External.
+
+// copiedIn returns the new external values of which the previous release may have stored copies,
+// unless a migration decides what its games have. A shape that cannot be read is left for the other
+// checks to report.
+func (c *checker) copiedIn(ctx context.Context, k *core.Kind, s *kindnote.Succession) (names []string) {
+	if s.Now.Event == record.GraphShape && !k.Upcasts(s.Previous.Versions[0]) {
+		names, _ = k.Patched.Codec.CopiedExternals(s.Previous.Text, c.gamesInPlay(ctx, k))
+	}
+	return names
+}
+
+// gamesInPlay yields the documents of the games that are neither finished nor deleted. It ignores
+// failed reads, which say nothing about the program.
+func (c *checker) gamesInPlay(ctx context.Context, k *core.Kind) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		var ids []string
+		for h, err := range heads.Scan(ctx, c.db.Engine, k.KeyOf(""), "", 0) {
+			if err == nil && h.Err == nil && !h.Head.Deleted && !k.Final[h.Head.Phase] {
+				ids = append(ids, strings.Clone(h.ID))
+			}
+		}
+		for _, id := range ids {
+			q := k.At(id).Latest()
+			q.Mode = core.FileOnly
+			var doc []byte
+			err := parallel.Contain(func() error {
+				return c.db.Callbacks.Run(func() error {
+					s, err := c.db.ReadState(ctx, q)
+					if err == nil {
+						doc, err = k.Encode(k.Value(s.State))
+					}
+					return err
+				})
+			})
+			if err == nil && !yield(k.WithoutOrigin(doc)) {
+				return
+			}
+		}
+	}
+}
