@@ -501,10 +501,13 @@ func TestWatch_Redact(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		require.NoError(t, games.Redact(ctx, "g", []uint64{1}, func(r *savepoint.Record[game]) error {
+		require.NoError(t, games.RedactWith(ctx, "g", []uint64{1}, func(r *savepoint.Record[game]) error {
 			r.Event = drawn{"ann", 9}
 			return nil
-		}))
+		}, savepoint.RedactOptions[game]{State: func(g *game, _ savepoint.Meta) error {
+			g.Hands["ann"][0] = 9
+			return nil
+		}}))
 		synctest.Wait()
 		_, err := games.Compact(ctx, "g", savepoint.Latest())
 		require.NoError(t, err)

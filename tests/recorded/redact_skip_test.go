@@ -93,10 +93,15 @@ func (e aged) Apply(g *dice, _ savepoint.Meta) error {
 func TestRedact_UndoBringsBackANumber(t *testing.T) {
 	s := newStudio(t).deploy(0, func(r *release) { r.kind.Events["aged"] = aged{} })
 	s.join().play(aged{47}).play(aged{1}).roll(2).revertTo(savepoint.AtSeq(3))
-	require.NoError(t, s.roll(2).Redact(t.Context(), "g", []uint64{3}, func(r *savepoint.Record[dice]) error {
+	require.NoError(t, s.roll(2).RedactWith(t.Context(), "g", []uint64{3}, func(r *savepoint.Record[dice]) error {
 		r.Event = aged{0}
 		return nil
-	}))
+	}, redactOptions{State: func(g *dice, _ savepoint.Meta) error {
+		if g.Scores["age"] == 47 {
+			g.Scores["age"] = 0
+		}
+		return nil
+	}}))
 	s.redactSeen(`"age":47`, `"age":0`).requireReplay(1).requireVerified()
 }
 

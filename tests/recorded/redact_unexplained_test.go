@@ -57,7 +57,7 @@ func (e raffleEntered) Apply(g *raffle, _ savepoint.Meta) error {
 	return nil
 }
 
-// A result may change like an erased flag or digit by chance.
+// A result may change like an erased flag or number by chance.
 func TestRedact_EqualChangeOfAnotherField(t *testing.T) {
 	wins := func(g *raffle) { g.Won = g.Tickets > 2 }
 	place := func(g *raffle) { g.Place = g.Tickets }
@@ -68,7 +68,7 @@ func TestRedact_EqualChangeOfAnotherField(t *testing.T) {
 	}{
 		"a flag":             {3, wins, "State.Won"},
 		"a digit":            {9, place, "State.Place"},
-		"a longer number":    {10, place, ""},
+		"a longer number":    {10, place, "State.Place"},
 		"fields of one name": {1, wins, ""},
 	} {
 		t.Run(title, func(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -19,8 +18,8 @@ import (
 //
 //  1. It is text, or a key, that differs only in forms of the erased text; see madeOf.
 //  2. An edited payload has the same change, as when Apply copies a number. Or a state that no move
-//     has computed has it in the same field, or in any field if it is text. A flag or a digit
-//     that a payload loses counts only in a field of the same name; see mayCoincide.
+//     has computed has it in the same field, or in any field if it is text. A flag or a number
+//     that a payload changes counts only in a field of the same name; see mayCoincide.
 //  3. It divides an entry between an erased key and its replacement, as when only some records change.
 //
 // Rule 1 does not cover text that gains or loses another player's name; see changesKept.
@@ -149,7 +148,7 @@ func (j *judgment) other(was, now []byte, at spot) []byte {
 	anywhere := [3]string{"", unlessZero(was), unlessZero(now)}
 	change, copied := anywhere, anywhere
 	if !bothAre(codec.String, was, now) {
-		if mayCoincide(was, now) {
+		if mayCoincide(was) && mayCoincide(now) {
 			copied[0] = "." + at.path[strings.LastIndexByte(at.path, '.')+1:]
 		}
 		change[0] = at.path
@@ -169,27 +168,23 @@ func (j *judgment) other(was, now []byte, at spot) []byte {
 	return now
 }
 
-// mayCoincide reports whether a change sets or clears a flag or a number of one digit. A result, a
-// seat or a rank often changes in that way too, so an equal change does not show a copy.
-func mayCoincide(was, now []byte) bool {
-	a, b := magnitude(was), magnitude(now)
-	return min(a, b) == 0 && max(a, b) < 10
-}
-
-// magnitude returns the absolute value of an encoded number or bool, 0 for nil, and otherwise +Inf.
-func magnitude(encoded []byte) float64 {
-	if isNil(encoded) {
-		return 0
+// mayCoincide reports whether an encoded value has only flags and numbers. A result, a seat or a prize
+// can change in the same way by chance, so an equal change of such a value does not show a copy.
+func mayCoincide(v []byte) bool {
+	if isNil(v) {
+		return true
 	}
-	switch v := reflect.ValueOf(decoded(encoded)); {
-	case v.Kind() == reflect.Bool && v.Bool():
-		return 1
-	case v.Kind() == reflect.Bool:
-		return 0
-	case v.CanInt(), v.CanUint(), v.CanFloat():
-		return math.Abs(v.Convert(reflect.TypeFor[float64]()).Float())
+	class := codec.ClassOf(v[0])
+	if class != codec.Array && class != codec.Map {
+		value := reflect.ValueOf(decoded(v))
+		return value.Kind() == reflect.Bool || value.CanInt() || value.CanUint() || value.CanFloat()
 	}
-	return math.Inf(1)
+	for i, part := range partsOf(v) {
+		if isKey := class == codec.Map && i%2 == 0; !isKey && !mayCoincide(part) {
+			return false
+		}
+	}
+	return true
 }
 
 // unlessZero returns an encoded value, or "" if it is nil or 0, which a struct may omit.
