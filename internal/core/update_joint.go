@@ -40,6 +40,14 @@ func markJoint(drafts []*Draft) error {
 	return nil
 }
 
+// NoteReturn notes that the draft returns to the machine's state of the given time. So no state that
+// is as recent as Head.Bounds.Joint differs from the latest one in its transactions.
+func (d *Draft) NoteReturn(to int64) {
+	if joint := d.Head.Bounds.Joint; joint != 0 && joint > to {
+		d.Head.Bounds.Joint = d.Now
+	}
+}
+
 // setJoint encodes the draft's records again as a part of t, and updates the digests in the head
 // and the snapshots to match.
 func (d *Draft) setJoint(t record.Transaction) error {

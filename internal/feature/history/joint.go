@@ -30,7 +30,7 @@ type Split struct {
 //
 // Records that are corrupt or no longer in the log do not count, and cause no error.
 func SplitBy(ctx context.Context, db *core.DB, k *core.Kind, id string, now, then uint64) (Split, error) {
-	changed, err := changesOf(ctx, db, k, id, now, then)
+	changed, _, err := changesOf(ctx, db, k, id, now, then)
 	if err != nil {
 		return Split{}, err
 	}
@@ -60,13 +60,13 @@ func splitOf(ctx context.Context, db *core.DB, changed []jointChange) (split Spl
 }
 
 // changesTo is like changesOf, for a return to s. latest is the head after record now. If records
-// after s were compacted or never kept, only the time of the machine's latest transaction is known,
-// and one change stands for all that they may have had.
+// between the two states were compacted or never kept, only the time at which the machine's
+// transactions last changed is known, and one change stands for all that they may have had.
 func changesTo(
 	ctx context.Context, db *core.DB, k *core.Kind, id string, now uint64, latest *record.Head, s *core.LoadedState,
 ) ([]jointChange, error) {
-	changed, err := changesOf(ctx, db, k, id, now, s.Seq)
-	unlogged := !savepoint.KeepsEvents(k.Strategy) || s.Seq < latest.Base
+	changed, after, err := changesOf(ctx, db, k, id, now, s.Seq)
+	unlogged := !savepoint.KeepsEvents(k.Strategy) || after < latest.Base
 	if at := latest.Bounds.Joint; unlogged && at != 0 && at > s.Head.Updated {
 		changed = append(changed, jointChange{key: k.KeyOf(id), time: at, undone: true})
 	}
@@ -74,23 +74,22 @@ func changesTo(
 }
 
 // changesOf is like jointChanges, but ignores the errors that concern only this machine.
-func changesOf(ctx context.Context, db *core.DB, k *core.Kind, id string, now, then uint64) ([]jointChange, error) {
+func changesOf(ctx context.Context, db *core.DB, k *core.Kind, id string, now, then uint64) (changed []jointChange, after uint64, err error) {
 	if !savepoint.KeepsEvents(k.Strategy) {
-		return nil, nil
+		return nil, 0, nil
 	}
 	log := db.LogOf(k, id)
-	var changed []jointChange
-	err := log.RetryPruned(ctx, func() (err error) {
-		changed, err = jointChanges(ctx, log.Log, now, then)
+	err = log.RetryPruned(ctx, func() (err error) {
+		changed, after, err = jointChanges(ctx, log.Log, now, then)
 		if err == nil && len(changed) > 0 {
 			err = markCut(ctx, log.Log, then, changed)
 		}
 		return err
 	})
 	if err = core.WrapEngineError(k, id, err); err != nil && !core.IsUnreadable(err) {
-		return nil, err
+		return nil, 0, err
 	}
-	return changed, nil
+	return changed, after, nil
 }
 
 // maxSearched is the number of a machine's split transactions whose other sides are looked for,
@@ -196,15 +195,17 @@ type jointChange struct {
 }
 
 // jointChanges compares the states after the records now and then. Undos and recoveries make the
-// history a tree, so it follows both branches back to where they meet. After an error, it returns
-// what it has found so far.
-func jointChanges(ctx context.Context, log machinelog.Log, now, then uint64) (changed []jointChange, err error) {
+// history a tree, so it follows both branches back to where they meet. It needs only the records
+// that follow the seq after. After an error, it returns what it has found so far.
+func jointChanges(ctx context.Context, log machinelog.Log, now, then uint64) (changed []jointChange, after uint64, err error) {
+	after = max(now, then)
 	for now != then && err == nil {
 		later := &now
 		if then > now {
 			later = &then
 		}
 		next := min(now, then)
+		reached := next
 		branch := machinelog.Records(next, *later).Backward(true).DespiteHead()
 		_, err = log.Walk(ctx, branch, func(e *machinelog.Entry) error {
 			if e.Record == nil {
@@ -218,14 +219,14 @@ func jointChanges(ctx context.Context, log machinelog.Log, now, then uint64) (ch
 				})
 			}
 			if returns {
-				next = min(seq, e.Seq-1)
+				next, reached = min(seq, e.Seq-1), e.Seq-1
 				return engine.Stop
 			}
 			return nil
 		})
-		*later = next
+		*later, after = next, min(after, reached)
 	}
-	return changed, err
+	return changed, after, err
 }
 
 // markCut marks the changes of the transaction that has made both move then and the next one.

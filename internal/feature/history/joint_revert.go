@@ -91,7 +91,7 @@ func (r reverts) splitter(ctx context.Context, drafts []*core.Draft, since int64
 			continue
 		}
 		if cameAndWent { // After an error, its transactions count as split unless they are found.
-			rev.changed, _ = changesOf(ctx, d.DB, m.Kind, m.ID, m.Seq, 0)
+			rev.changed, _, _ = changesOf(ctx, d.DB, m.Kind, m.ID, m.Seq, 0)
 		}
 		s.others[m.Key] = &lineage{readTo: rev.to, takenBack: [][2]uint64{{rev.to + 1, math.MaxUint64}}}
 		s.going++

@@ -25,6 +25,7 @@ func AddRestored(ctx context.Context, d *core.Draft, s *core.LoadedState, rep *r
 	if err != nil {
 		return err
 	}
+	d.NoteReturn(s.Head.Updated)
 	env := d.Envelope(record.Replaced)
 	env.Reason, env.Report = record.Restored, string(text)
 	return timers.AddResumed(d, &env, r)

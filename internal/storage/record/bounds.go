@@ -10,8 +10,9 @@ import (
 // TimeBounds holds the times of a machine's earlier records that matter if the clock is set back.
 // They are in microseconds since 1970, and 0 means none.
 type TimeBounds struct {
-	// Joint is the time of the machine's latest transaction with another machine. Later records wait
-	// for it up to [MaxHold], because a read of the time between them would find only one side.
+	// Joint is the time of the machine's latest transaction with another machine, or of its latest
+	// return past one. Later records wait for it up to [MaxHold], because a read of the time between
+	// them would find only one side.
 	Joint int64
 	// Peak is the latest time of any record, if that is later than Head.Updated by at most maxPeak.
 	// A rollback declares the records up to it. It has no effect on the time of a record.

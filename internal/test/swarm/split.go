@@ -100,10 +100,12 @@ func (w *world) checkSplit(n name, m *machine, seq uint64, rep *report.Recover) 
 	now, then := m.ancestors(m.seq()), m.ancestors(seq)
 	var least, most int
 	var sides []string
+	compacted := seq < m.MaxBase
 	for _, at := range slices.Concat(now, then) {
 		r := m.record(at)
 		undone := !slices.Contains(then, at)
 		redone := !slices.Contains(now, at)
+		compacted = compacted || ((undone || redone) && at <= m.MaxBase)
 		if !r.Joint || (!undone && !redone) {
 			continue
 		}
@@ -119,7 +121,7 @@ func (w *world) checkSplit(n name, m *machine, seq uint64, rep *report.Recover) 
 	}
 	if w.snapshotOnly(n) {
 		most = 1 // Only the time of its latest transaction is known, even if that was taken back.
-	} else if seq < m.MaxBase {
+	} else if compacted {
 		most++ // That time also stands for the compacted records.
 	}
 	if rep.Joint < least || rep.Joint > most {
