@@ -3,7 +3,6 @@ package patch
 import (
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/text/plural"
@@ -11,7 +10,7 @@ import (
 
 // An Error reports a patch that is invalid or does not fit the document.
 type Error struct {
-	Path    string // of the edit, such as players[2].name
+	Path    string // of the edit, such as players[2][...]
 	Problem string
 }
 
@@ -19,21 +18,19 @@ func (e *Error) Error() string {
 	if e.Path == "" {
 		return "invalid patch: " + e.Problem
 	}
-	return fmt.Sprintf("invalid patch at %s: %s", strings.TrimPrefix(e.Path, "."), e.Problem)
+	return fmt.Sprintf("invalid patch at %s: %s", e.Path, e.Problem)
 }
 
 func errorf(format string, args ...any) *Error { return &Error{Problem: fmt.Sprintf(format, args...)} }
 
-// under prepends the map key or array index at b[i] to the error's path, and returns e.
-func (e *Error) under(b []byte, i int) *Error {
-	if s, _, ok := codec.ReadString(b, i); ok {
-		quoted := strconv.Quote(string(s[:min(len(s), 60)]))
-		e.Path = "." + quoted[1:len(quoted)-1] + e.Path
-	} else if n, _, ok := codec.ReadInt(b, i); ok {
-		e.Path = fmt.Sprintf("[%d]%s", n, e.Path)
-	}
+// under prepends a step to the error's path, and returns e.
+func (e *Error) under(step string) *Error {
+	e.Path = step + e.Path
 	return e
 }
+
+// atIndex is like under for the index of an element or a byte.
+func (e *Error) atIndex(index int) *Error { return e.under(fmt.Sprintf("[%d]", index)) }
 
 // Apply applies patch to doc, and returns the resulting document in newly allocated memory.
 // codec.Scan must have accepted doc. Apply validates patch itself, so patch may be any bytes.
@@ -152,8 +149,20 @@ func (a *applier) rewrap(op string, i, p, end int) (int, *Error) {
 	return end, nil
 }
 
+// keyStep returns the step of a path for the key at patch[p]. Only the keys of the root are known to
+// name fields. Any other may be a value of the state; see [codec.AnyKey].
+func (a *applier) keyStep(p int, inRoot bool) string {
+	name, _, ok := codec.ReadString(a.patch, p)
+	if !ok || !inRoot {
+		return codec.AnyKey
+	}
+	quoted := strconv.Quote(string(name[:min(len(name), 60)]))
+	return quoted[1 : len(quoted)-1]
+}
+
 // entries is like edit, for a map whose entries the patch changes.
 func (a *applier) entries(i, p, end int) (int, *Error) {
+	inRoot := i == 0
 	left, body, _ := codec.ReadMap(a.doc, i)
 	edits, p, _ := codec.ReadMap(a.patch, p)
 	count, header := left, len(a.out)
@@ -166,14 +175,14 @@ func (a *applier) entries(i, p, end int) (int, *Error) {
 		}
 		if previous >= 0 {
 			if order, ok := compareKeys(a.patch, previous, a.patch, p); !ok || order >= 0 {
-				return 0, errorf("in the patch, the keys are not in ascending order").under(a.patch, p)
+				return 0, errorf("in the patch, the keys are not in ascending order").under(a.keyStep(p, inRoot))
 			}
 		}
 		from, found := i, false
 		for left > 0 {
 			order, ok := compareKeys(a.doc, i, a.patch, p)
 			if !ok {
-				return 0, errorf("the stored map has keys of a different type than the patch").under(a.patch, p)
+				return 0, errorf("the stored map has keys of a different type than the patch").under(a.keyStep(p, inRoot))
 			}
 			found = order == 0
 			if order >= 0 {
@@ -195,13 +204,13 @@ func (a *applier) entries(i, p, end int) (int, *Error) {
 			a.out = append(a.out, a.patch[p:edit]...)
 			var err *Error
 			if i, err = a.edit(codec.Skip(a.doc, i, 1), edit, endOfLast(left, end)); err != nil {
-				return 0, err.under(a.patch, p)
+				return 0, err.under(a.keyStep(p, inRoot))
 			}
 			left--
 		default:
 			v := a.replacement(edit)
 			if v == nil {
-				return 0, errorf("the stored map has no such entry").under(a.patch, p)
+				return 0, errorf("the stored map has no such entry").under(a.keyStep(p, inRoot))
 			}
 			a.out, count = append(append(a.out, a.patch[p:edit]...), v...), count+1
 		}
@@ -254,7 +263,7 @@ func (a *applier) elements(i, p, end int) (int, *Error) {
 			done = index + 1
 		}
 		if err != nil {
-			return 0, err.under(a.patch, p)
+			return 0, err.atIndex(index)
 		}
 		least = max(done, index+1)
 	}
@@ -280,7 +289,7 @@ func (a *applier) bytes(i, p int) (int, *Error) {
 			err = errorf("only %s and %s apply to bytes of a string or binary value", opInsert, opRemove)
 		}
 		if err != nil {
-			return 0, err.under(a.patch, p)
+			return 0, err.atIndex(index)
 		}
 		result, done = append(append(result, old[done:index]...), s.body...), index+s.remove
 		least = max(done, index+1)
@@ -294,7 +303,7 @@ func (a *applier) bytes(i, p int) (int, *Error) {
 func (a *applier) index(p, least, most int) (index, edit int, err *Error) {
 	n, edit, ok := codec.ReadInt(a.patch, p)
 	if !ok || codec.ClassOf(a.patch[p]) != codec.Integer || n < int64(least) || n > int64(most) {
-		return 0, 0, errorf("want an index from %d to %d", least, most).under(a.patch, p)
+		return 0, 0, errorf("want an index from %d to %d", least, most).under(codec.AnyKey) // It may be the key of a map.
 	}
 	return int(n), edit, nil
 }

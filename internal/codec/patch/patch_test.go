@@ -269,15 +269,15 @@ func TestDiff_RandomDocuments(t *testing.T) {
 func TestApply_RejectsWithThePath(t *testing.T) {
 	doc := encode(t, object{"n": 1, "players": list{object{"name": "ann"}}})
 	for want, patch := range map[string]any{
-		"at players[1]: the stored array has 1 element,":      object{"players": indexed{1: 2}},
-		"at players[9]: want an index from 0 to 1":            object{"players": indexed{9: 2}},
-		"at players[0]: $remove must be a number from 0 to 1": object{"players": indexed{0: object{"$remove": 2}}},
-		"at players[0].name[0]: $insert does not fit":         object{"players": indexed{0: object{"name": indexed{0: object{"$insert": 1}}}}},
-		"at players[0].age: the stored map has no such entry": object{"players": indexed{0: object{"age": object{"$delete": true}}}},
-		"at n: the stored value has no parts to edit":         object{"n": object{"a": 1}},
-		"at n: $unwrap does not fit the stored value":         object{"n": object{"$unwrap": list{}}},
-		"at [1]: the stored map has keys of a different type": indexed{1: 1},
-		"invalid patch: $delete does not apply here":          object{"$delete": true},
+		"at players[1]: the stored array has 1 element,":        object{"players": indexed{1: 2}},
+		"at players[...]: want an index from 0 to 1":            object{"players": indexed{9: 2}},
+		"at players[0]: $remove must be a number from 0 to 1":   object{"players": indexed{0: object{"$remove": 2}}},
+		"at players[0][...][0]: $insert does not fit":           object{"players": indexed{0: object{"name": indexed{0: object{"$insert": 1}}}}},
+		"at players[0][...]: the stored map has no such entry":  object{"players": indexed{0: object{"age": object{"$delete": true}}}},
+		"at n: the stored value has no parts to edit":           object{"n": object{"a": 1}},
+		"at n: $unwrap does not fit the stored value":           object{"n": object{"$unwrap": list{}}},
+		"at [...]: the stored map has keys of a different type": indexed{1: 1},
+		"invalid patch: $delete does not apply here":            object{"$delete": true},
 	} {
 		_, err := Apply(doc, encode(t, patch))
 		require.ErrorContains(t, err, want)
