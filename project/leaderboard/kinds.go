@@ -24,7 +24,7 @@ type Score struct {
 // A Marker records whose score includes a game. It outlasts the game, which an import can bring back.
 type Marker struct {
 	Seq    uint64 // the game has been counted as of this record
-	Winner string // the ID of the score, or ""
+	Winner string // the ID of the score; "" if nobody has won, or if the game is purged and its winner erased
 }
 
 // Kinds returns the kinds that [New] registers for the same names. Pass them to cli.Kind, and

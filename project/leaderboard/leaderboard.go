@@ -149,8 +149,9 @@ func (b *Board) register() (err error) {
 }
 
 // Erase removes the wins of the player with the given ID, and keeps the player's games from
-// adding them again, including future ones. The ID remains, in the score and in the markers of the
-// games won. Other leaderboards are not affected.
+// adding them again, including future ones. The ID remains in the score, and in the marker of a game
+// until at most a day after its purge. Erase reads the markers of all purged games. Other
+// leaderboards are not affected.
 func (b *Board) Erase(ctx context.Context, player string) error {
 	if player == "" {
 		return b.wrap(fmt.Errorf("%w: the ID of the player to erase is empty", savepoint.ErrBadID))
@@ -159,6 +160,9 @@ func (b *Board) Erase(ctx context.Context, player string) error {
 		return b.wrap(err)
 	}
 	_, err := b.scores.Save(ctx, b.scoreID(player), Score{Erased: true})
+	if err == nil {
+		err = b.forgetWinner(ctx, b.scoreID(player))
+	}
 	return b.wrap(err)
 }
 

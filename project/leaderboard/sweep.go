@@ -114,6 +114,9 @@ func (b *Board) retire(ctx context.Context, id string) error {
 	if err == nil {
 		_, err = b.markers.Save(ctx, bridge.RetiredID(id), marker.Value)
 	}
+	if err == nil { // The score is read after the write, because Erase may be listing the markers.
+		err = b.forgetIfErased(ctx, bridge.RetiredID(id), marker.Value)
+	}
 	if unlessGone(err) != nil && !isCorrupt(err) {
 		return err
 	}
