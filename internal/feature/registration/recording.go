@@ -57,15 +57,18 @@ func (c *checker) playedUnrecorded(ctx context.Context, k *core.Kind, n *kindnot
 	if found || err != nil || n.Recorded {
 		return found && !recorded, err
 	}
-	return c.hasCompacted(ctx, k)
+	return c.mayHideMoves(ctx, k)
 }
 
-// hasCompacted reports whether a compaction has removed records of any machine of a kind.
-func (c *checker) hasCompacted(ctx context.Context, k *core.Kind) (bool, error) {
+// mayHideMoves reports whether a kind may have moves that the file does not show: a compaction has
+// removed records, or the file is an extract without any of the kind's machines.
+func (c *checker) mayHideMoves(ctx context.Context, k *core.Kind) (bool, error) {
+	seen := false
 	for h, err := range heads.Scan(ctx, c.db.Engine, k.KeyOf(""), "", 0) {
 		if err != nil {
 			return false, err
 		}
+		seen = true
 		if h.Err != nil || h.Head.Base == 0 {
 			continue
 		}
@@ -74,7 +77,7 @@ func (c *checker) hasCompacted(ctx context.Context, k *core.Kind) (bool, error) 
 			return true, nil
 		}
 	}
-	return false, nil
+	return !seen && !c.isEmpty(ctx, k), nil
 }
 
 // noteRecording remembers that a kind was accepted with the default, so that it starts again
