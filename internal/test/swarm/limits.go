@@ -16,7 +16,7 @@ const (
 )
 
 // checkLimits takes transactions to their limits, on the database that a run has left. It needs
-// games that the model does not describe, so it must come last, when the database is closed.
+// games that the model does not describe, so it follows the checks of that, on the closed database.
 func (w *world) checkLimits() {
 	k := 0
 	for k < len(w.Strategies) && (w.keeps(name{Kind: k}) || w.snapshotOnly(name{Kind: k})) {
