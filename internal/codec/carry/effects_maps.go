@@ -99,7 +99,7 @@ func (j *judgment) match(was, now [][]byte) (all []entry, rekeyed bool) {
 func (j *judgment) isKeyFor(was, now []byte, exactly bool) bool {
 	switch {
 	case !bothAre(codec.String, was, now):
-		return j.acceptsAll || j.accepted[[3]string{"", unlessZero(was), unlessZero(now)}]
+		return j.acceptsAll
 	case exactly:
 		pair := [2]string{string(was), string(now)}
 		if !j.keys[pair] && j.folded(textOf(was)) == j.folded(textOf(now)) {
