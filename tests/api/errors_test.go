@@ -24,6 +24,7 @@ import (
 	"github.com/liap-tui/savepoint/invariant"
 	"github.com/liap-tui/savepoint/keep"
 	"github.com/liap-tui/savepoint/keystore"
+	"github.com/liap-tui/savepoint/room"
 	"github.com/liap-tui/savepoint/savepointtest"
 )
 
@@ -90,6 +91,7 @@ var sentinels = map[string]error{
 	"savepoint/encryption.ErrKey":         encryption.ErrKey,
 	"savepoint/invariant.ErrTooFew":       invariant.ErrTooFew,
 	"savepoint/keystore.ErrNoKey":         keystore.ErrNoKey,
+	"savepoint/room.ErrStopped":           room.ErrStopped,
 	"savepoint/savepointtest.ErrInjected": savepointtest.ErrInjected,
 
 	"savepoint/engine/transfer.ErrNotCopy": transfer.ErrNotCopy,

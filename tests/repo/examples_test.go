@@ -28,7 +28,7 @@ import (
 )
 
 // completeExamples lists the packages whose examples must be complete programs.
-var completeExamples = []string{".", "analysis", "anomaly", "document", "handover", "monitor", "project", "project/leaderboard", "savepointtest", "view"}
+var completeExamples = []string{".", "analysis", "anomaly", "document", "handover", "monitor", "project", "project/leaderboard", "room", "savepointtest", "view"}
 
 // TestExamples_Complete checks that pkg.go.dev can show each example as a program that a reader can
 // copy and run.

@@ -1,0 +1,67 @@
+package room
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"sync"
+
+	"github.com/liap-tui/savepoint"
+)
+
+// maxInputs limits the inputs of one player in one tick.
+const maxInputs = 16
+
+var errFlood = fmt.Errorf("room: the player has sent %d inputs since the last tick: %w", maxInputs, savepoint.ErrBusy)
+
+// An inbox holds the inputs for the next tick.
+type inbox[I any] struct {
+	mu     sync.Mutex
+	inputs []Input[I]
+	counts map[string]int // by player
+}
+
+func (b *inbox[I]) add(in Input[I]) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.counts[in.Player] == maxInputs {
+		return errFlood
+	}
+	if b.counts == nil {
+		b.counts = map[string]int{}
+	}
+	b.counts[in.Player]++
+	b.inputs = append(b.inputs, in)
+	return nil
+}
+
+// take empties the inbox.
+func (b *inbox[I]) take() []Input[I] {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	inputs := b.inputs
+	b.inputs = nil
+	clear(b.counts)
+	return inputs
+}
+
+// choices yields the inputs with which to try a tick: all of them, then all but those of one player
+// for each player in turn, and then none.
+func choices[I any](inputs []Input[I]) iter.Seq[[]Input[I]] {
+	return func(yield func([]Input[I]) bool) {
+		if !yield(slices.Clone(inputs)) { // Game.Tick may sort or filter them in place.
+			return
+		}
+		tried := map[string]bool{}
+		for _, suspect := range inputs {
+			if tried[suspect.Player] {
+				continue
+			}
+			tried[suspect.Player] = true
+			if !yield(slices.DeleteFunc(slices.Clone(inputs), func(in Input[I]) bool { return in.Player == suspect.Player })) {
+				return
+			}
+		}
+		yield(nil)
+	}
+}

@@ -1,0 +1,206 @@
+package room
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"sync"
+
+	"github.com/liap-tui/savepoint"
+)
+
+// ErrStopped means that a bug or a broken database has stopped a match. The log has the cause.
+var ErrStopped = errors.New("room: the match has stopped")
+
+var errClosed = fmt.Errorf("room: the server is stopping: %w", savepoint.ErrClosed)
+
+// Rooms runs the matches of one kind. It is safe for concurrent use.
+type Rooms[S, I any] struct {
+	ctx     context.Context
+	stop    context.CancelFunc
+	matches *savepoint.Store[S]
+	game    Game[S, I]
+
+	mu    sync.RWMutex
+	rooms map[string]*room[S, I] // by ID; includes those that have stopped
+}
+
+// Run resumes the matches in play, and returns. The rooms run until ctx is done or the database is
+// closed. With package handover, call Run in the function start, with that function's context.
+//
+// A match must not run twice. So the error matches savepoint.ErrBusy if the kind's rooms are
+// already running, and savepoint.ErrUnsupported if other processes share the database.
+func Run[S, I any](ctx context.Context, matches *savepoint.Store[S], game Game[S, I]) (*Rooms[S, I], error) {
+	game.Phases = slices.Clone(game.Phases)
+	rs := &Rooms[S, I]{matches: matches, game: game, rooms: map[string]*room[S, I]{}}
+	rs.ctx, rs.stop = context.WithCancel(ctx)
+	if err := rs.resume(); err != nil {
+		rs.stop()
+		return nil, fmt.Errorf("room: run kind %q: %w", matches.Kind(), err)
+	}
+	return rs, nil
+}
+
+func (rs *Rooms[S, I]) resume() error {
+	if err := rs.game.check(); err != nil {
+		return err
+	}
+	db := rs.matches.DB()
+	if err := claim(rs.ctx, db, rs.matches.Kind()); err != nil {
+		return err
+	}
+	for _, phase := range rs.game.Phases {
+		for head, err := range rs.matches.List(rs.ctx, savepoint.ListOptions{Phase: phase}) {
+			switch {
+			case err == nil:
+				rs.open(head.ID)
+			case head.ID == "":
+				return err
+			default:
+				db.Logger().Error("room: cannot resume a match", "kind", head.Kind, "id", head.ID, "error", err)
+			}
+		}
+	}
+	return nil
+}
+
+// Start creates a match with its first event, and runs it. It blocks until the event is durable. If
+// the ID is taken, the error matches savepoint.ErrConflict. The options and the other errors are as
+// for Store.Append.
+//
+// If first is nil, Start runs a match that exists, unless it is running or paid. Use that after a
+// transaction has created the match, such as one that takes an entry fee.
+func (rs *Rooms[S, I]) Start(ctx context.Context, id string, first savepoint.Event[S], opts ...savepoint.WriteOption) error {
+	if rs.ctx.Err() != nil {
+		return errClosed
+	}
+	condition := savepoint.IfSeq(0)
+	if first == nil {
+		condition = savepoint.MustExist()
+	}
+	// With Within, a kind that has not chosen whether to record fails here instead of at a tick.
+	opts = append(slices.Clip(opts), condition, savepoint.Within(syncDelay))
+	_, err := rs.matches.Update(ctx, id, func(m *savepoint.Machine[S]) error {
+		if first == nil {
+			return nil
+		}
+		if err := m.Append(first); err != nil || rs.game.inPlay(m.Head()) {
+			return err
+		}
+		return &phaseError{"the first event", m.Head().Phase, "add that phase to Game.Phases"}
+	}, opts...)
+	if wrong, ok := errors.AsType[*phaseError](err); ok { // It is no refusal, to be shown to a player.
+		return fmt.Errorf("room: start match %q: %w", id, wrong)
+	}
+	if err == nil || errors.Is(err, savepoint.ErrInDoubt) {
+		rs.open(id)
+	}
+	return err
+}
+
+// Send passes a player's input to the next tick of a match. It does not block, and does not check
+// that the player belongs to the match. The caller must not change the input afterwards.
+//
+// A tick takes up to 16 inputs from each player; for more, the error matches savepoint.ErrBusy. It
+// matches savepoint.ErrNotFound if the match is not in play. Other errors are as for [Rooms.Frames].
+func (rs *Rooms[S, I]) Send(id, player string, input I) error {
+	r := rs.find(id)
+	switch {
+	case rs.ctx.Err() != nil:
+		return errClosed
+	case r == nil:
+		return fmt.Errorf("room: match %q is not in play: %w", id, savepoint.ErrNotFound)
+	case r.stopped():
+		return ErrStopped
+	}
+	return r.inbox.add(Input[I]{player, input})
+}
+
+// Frames yields the frames of a match for one connection, from the next tick on. It passes viewer
+// to Game.Frame; use "" if everybody sees the same. A slow loop skips to the latest frame, and
+// delays nobody. Connections share a frame, so they must not change it.
+//
+// The last frame shows the match once its payout is durable, and the loop then ends without an
+// error. No earlier frame shows a match that is over, so a crash never takes back a result. For a
+// match that is not in play, that is the only frame.
+//
+// An error ends the loop. It is the cause of ctx, an error of Game.Frame or Store.Load, or:
+//   - savepoint.ErrClosed, as soon as the server stops or hands over. Close the connection, so
+//     that the client reconnects.
+//   - [ErrStopped].
+func (rs *Rooms[S, I]) Frames(ctx context.Context, id, viewer string) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		defer context.AfterFunc(rs.ctx, func() { cancel(errClosed) })()
+		for {
+			if r := rs.find(id); r != nil && !r.follow(ctx, viewer, yield) {
+				return
+			}
+			last, inPlay, err := rs.result(ctx, id, viewer)
+			switch {
+			case rs.ctx.Err() != nil:
+				yield(nil, errClosed)
+			case err != nil:
+				yield(nil, err)
+			case !inPlay:
+				yield(last, nil)
+			default:
+				rs.open(id)
+				continue
+			}
+			return
+		}
+	}
+}
+
+// result returns the frame of a match that is not in play, once its state is durable.
+func (rs *Rooms[S, I]) result(ctx context.Context, id, viewer string) (last []byte, inPlay bool, err error) {
+	err = rs.matches.View(ctx, id, func(st *savepoint.State[S]) (err error) {
+		defer guard("Game.Frame", &err)
+		if inPlay = rs.game.inPlay(st.Head); !inPlay {
+			last, err = rs.game.Frame(&st.Value, viewer)
+		}
+		return err
+	})
+	return last, inPlay, err
+}
+
+// find returns the room of a match, or nil.
+func (rs *Rooms[S, I]) find(id string) *room[S, I] {
+	rs.mu.RLock()
+	defer rs.mu.RUnlock()
+	return rs.rooms[id]
+}
+
+// open gives a match a room, unless it has one that has not stopped.
+func (rs *Rooms[S, I]) open(id string) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if r := rs.rooms[id]; r != nil && !r.stopped() {
+		r.reopened = true
+		return
+	}
+	r := newRoom(rs, id)
+	rs.rooms[id] = r
+	go func() {
+		for r.run() && !rs.remove(r) {
+		}
+	}()
+}
+
+// remove removes the room of a match that is not in play, and reports whether it has. It keeps a
+// room that was opened again, because the match may have come back since the room last looked.
+func (rs *Rooms[S, I]) remove(r *room[S, I]) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if r.reopened {
+		r.reopened = false
+		return false
+	}
+	delete(rs.rooms, r.id)
+	close(r.finished)
+	return true
+}
