@@ -55,7 +55,7 @@ func TestRegister_ChangedFields(t *testing.T) {
 			_, err := tryWith(t, at, savepoint.Options{}, givenKind[coins](version))
 			require.ErrorAs(t, err, &ke)
 			assert.Len(t, ke.Problems, 3)
-			dbtest.AssertError(t, err, nil, "the state: the database has the field Gold", `event "given": the database has the field To.Gold`, "if it was renamed to Coins", "alias:Gold", "Kind.Without", `"given.Was.Gold"`)
+			dbtest.AssertError(t, err, nil, "the state: the database has the field Gold", `event "given": the database has the field To.Gold`, "if it was renamed to Coins", `msgpack:"Gold"`, "Kind.Without", `"given.Was.Gold"`)
 			_, err = tryWith(t, at, savepoint.Options{}, givenKind[silver](version, all[:2]...))
 			require.ErrorAs(t, err, &ke)
 			assert.Len(t, ke.Problems, 1)

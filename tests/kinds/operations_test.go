@@ -48,7 +48,8 @@ func TestOperations(t *testing.T) {
 	db := dbtest.Open(t, path, o)
 	_, err := savepoint.Register(db, cardsOf[coinCards](coinPays{}))
 	assert.EqualError(t, err, `savepoint: kind "cards" cannot be registered: the state: the database has the field Gold (int64), but the application does not: `+
-		"if it was renamed to Coins, tag that field `msgpack:\"Coins,alias:Gold\"`; if it may be lost, list \"Gold\" in Kind.Without")
+		"if it was renamed to Coins, keep the stored name: tag that field `msgpack:\"Gold\"` (unlike an alias, that allows a rollback); "+
+		"if it has moved, raise the major version and add a migration; to discard its values, list \"Gold\" in Kind.Without")
 	require.NoError(t, db.Close())
 
 	failing := cardsOf[cards](paysNot{})

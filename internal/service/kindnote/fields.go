@@ -21,6 +21,7 @@ type Reads func(event string, version uint64) (string, reflect.Type)
 // which holds Kind.Without.
 func (n *Note) LostFields(reads Reads, without map[string]bool) (lost []LostField, err error) {
 	seen := map[string]bool{}
+	compared := map[string][][]codec.Change{} // by event, for each stored shape
 	for i, s := range n.Shapes {
 		for _, version := range s.Versions {
 			event, t := reads(s.Event, version)
@@ -32,16 +33,19 @@ func (n *Note) LostFields(reads Reads, without map[string]bool) (lost []LostFiel
 			if err != nil {
 				return nil, fmt.Errorf("compare the stored and current types of %q: %w", fieldName(s.Event, ""), err)
 			}
+			compared[event] = append(compared[event], changes)
 			for _, c := range changes {
 				f := LostField{event: event, Change: c, older: n.shape(s.Event, text) >= 0 && n.shape(s.Event, text) < i}
 				if c.What == codec.Added || (c.What == codec.Gone && without[f.String()]) || seen[f.String()] {
 					continue
 				}
 				seen[f.String()] = true
-				f.now = renamedField(c, changes)
 				lost = append(lost, f)
 			}
 		}
+	}
+	for i := range lost {
+		lost[i].findHeirs(compared[lost[i].event])
 	}
 	return lost, nil
 }
@@ -77,8 +81,11 @@ func (n *Note) RenamedFields(reads Reads) (names []string) {
 type LostField struct {
 	event string // the event's name in the application
 	codec.Change
-	now   string // name of the only new field with the same type, if any
-	older bool   // a newer version of the application had the field
+	older bool // a newer version of the application had the field
+
+	// The fields that it may have been renamed to, if nothing is stored under their names yet, and
+	// otherwise.
+	newHeirs, storedHeirs []string
 }
 
 func (f *LostField) String() string { return fieldName(f.event, f.Path) }
@@ -90,25 +97,6 @@ func fieldName(event, path string) string {
 		return event + path
 	}
 	return event + "." + path
-}
-
-// renamedField guesses the new name of the removed field gone. If changes adds exactly one field of
-// the same type to the same struct, it returns that field's name. Otherwise it returns "".
-func renamedField(gone codec.Change, changes []codec.Change) (name string) {
-	if _, isType := codec.VariantOfPath(gone.Path); isType {
-		return ""
-	}
-	parent := func(path string) string { return path[:strings.LastIndexByte(path, '.')+1] }
-	for _, c := range changes {
-		if gone.What != codec.Gone || c.What != codec.Added || c.To != gone.From || parent(c.Path) != parent(gone.Path) {
-			continue
-		}
-		if name != "" {
-			return ""
-		}
-		name = c.Path[len(parent(c.Path)):]
-	}
-	return name
 }
 
 // Problem describes what is wrong and how to fix it.
@@ -129,10 +117,9 @@ func (f *LostField) Problem() string {
 		return fmt.Sprintf("%s: %s is stored as %s, and %s cannot hold that: raise the major version and add a migration", what, at, f.From, f.To)
 	case f.older:
 		return fmt.Sprintf("%s: a newer release has stored the field %s (%s), which this one lacks: to roll back, %s", what, at, f.From, RollbackAdvice)
-	case f.now != "":
-		return fmt.Sprintf("%s: the database has the field %s (%s), but the application does not: if it was renamed to %s, tag that field `msgpack:\"%s,alias:%s\"`; if it may be lost, list %q in Kind.Without", what, at, f.From, f.now, f.now, f.Path[strings.LastIndexByte(f.Path, '.')+1:], f)
 	}
-	return fmt.Sprintf("%s: the database has the field %s (%s), but the application does not: list %q in Kind.Without if it may be lost, or add a migration", what, at, f.From, f)
+	return fmt.Sprintf("%s: the database has the field %s (%s), but the application does not: %s; to discard its values, list %q in Kind.Without",
+		what, at, f.From, f.howToKeep(), f)
 }
 
 // whyUnregistered returns the part of an error message that says why the type stored under name can
