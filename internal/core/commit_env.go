@@ -7,6 +7,7 @@ import (
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/savepoint"
+	"github.com/liap-tui/savepoint/internal/service/health"
 )
 
 // commitEnv returns the functions through which the committer uses the database.
@@ -19,8 +20,12 @@ func (db *DB) commitEnv() commitEnv {
 			return site.CommitStrictly(db.CommitContext, local)
 		}
 	}
+	delayed := func() int {
+		n, _ := db.queue.Patient()
+		return n
+	}
 	return commitEnv{
-		commit: db.Uptime.Watch(commit),
+		commit: db.Uptime.Watch(health.LogStalls(db.Log.With("path", db.Path), delayed, commit)),
 		stopped: func(cause error) {
 			db.Uptime.Block()
 			if site != nil && errors.Is(cause, engine.ErrLost) {
