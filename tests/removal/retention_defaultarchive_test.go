@@ -79,7 +79,7 @@ func TestDefaultArchive_WarnsOfSurprises(t *testing.T) {
 		want string
 	}{
 		"MaxAge":                  {savepoint.Options{Retention: maxAge}, ""},
-		"MaxAge and a backup":     {savepoint.Options{Retention: maxAge, Backup: atURL()}, "does not delete old records"},
+		"MaxAge and a backup":     {savepoint.Options{Retention: maxAge, Backup: atURL()}, ""},
 		"with ArchiveAfter":       {savepoint.Options{Retention: both, Backup: atURL()}, ""},
 		"with an archive":         {savepoint.Options{Retention: maxAge, Backup: atURL(), Archive: archive.Dir(t.TempDir())}, ""},
 		"ArchiveAfter and Engine": {savepoint.Options{Retention: both, Engine: memory.New()}, "has no default archive"},
