@@ -20,8 +20,9 @@ func StatesForView(ctx context.Context, db *core.DB, k *core.Kind, id string, p 
 	start := time.Now()
 	head, first, err := stateInLife(ctx, db, k, id, p)
 	db.Metrics.CountRead(core.OpAt, start, err)
+	progress := history.Progress{From: p}
 	if err == nil {
-		w := writeEnds{kind: k, yield: yield, life: first.Head.Life, log: first.Head}
+		w := writeEnds{kind: k, yield: yield, progress: &progress, life: first.Head.Life, log: first.Head}
 		if err = history.StatesFrom(ctx, db, k, head, first, w.before, w.hold); err == nil {
 			err = w.finish()
 		}
@@ -30,7 +31,7 @@ func StatesForView(ctx context.Context, db *core.DB, k *core.Kind, id string, p 
 		}
 	}
 	if err != nil {
-		return savepoint.Outwardf("%s %.60q at %s: %w", k.Name, id, p, err)
+		return savepoint.Outwardf("%s %.60q %s: %w", k.Name, id, progress, err)
 	}
 	return nil
 }
@@ -105,6 +106,8 @@ type writeEnds struct {
 	yield   func(savepoint.Head, []byte) bool
 	stopped bool // yield has returned false
 
+	progress *history.Progress
+
 	life uint64      // that the states belong to
 	log  record.Head // the time and the life of the latest record
 
@@ -148,7 +151,11 @@ func (w *writeEnds) finish() error {
 func (w *writeEnds) release() error {
 	enc := w.enc
 	w.enc = nil
-	if enc != nil && !w.yield(w.head, enc) {
+	if enc == nil {
+		return nil
+	}
+	w.progress.Delivered(w.head.Seq)
+	if !w.yield(w.head, enc) {
 		w.stopped = true
 		return engine.Stop
 	}

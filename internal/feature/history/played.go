@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -173,6 +174,8 @@ type playedCheck struct {
 	replay  core.Replay
 	sources map[uint64][]byte // by seq, the states from which later records were made
 	resumed bool              // the replay has a copy of read's state, and passes the records up to it
+	// matched is the latest record so far after which the replay had the state that was played.
+	matched uint64
 	// handedBack is the latest record so far with which a rollback has handed the machine back.
 	handedBack uint64
 	// redacted reports that a record so far was redacted.
@@ -398,7 +401,7 @@ func (c *playedCheck) note(seq uint64, match core.SumMatch) {
 		c.DiffersAt = seq
 	}
 	if match == core.SumEqual && seq == c.replay.Seq {
-		c.doubtful = false
+		c.doubtful, c.matched = false, seq
 	}
 	if match == core.SumEqual && c.seq <= seq && seq < c.replacedAt {
 		c.confirmed = max(c.confirmed, seq)
@@ -423,12 +426,22 @@ func (c *playedCheck) refuse(ctx context.Context) error {
 		c.PlayedSpan = PlayedSpan{Until: last, confirmed: last, rebuiltAt: last}
 		return nil
 	}
+	from, to := c.suspects()
 	err = fmt.Errorf("%w: this release does not replay records %d to %d as they were played; %s",
-		errs.ErrOtherRules, c.from.Seq+1, c.Until, keepOldRule)
+		errs.ErrOtherRules, from, to, keepOldRule)
 	if later.HandsBack() {
 		return byNewerRules{err}
 	}
 	return err
+}
+
+// suspects returns the records of a refused span among which the replay first differs.
+func (c *playedCheck) suspects() (from, to uint64) {
+	to = cmp.Or(c.DiffersAt, c.Until)
+	if c.from.Seq < c.matched && c.matched < to {
+		return c.matched + 1, to
+	}
+	return min(c.from.Seq+1, to), to
 }
 
 // repeatsRebuild reports whether today's rules are the ones that the Rebuild in record seq applied.
