@@ -49,3 +49,17 @@ func TestNames(t *testing.T) {
 	}
 	assert.Positive(t, several)
 }
+
+// An ID that two kinds use is answered with the documented form, kind/id.
+func TestNames_SameIDInTwoKinds(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "rooms.db")
+	db := must(savepoint.Open(path, nil))
+	for _, kind := range []string{"lobby", "match"} {
+		must(must(savepoint.Register(db, document.Kind(kind))).Save(t.Context(), "x", savepoint.Doc{"is": "a " + kind}))
+	}
+	require.NoError(t, db.Close())
+	_, _, errs := run(t, "show", path, "x")
+	assert.Contains(t, errs, "use lobby/x or match/x\n")
+	assert.NotContains(t, errs, "slashes")
+	assert.Contains(t, good(t, "show", path, "match/x"), "a match")
+}
