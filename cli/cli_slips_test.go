@@ -79,7 +79,7 @@ func TestSlips(t *testing.T) {
 		{steps{compact, compact, "play a.db", compact, compact + " -undo", compact + " -undo"}, "", points{"a.db ann -at 1": 1, "a.db ann": 3}},
 		{steps{"serve a.db", compact}, "running server", nil},
 		{steps{"vacuum a.db", "play a.db", "vacuum a.db"}, "", points{"a.db ann": 3}},
-		{steps{"serve a.db", "vacuum a.db"}, "running server", nil},
+		{steps{"serve a.db", "vacuum a.db"}, "", nil},
 		{steps{copied, "adopt b.db -yes", "play b.db", "adopt b.db -yes"}, "", points{"b.db ann": 3}},
 		{steps{"serve a.db", "adopt a.db -yes"}, "pid", nil},
 		{steps{rollBack, "play a.db", rollBack}, "", points{"a.db ann": 1, "a.db ann -at 4": 2}},

@@ -17,16 +17,13 @@ func vacuumCommand() *command {
 Shrink a file by copying its contents to a new file, verifying the copy, and
 replacing the original with it. This needs enough disk space for the copy. After
 an error, the original is unchanged. The new file keeps no text of purged
-machines. The server must be stopped.
+machines. If a server has the file open, it makes the copy while play continues.
 
 The command asks for confirmation only if the file has corrupt values, because
 its free space may contain intact copies of them that "salvage" can find.`,
 		run: func(ctx context.Context, c *call) error {
 			corrupt := int64(0)
 			if err := c.read(ctx, func(d *database) error {
-				if d.live != nil {
-					return errLive
-				}
 				rep, err := runCheck(ctx, c, d)
 				corrupt = rep.Damaged
 				return err
@@ -43,12 +40,8 @@ its free space may contain intact copies of them that "salvage" can find.`,
 			if err != nil {
 				return err
 			}
-			var rep engine.VacuumReport
-			if err := c.write(ctx, func(db *savepoint.DB) (err error) {
-				defer newFile(beside.Locate(db.Path()).Real, used(db)).Show(c.stderr)()
-				rep, err = db.Vacuum(ctx)
-				return err
-			}); err != nil {
+			rep, err := vacuum(ctx, c)
+			if err != nil {
 				return err
 			}
 			if after, err := os.Stat(c.args[0]); err == nil {
@@ -61,4 +54,28 @@ its free space may contain intact copies of them that "salvage" can find.`,
 			}
 			return nil
 		}}
+}
+
+// vacuum has the running server vacuum the file, or else does that itself.
+func vacuum(ctx context.Context, c *call) (rep engine.VacuumReport, err error) {
+	progress := func(db *savepoint.DB) (stop func()) {
+		return newFile(beside.Locate(db.Path()).Real, used(db)).Show(c.stderr)
+	}
+	live := false
+	err = c.read(ctx, func(d *database) (err error) {
+		if live = d.live != nil; live {
+			defer progress(d.DB)()
+			rep, err = d.live.Vacuum(ctx, 0)
+		}
+		return err
+	})
+	if live || err != nil {
+		return rep, err
+	}
+	err = c.write(ctx, func(db *savepoint.DB) (err error) {
+		defer progress(db)()
+		rep, err = db.Vacuum(ctx)
+		return err
+	})
+	return rep, err
 }

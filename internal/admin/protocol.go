@@ -12,8 +12,9 @@ import (
 //	1  savepoint 012782b3. Its messages state no number.
 //	2  Requests and final frames state the number. The call "notes" is new, and "migrate checked"
 //	   is gone. A lookup is sent as "repair".
+//	3  The call "vacuum" is new.
 const (
-	protocol       = 2
+	protocol       = 3
 	oldestProtocol = 1
 )
 

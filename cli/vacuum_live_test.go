@@ -1,0 +1,56 @@
+package cli_test
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"os"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/document"
+	"github.com/liap-tui/savepoint/engine"
+)
+
+func TestVacuum_DuringPlay(t *testing.T) {
+	path, db, s := live(t, savepoint.Options{Journal: -1})
+	bulk := must(savepoint.Register(db, document.Kind("bulk")))
+	for i := range 8 {
+		noise := make([]byte, 512<<10)
+		rand.Read(noise)
+		must(bulk.Save(t.Context(), fmt.Sprint(i), savepoint.Doc{"noise": noise}))
+	}
+	for i := range 8 {
+		require.NoError(t, bulk.Purge(t.Context(), fmt.Sprint(i)))
+	}
+
+	var play sync.WaitGroup
+	var done atomic.Bool
+	points := 0
+	play.Go(func() {
+		for more := true; more; points++ {
+			more = !done.Load()
+			_, err := s.Append(t.Context(), "bob", won{1})
+			assert.NoError(t, err)
+		}
+	})
+	code, out, errs := run(t, "vacuum", path, "-json")
+	done.Store(true)
+	play.Wait()
+	require.Zero(t, code, errs)
+	var rep engine.VacuumReport
+	require.NoError(t, json.Unmarshal([]byte(out), &rep))
+	assert.Less(t, rep.After, rep.Before/2)
+	assert.Less(t, must(os.Stat(path)).Size(), rep.Before/2)
+
+	// The socket still accepts proof of access to the new file, which has every move.
+	good(t, "vacuum", path)
+	require.NoError(t, db.Close())
+	_, s = openScores(t, path, savepoint.Options{})
+	assert.EqualValues(t, points, must(s.Load(t.Context(), "bob")).Value.Points)
+}
