@@ -15,8 +15,8 @@ func (c *service) rejectOther() error {
 	} else if c.opt.URL != "" {
 		restore = "restart the server"
 	}
-	err := fmt.Errorf("%w, so nothing is backed up. To get that database back, stop the server, move %s aside, and %s. "+
-		"To keep both databases, give this one a different backup location", ErrOther, c.path, restore)
+	err := fmt.Errorf("%w, so nothing is backed up. To keep both databases, give this one a different backup location. "+
+		"To get that database back, without the machines of this one, stop the server, move %s aside, and %s", ErrOther, c.path, restore)
 	c.mu.Lock()
 	known := c.stats.OtherDatabase
 	c.stats.OtherDatabase = true

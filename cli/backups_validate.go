@@ -280,7 +280,7 @@ func (v *validation) report() error {
 	case !v.OK():
 		return problemsf("parts of the backup are corrupt or missing")
 	case v.foreign:
-		return problemsf("this is the backup of another database: if %s has replaced a lost file, stop its server, move it aside and restore; otherwise give it a different backup location", c.args[0])
+		return problemsf("this is the backup of another database: give %s a different backup location; to get that database back instead, without the machines of this file, stop its server, move it aside and restore", c.args[0])
 	case v.Behind != "" && len(v.External.Missing) == 0:
 		return problemsf("%s", v.Behind)
 	case v.Behind != "":

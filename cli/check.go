@@ -135,7 +135,7 @@ func checkCopy(c *call, rejected error) error {
 		fmt.Fprintf(c.out, "The file cannot be opened as a database: %s\n", term.Printable(rejected.Error()))
 		fmt.Fprintf(c.out, "It is valid as a copy that was made while the original was being written, as of\nposition %s, %s, with %s.\n",
 			term.Thousands(copied.Pos), exactly(copied.Time), term.Count(copied.Machines, "machine"))
-		fmt.Fprintf(c.out, "Run \"%s adopt\" to turn it into a database. If it is not a copy, its disk\nhas lost writes: restore a backup.\n", c.name)
+		fmt.Fprintf(c.out, "Run \"%s adopt\" to turn it into a database. If it is not a copy, its disk\nhas lost writes: keep the file, and restore a backup.\n", c.name)
 	}
 	if !copied.Complete {
 		return problemsf("the copy may lack writes from the last seconds before it was made: make a new copy")

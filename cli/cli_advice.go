@@ -70,7 +70,7 @@ func (c *call) allRemedies() []remedy {
 		{errNoTypes, "run this command from your own binary: cli.Main(cli.Kind(yourKind))"},
 		{errLive, stopServer},
 		{savepoint.ErrLocked, "stop the server that has the file open, or restart it with ADMIN_SOCKET=true"},
-		{savepoint.ErrCorrupt, "restore a backup, or see: " + tool + " help recover"},
+		{savepoint.ErrCorrupt, "see: " + tool + " help recover"},
 		{savepoint.ErrForeign, "specify a savepoint database file"},
 		{savepoint.ErrNewer, "use the version of this tool that matches the newer application"},
 		{savepoint.ErrKey, "specify the key file with -keys or ENCRYPTION_KEY_FILE"},

@@ -92,7 +92,7 @@ func printCheck(c *call, r *engine.CheckReport, how string) {
 func checkError(r *engine.CheckReport) error {
 	switch {
 	case len(r.Differs) > 0:
-		return problemsf("the file's contents differ from what was written: restore a backup, or run \"salvage\"")
+		return problemsf("the file's contents differ from what was written: keep the file and restore a backup, which lacks any later writes, or run \"salvage\"")
 	case r.Damaged > 0:
 		return problemsf("found %s: run \"scrub\" to list the affected machines, and \"recover\" to repair them", term.Count(r.Damaged, "corrupt value"))
 	}

@@ -39,7 +39,7 @@ func (c *copying) examine(ctx context.Context) (err error) {
 	}
 	c.rep.Machines = int64(len(c.heads))
 	if err := c.examineTarget(ctx); errors.Is(err, engine.ErrDamaged) {
-		return fmt.Errorf("target: %w; remove the target, or copy to a new one", err)
+		return fmt.Errorf("target: %w; copy to a new target", err)
 	} else if err != nil {
 		return fmt.Errorf("target: %w", err)
 	}

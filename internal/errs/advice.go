@@ -7,7 +7,7 @@ import "errors"
 // flags.
 var (
 	// ErrSalvage marks corruption that calls for a backup or for salvaging the file.
-	ErrSalvage = errors.New("keep the file and restore a backup, or copy its intact data to a new file with the salvage command or package")
+	ErrSalvage = errors.New("keep the file and restore a backup, which lacks any later writes, or copy the file's intact data to a new file with the salvage command or package")
 	// ErrKeyStore marks an attempt to read an erasable machine without a key store.
 	ErrKeyStore = errors.New("set Options.KeyStore")
 )

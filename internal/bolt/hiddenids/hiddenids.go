@@ -66,7 +66,7 @@ func newIDSecret(ctx context.Context, e *bolt.Engine) ([]byte, error) {
 		return nil, err
 	}
 	if size.Machines > 0 {
-		return nil, fmt.Errorf("%w: the file already has %s with %s: set HideIDs on a new file", engine.ErrUnsupported, plural.Count(size.Machines, "machine"), plural.Pick(size.Machines, "a readable ID", "readable IDs"))
+		return nil, fmt.Errorf("%w: the file already has %s with %s: export them, and import them into a new file with HideIDs", engine.ErrUnsupported, plural.Count(size.Machines, "machine"), plural.Pick(size.Machines, "a readable ID", "readable IDs"))
 	}
 	secret := idcipher.NewSecret()
 	return secret, e.SetNote(ctx, record.NoteIDs, secret)

@@ -242,8 +242,8 @@ func (j *joining) verifyFile(ctx context.Context, l *listing) error {
 		if j.file.Misdirected {
 			return errOtherCopy
 		}
-		return fmt.Errorf("%w (up to %v): move the file aside and restart the server, which restores the backup; "+
-			"to discard those changes instead, run `savepoint backup %s COPY` and replace the file with the copy", backup.ErrStale, left.String(), filepath.Base(j.path))
+		return fmt.Errorf("%w (up to %v): to continue from the backup, without any changes that only this file has, move the file aside and restart the server; "+
+			"to discard the backup's changes instead, run `savepoint backup %s COPY` and replace the file with the copy", backup.ErrStale, left.String(), filepath.Base(j.path))
 	}
 	// The file from which the end of the log was stored has those changes, listed or not.
 	wroteEndOfLog := j.heldLast && j.file.History.Last >= l.end.Pos
@@ -267,7 +267,8 @@ func (e otherError) Error() string {
 	if e.misdirected {
 		return "the backup belongs to another database: correct the backup's location, and keep the file"
 	}
-	return "the backup belongs to another database: move the file aside and the next start restores that database, or give this file a backup URL of its own"
+	return "the backup belongs to another database: give this file a backup URL of its own; " +
+		"to serve that database instead, without the machines of this file, move the file aside and restart the server"
 }
 
 // Tried returns a channel that is closed when Join's first attempt has ended.

@@ -107,7 +107,7 @@ func (s *Site) fetch(ctx context.Context, l *listing, path string, keys encrypti
 	case incomplete && refused.Nearest != nil:
 		return nil, fmt.Errorf("%w; to continue without the later changes, run `savepoint restore %s -nearest`, and restart the server", err, s.path)
 	case incomplete:
-		return nil, fmt.Errorf("%w; choose a point in time with `savepoint backups ls`, restore it with `savepoint restore`, and restart the server", err)
+		return nil, fmt.Errorf("%w; to continue without the later changes, choose a point in time with `savepoint backups ls`, restore it with `savepoint restore`, and restart the server", err)
 	}
 	return &r, err
 }
