@@ -13,18 +13,24 @@ type frame struct {
 type audience struct {
 	mu      sync.Mutex
 	viewers map[string]map[chan frame]struct{}
+	ended   bool
 }
 
+// join returns the channel of a new connection, which is closed when the room has ended.
 func (a *audience) join(viewer string) chan frame {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	latest := make(chan frame, 1)
+	if a.ended {
+		close(latest)
+		return latest
+	}
 	if a.viewers == nil {
 		a.viewers = map[string]map[chan frame]struct{}{}
 	}
 	if a.viewers[viewer] == nil {
 		a.viewers[viewer] = map[chan frame]struct{}{}
 	}
-	latest := make(chan frame, 1)
 	a.viewers[viewer][latest] = struct{}{}
 	return latest
 }
@@ -37,11 +43,10 @@ func (a *audience) leave(viewer string, latest chan frame) {
 	}
 }
 
-// frames returns an empty frame for each viewer.
-func (a *audience) frames() []frame {
+// appendFrames appends an empty frame for each viewer.
+func (a *audience) appendFrames(frames []frame) []frame {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	frames := make([]frame, 0, len(a.viewers))
 	for viewer := range a.viewers {
 		frames = append(frames, frame{viewer: viewer})
 	}
@@ -59,6 +64,18 @@ func (a *audience) show(frames []frame) {
 			default:
 			}
 			latest <- f
+		}
+	}
+}
+
+// end closes the channels. Nothing may be shown afterwards.
+func (a *audience) end() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.ended = true
+	for _, connections := range a.viewers {
+		for latest := range connections {
+			close(latest)
 		}
 	}
 }

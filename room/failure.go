@@ -2,10 +2,12 @@ package room
 
 import (
 	"errors"
+	"io/fs"
 	"runtime/debug"
 	"slices"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/keystore"
 )
 
 // guard, when deferred, converts a panic to an error.
@@ -15,15 +17,24 @@ func guard(in string, err *error) {
 	}
 }
 
-// isRefusal reports whether err rejects an event for its contents.
-func isRefusal(err error) bool {
-	return !isPanic(err) && isAny(err, savepoint.ErrRefused, savepoint.ErrIllegal, savepoint.ErrBadEvent, savepoint.ErrTooLarge)
+// mayBlameInputs reports whether a tick that has failed with err might succeed with other inputs.
+func mayBlameInputs(err error) bool {
+	_, wrongPhase := errors.AsType[*phaseError](err)
+	return err != nil && !wrongPhase && !isPanic(err) && !isAny(err, savepoint.ErrDiskFull, savepoint.ErrAborted,
+		savepoint.ErrInDoubt, savepoint.ErrUnavailable, savepoint.ErrStopped, savepoint.ErrClosed, keystore.ErrNoKey)
 }
 
 // isPermanent reports whether err would come again until someone changes the program or restarts it.
 func isPermanent(err error) bool {
-	return isPanic(err) || isRefusal(err) || isAny(err, savepoint.ErrProgram, savepoint.ErrBadID,
+	return isPanic(err) || isErased(err) || isAny(err, savepoint.ErrRefused, savepoint.ErrBadEvent, savepoint.ErrTooLarge,
+		savepoint.ErrProgram, savepoint.ErrNewer, savepoint.ErrNoMigration, savepoint.ErrBadID,
 		savepoint.ErrUnsupported, savepoint.ErrNested, savepoint.ErrReadOnly, savepoint.ErrStopped)
+}
+
+// isErased reports whether err means that a purge has deleted a machine's key. The machine is then
+// still in a restored backup, or in the file if the server crashed during the purge.
+func isErased(err error) bool {
+	return errors.Is(err, keystore.ErrNoKey) && errors.Is(err, fs.ErrNotExist)
 }
 
 func isPanic(err error) bool {

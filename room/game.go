@@ -66,6 +66,13 @@ func (g *Game[S, I]) inPlay(h savepoint.Head) bool {
 	return !h.Deleted && slices.Contains(g.Phases, h.Phase)
 }
 
+// lastFrame returns the frame of a match that is not in play. A panic has no match to stop, so it
+// becomes the frame's error.
+func (g *Game[S, I]) lastFrame(match *S, viewer string) (data []byte, err error) {
+	defer guard("Game.Frame", &err)
+	return g.Frame(match, viewer)
+}
+
 // A phaseError reports that an event disagrees with Game.Phases.
 type phaseError struct{ event, phase, remedy string }
 

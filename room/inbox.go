@@ -19,6 +19,7 @@ type inbox[I any] struct {
 	mu     sync.Mutex
 	inputs []Input[I]
 	counts map[string]int // by player
+	taken  []Input[I]     // the latest result of take, whose memory is used again
 }
 
 func (b *inbox[I]) add(in Input[I]) error {
@@ -35,21 +36,21 @@ func (b *inbox[I]) add(in Input[I]) error {
 	return nil
 }
 
-// take empties the inbox.
+// take empties the inbox. The result is valid until the next call.
 func (b *inbox[I]) take() []Input[I] {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	inputs := b.inputs
-	b.inputs = nil
+	clear(b.taken)
+	b.taken, b.inputs = b.inputs, b.taken[:0]
 	clear(b.counts)
-	return inputs
+	return b.taken
 }
 
 // choices yields the inputs with which to try a tick: all of them, then all but those of one player
 // for each player in turn, and then none.
 func choices[I any](inputs []Input[I]) iter.Seq[[]Input[I]] {
 	return func(yield func([]Input[I]) bool) {
-		if !yield(slices.Clone(inputs)) { // Game.Tick may sort or filter them in place.
+		if !yield(append([]Input[I](nil), inputs...)) { // Game.Tick may keep or change them.
 			return
 		}
 		tried := map[string]bool{}

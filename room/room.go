@@ -1,9 +1,12 @@
 package room
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/liap-tui/savepoint"
@@ -14,26 +17,26 @@ const (
 	retryDelay = time.Second
 )
 
+var tickOptions = []savepoint.WriteOption{savepoint.Within(syncDelay), savepoint.MustExist()}
+
 // A room runs one match.
 type room[S, I any] struct {
 	rooms    *Rooms[S, I]
 	id       string
+	match    savepoint.Ref[S]
 	inbox    inbox[I]
 	audience audience
-	finished chan struct{} // closed when the match is no longer in play
-	broken   chan struct{} // closed when a failure has stopped the match
-	reopened bool          // guarded by rooms.mu
+	stopped  atomic.Bool // a failure has stopped the match
+	reopened bool        // guarded by rooms.mu
+
+	// The frames of the latest tick. Once the audience has ended, they are those of the result,
+	// unless the match has stopped, and connections may read them.
+	frames []frame
 
 	// Only the room's goroutine uses these.
 	failing bool // a failure has been logged, and no tick has been stored since
 	dropped bool // a refused tick has been logged
 }
-
-func newRoom[S, I any](rs *Rooms[S, I], id string) *room[S, I] {
-	return &room[S, I]{rooms: rs, id: id, finished: make(chan struct{}), broken: make(chan struct{})}
-}
-
-func (r *room[S, I]) stopped() bool { return isClosed(r.broken) }
 
 func (r *room[S, I]) log(level slog.Level, message string, args ...any) {
 	matches := r.rooms.matches
@@ -59,7 +62,8 @@ func (r *room[S, I]) run() bool {
 				args = append(args, "stack", string(p.Stack))
 			}
 			r.log(slog.LevelError, "room: a match has stopped; fix the cause, and the next start resumes it", args...)
-			close(r.broken)
+			r.stopped.Store(true)
+			r.audience.end()
 			return false
 		case !r.failing:
 			r.failing = true
@@ -76,14 +80,19 @@ func (r *room[S, I]) run() bool {
 // Only the next call tells whether all of that was stored.
 func (r *room[S, I]) play(ctx context.Context) (inPlay bool, err error) {
 	defer guard("a function of room.Game", &err)
+	g := &r.rooms.game
 	var over bool
-	err = r.rooms.matches.View(ctx, r.id, func(st *savepoint.State[S]) error {
-		inPlay = r.rooms.game.inPlay(st.Head)
-		over = inPlay && r.rooms.game.Over(&st.Value)
+	err = r.match.View(ctx, func(st *savepoint.State[S]) error {
+		if inPlay = g.inPlay(st.Head); inPlay {
+			over = g.Over(&st.Value)
+		} else {
+			r.draw(&st.Value, g.lastFrame)
+		}
 		return nil
 	})
 	switch {
-	case errors.Is(err, savepoint.ErrNotFound):
+	case isAny(err, savepoint.ErrNotFound, savepoint.ErrBadID):
+		r.frames = nil
 		return false, nil
 	case err != nil || !inPlay:
 		return false, err
@@ -104,7 +113,7 @@ func (r *room[S, I]) tickToEnd(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		ack, frames, ended := r.tick(ctx)
+		ack, ended := r.tick(ctx)
 		// A failed write fails those queued behind it, so the last two show every failure.
 		if err := errors.Join(failure(previous), failure(ack)); err != nil {
 			if errors.Is(err, savepoint.ErrNotFound) && !isPermanent(err) { // It was deleted or purged.
@@ -113,8 +122,7 @@ func (r *room[S, I]) tickToEnd(ctx context.Context) error {
 			return err
 		}
 		if ended {
-			_, err := ack.Wait(ctx)
-			return err
+			return nil
 		}
 		if first == nil {
 			first = ack
@@ -123,34 +131,36 @@ func (r *room[S, I]) tickToEnd(ctx context.Context) error {
 			r.log(slog.LevelInfo, "room: a match is stored again")
 		}
 		previous = ack
-		r.audience.show(frames)
+		r.audience.show(r.frames)
 	}
 }
 
 // tick plays one tick, with as many of the waiting inputs as the rules accept.
-func (r *room[S, I]) tick(ctx context.Context) (ack *savepoint.Ack, frames []frame, ended bool) {
+func (r *room[S, I]) tick(ctx context.Context) (ack *savepoint.Ack, ended bool) {
 	g := &r.rooms.game
 	for inputs := range choices(r.inbox.take()) {
+		var played bool
 		var refused error
-		ack = r.rooms.matches.GoUpdate(ctx, r.id, func(m *savepoint.Machine[S]) error {
-			if ended = !g.inPlay(m.Head()) || g.Over(m.State()); ended {
+		ack = r.match.GoUpdate(ctx, func(m *savepoint.Machine[S]) error {
+			match := m.State()
+			if ended = !g.inPlay(m.Head()) || g.Over(match); ended {
 				return nil
 			}
-			if refused = m.Append(g.Tick(m.State(), inputs)); refused != nil {
+			played = true
+			if refused = m.Append(g.Tick(match, inputs)); refused != nil {
 				return refused
 			}
-			if !g.inPlay(m.Head()) {
-				return &phaseError{"a tick", m.Head().Phase, "add that phase to Game.Phases, and let only the event of Game.Pay leave them"}
+			if head := m.Head(); !g.inPlay(head) {
+				return &phaseError{"a tick", head.Phase, "add that phase to Game.Phases, and let only the event of Game.Pay leave them"}
 			}
-			if ended = g.Over(m.State()); !ended {
-				frames = r.audience.frames()
-				for i := range frames {
-					frames[i].data, frames[i].err = g.Frame(m.State(), frames[i].viewer)
-				}
+			match = m.State()
+			if ended = g.Over(match); !ended {
+				r.draw(match, g.Frame)
 			}
 			return nil
-		}, savepoint.Within(syncDelay), savepoint.MustExist())
-		if len(inputs) == 0 || !isRefusal(refused) {
+		}, tickOptions...)
+		refused = cmp.Or(refused, failure(ack)) // Some limits are checked after the callback.
+		if !played || len(inputs) == 0 || !mayBlameInputs(refused) || ctx.Err() != nil {
 			break
 		}
 		if !r.dropped {
@@ -158,32 +168,48 @@ func (r *room[S, I]) tick(ctx context.Context) (ack *savepoint.Ack, frames []fra
 			r.log(slog.LevelWarn, "room: the rules have refused a tick, so it is played with fewer inputs: let Apply ignore an input that is not allowed", "error", refused)
 		}
 	}
-	return ack, frames, ended
+	return ack, ended
 }
 
-// follow yields the frames of a viewer, and reports whether the match has finished before the loop.
+// draw builds a frame for each viewer.
+func (r *room[S, I]) draw(match *S, build func(*S, string) ([]byte, error)) {
+	r.frames = r.audience.appendFrames(r.frames[:0])
+	for i := range r.frames {
+		f := &r.frames[i]
+		f.data, f.err = build(match, f.viewer)
+	}
+}
+
+// follow yields the frames of a viewer. It reports whether the room has ended without a last frame
+// for the viewer, which the caller must then provide.
 func (r *room[S, I]) follow(ctx context.Context, viewer string, yield func([]byte, error) bool) bool {
 	latest := r.audience.join(viewer)
 	defer r.audience.leave(viewer, latest)
-	for {
+	for more := true; more; {
 		var f frame
 		select {
-		case f = <-latest:
-		case <-r.finished:
-			return true
-		case <-r.broken:
-			f.err = ErrStopped
+		case f, more = <-latest:
 		case <-ctx.Done():
 			f.err = context.Cause(ctx)
 		}
+		if !more && r.stopped.Load() {
+			f.err = ErrStopped
+		} else if !more {
+			i := slices.IndexFunc(r.frames, func(f frame) bool { return f.viewer == viewer })
+			if i < 0 {
+				return true
+			}
+			f = r.frames[i]
+		}
 		if f.err != nil {
 			yield(nil, f.err)
-			return false
+			break
 		}
 		if !yield(f.data, nil) {
-			return false
+			break
 		}
 	}
+	return false
 }
 
 // failure returns the error of a write that has already failed. It never waits.

@@ -53,14 +53,10 @@ func (rs *Rooms[S, I]) resume() error {
 	}
 	for _, phase := range rs.game.Phases {
 		for head, err := range rs.matches.List(rs.ctx, savepoint.ListOptions{Phase: phase}) {
-			switch {
-			case err == nil:
-				rs.open(head.ID)
-			case head.ID == "":
+			if head.ID == "" {
 				return err
-			default:
-				db.Logger().Error("room: cannot resume a match", "kind", head.Kind, "id", head.ID, "error", err)
 			}
+			rs.open(head.ID) // If the match cannot be read, its room reports that.
 		}
 	}
 	return nil
@@ -94,14 +90,16 @@ func (rs *Rooms[S, I]) Start(ctx context.Context, id string, first savepoint.Eve
 	if wrong, ok := errors.AsType[*phaseError](err); ok { // It is no refusal, to be shown to a player.
 		return fmt.Errorf("room: start match %q: %w", id, wrong)
 	}
-	if err == nil || errors.Is(err, savepoint.ErrInDoubt) {
+	// A match that exists must run even if the caller could not wait. Its room finds out.
+	if err == nil || errors.Is(err, savepoint.ErrInDoubt) || (first == nil && ctx.Err() != nil) {
 		rs.open(id)
 	}
 	return err
 }
 
 // Send passes a player's input to the next tick of a match. It does not block, and does not check
-// that the player belongs to the match. The caller must not change the input afterwards.
+// that the player belongs to the match. The caller must not change the input afterwards. An input is
+// lost if the server stops or hands over before that tick.
 //
 // A tick takes up to 16 inputs from each player; for more, the error matches savepoint.ErrBusy. It
 // matches savepoint.ErrNotFound if the match is not in play. Other errors are as for [Rooms.Frames].
@@ -112,7 +110,7 @@ func (rs *Rooms[S, I]) Send(id, player string, input I) error {
 		return errClosed
 	case r == nil:
 		return fmt.Errorf("room: match %q is not in play: %w", id, savepoint.ErrNotFound)
-	case r.stopped():
+	case r.stopped.Load():
 		return ErrStopped
 	}
 	return r.inbox.add(Input[I]{player, input})
@@ -136,13 +134,21 @@ func (rs *Rooms[S, I]) Frames(ctx context.Context, id, viewer string) iter.Seq2[
 		defer cancel(nil)
 		defer context.AfterFunc(rs.ctx, func() { cancel(errClosed) })()
 		for {
-			if r := rs.find(id); r != nil && !r.follow(ctx, viewer, yield) {
+			r := rs.find(id)
+			stopped := r != nil && r.stopped.Load()
+			if r != nil && !stopped && !r.follow(ctx, viewer, yield) {
 				return
 			}
 			last, inPlay, err := rs.result(ctx, id, viewer)
+			if stopped && !inPlay && (err == nil || errors.Is(err, savepoint.ErrNotFound)) {
+				stopped = false // Another write has ended the match.
+				rs.forget(r)
+			}
 			switch {
 			case rs.ctx.Err() != nil:
 				yield(nil, errClosed)
+			case stopped && ctx.Err() == nil:
+				yield(nil, ErrStopped)
 			case err != nil:
 				yield(nil, err)
 			case !inPlay:
@@ -159,9 +165,8 @@ func (rs *Rooms[S, I]) Frames(ctx context.Context, id, viewer string) iter.Seq2[
 // result returns the frame of a match that is not in play, once its state is durable.
 func (rs *Rooms[S, I]) result(ctx context.Context, id, viewer string) (last []byte, inPlay bool, err error) {
 	err = rs.matches.View(ctx, id, func(st *savepoint.State[S]) (err error) {
-		defer guard("Game.Frame", &err)
 		if inPlay = rs.game.inPlay(st.Head); !inPlay {
-			last, err = rs.game.Frame(&st.Value, viewer)
+			last, err = rs.game.lastFrame(&st.Value, viewer)
 		}
 		return err
 	})
@@ -179,11 +184,11 @@ func (rs *Rooms[S, I]) find(id string) *room[S, I] {
 func (rs *Rooms[S, I]) open(id string) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if r := rs.rooms[id]; r != nil && !r.stopped() {
+	if r := rs.rooms[id]; r != nil && !r.stopped.Load() {
 		r.reopened = true
 		return
 	}
-	r := newRoom(rs, id)
+	r := &room[S, I]{rooms: rs, id: id, match: rs.matches.Ref(id)}
 	rs.rooms[id] = r
 	go func() {
 		for r.run() && !rs.remove(r) {
@@ -201,6 +206,15 @@ func (rs *Rooms[S, I]) remove(r *room[S, I]) bool {
 		return false
 	}
 	delete(rs.rooms, r.id)
-	close(r.finished)
+	r.audience.end()
 	return true
+}
+
+// forget removes a room that has stopped, unless another has replaced it.
+func (rs *Rooms[S, I]) forget(r *room[S, I]) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if rs.rooms[r.id] == r {
+		delete(rs.rooms, r.id)
+	}
 }
