@@ -117,16 +117,46 @@ func replay(m *match, data []byte) {
 	}
 }
 
-// On a clock that waits for the rooms, every tick runs, also across the end of a match.
+// On a clock that waits for the rooms, the only pause is for the payout between two matches.
 func TestPlay(t *testing.T) {
-	for _, name := range []string{Nothing, SQLite, Savepoint} {
+	for name, pause := range map[string]float64{Nothing: 0, SQLite: 0.05, Savepoint: 0} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, err := Play(t.Context(), name, t.TempDir(), Load{Rooms: 3, Length: 30, WarmUp: time.Second, Duration: 2 * time.Second})
 				require.NoError(t, err)
-				require.InDelta(t, 1, c.Ran, 0.03)
+				require.InDelta(t, 1, c.Ran, 0.03+pause)
 				require.Positive(t, c.LiveHeap)
 			})
 		})
 	}
+}
+
+// In real time, every server gets the inputs of its connections, and pays the scores.
+func TestPlay_InputsArePaid(t *testing.T) {
+	load := Load{Rooms: 1, Length: 100, WarmUp: time.Second, Duration: 6 * time.Second}
+	_, first := matchSetup(1, load.Length)
+	dir := t.TempDir()
+	for _, name := range []string{SQLite, Savepoint} {
+		synctest.Test(t, func(t *testing.T) {
+			_, err := Play(t.Context(), name, dir, load)
+			require.NoError(t, err)
+		})
+	}
+	hand, err := openHandServer(dir)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, hand.close()) }()
+	typed, err := openTypedServer(dir, false)
+	require.NoError(t, err)
+	defer func() { require.NoError(t, typed.close()) }()
+
+	total := 0
+	for _, account := range first.Accounts {
+		var coins int
+		require.NoError(t, hand.db.QueryRow("SELECT coins FROM wallets WHERE account = ?", account).Scan(&coins))
+		w, err := typed.wallets.Load(t.Context(), account)
+		require.NoError(t, err)
+		require.Equal(t, coins, w.Value.Coins)
+		total += coins
+	}
+	require.Positive(t, total)
 }

@@ -1,8 +1,11 @@
 package arena
 
 import (
+	"bytes"
+	"context"
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 )
 
@@ -20,39 +23,66 @@ func matchSetup(n, length int) (id string, s setup) {
 	return fmt.Sprintf("m%07d", n), s
 }
 
-// clients stand in for the eight connections of a room. They send inputs and receive frames.
+// A link connects players to a match that runs in real time.
+type link interface {
+	// send passes an input to the next tick.
+	send(account string, in input) error
+	// frames yields a player's latest frame after each tick, until the match is paid.
+	frames(ctx context.Context, account string) iter.Seq2[[]byte, error]
+}
+
+// connect stands in for the connection of one player, who answers each frame, until the match ends.
+func connect(ctx context.Context, l link, s setup, seat uint8) error {
+	random, account := rand.New(rand.NewPCG(s.Seed, uint64(seat))), s.Accounts[seat]
+	for _, err := range l.frames(ctx, account) {
+		if in, ok := drawInput(random, seat); ok && err == nil {
+			err = l.send(account, in)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// drawInput returns what a player does at a tick. A player sends an input at half of the ticks, and
+// fires with three in four.
+func drawInput(random *rand.Rand, seat uint8) (in input, ok bool) {
+	bits := random.Uint64()
+	in = input{Seat: seat, DX: int8(bits), DY: int8(bits >> 8), Aim: uint8(bits >> 16), Fire: (bits>>24)%4 != 0}
+	return in, bits>>63 != 0
+}
+
+// clients are the eight players of a match that is played without sleeping.
 type clients struct {
 	random *rand.Rand
 	sent   []input
-	frame  []byte
 }
 
 func newClients(n int) *clients { return &clients{random: rand.New(rand.NewPCG(uint64(n), 0))} }
 
-// inputs returns the inputs for the next tick, which are valid until the next call. A player sends
-// one at half of the ticks, and fires with three in four.
+// inputs returns the inputs for the next tick, which are valid until the next call.
 func (c *clients) inputs() []input {
 	c.sent = c.sent[:0]
 	for seat := range uint8(seats) {
-		bits := c.random.Uint64()
-		if bits>>63 == 0 {
-			continue
+		if in, ok := drawInput(c.random, seat); ok {
+			c.sent = append(c.sent, in)
 		}
-		c.sent = append(c.sent, input{
-			Seat: seat, DX: int8(bits), DY: int8(bits >> 8), Aim: uint8(bits >> 16), Fire: (bits>>24)%4 != 0,
-		})
 	}
 	return c.sent
 }
 
-// show encodes a frame for each player, with the bodies in that player's range.
-func (c *clients) show(m *match) {
+// frame encodes the bodies in a player's range. The result is new, because a connection keeps it.
+func (m *match) frame(account string) ([]byte, error) {
 	for seat := range m.Players {
-		p := &m.Players[seat]
-		frame := binary.LittleEndian.AppendUint32(c.frame[:0], uint32(m.Tick))
-		frame = appendVisible(frame, m.Drones, p)
-		c.frame = appendVisible(frame, m.Shots, p)
+		if p := &m.Players[seat]; p.Account == account {
+			var buffer [2048]byte
+			frame := binary.LittleEndian.AppendUint32(buffer[:0], uint32(m.Tick))
+			frame = appendVisible(frame, m.Drones, p)
+			return bytes.Clone(appendVisible(frame, m.Shots, p)), nil
+		}
 	}
+	return nil, fmt.Errorf("%s does not play this match", account)
 }
 
 func appendVisible(frame []byte, bodies []body, p *player) []byte {

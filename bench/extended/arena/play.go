@@ -14,8 +14,8 @@ import (
 	"github.com/liap-tui/savepoint/bench/internal/host"
 )
 
-// A Load is a number of rooms that play in real time, each on a goroutine of its own. A match that
-// ends is paid, and the room starts another.
+// A Load is a number of rooms that play in real time. Each has a goroutine, and so has each of its
+// connections. A match that ends is paid, and the room starts another.
 type Load struct {
 	Rooms       int
 	Length      int           // the ticks in a match
@@ -43,60 +43,60 @@ func Play(ctx context.Context, name, dir string, l Load) (c Cost, err error) {
 	defer func() { err = errors.Join(err, s.close()) }()
 	ctx, stop := context.WithCancelCause(ctx)
 	h := &hall{Load: l, server: s, fail: stop}
-	defer h.rooms.Wait()
+	defer h.running.Wait()
 	defer stop(nil)
+	h.start = h.startByHand
+	if typed, ok := s.(*typedServer); ok {
+		if h.start, err = typed.runRooms(ctx, h.countTick); err != nil {
+			return c, err
+		}
+	}
 	random := rand.New(rand.NewPCG(1, 1))
 	for range l.Rooms {
 		first := time.Now().Add(time.Duration(random.Float64() * float64(l.WarmUp) * 5 / 6))
-		h.rooms.Go(func() { h.run(ctx, first) })
+		h.running.Go(func() { h.run(ctx, first) })
 	}
 	return h.measure(ctx)
 }
+
+// A starter starts a match in real time.
+type starter func(ctx context.Context, id string, s setup) (link, error)
 
 // A hall is the rooms of a load.
 type hall struct {
 	Load
 	server  server
+	start   starter
 	fail    func(error) // stops the load
-	rooms   sync.WaitGroup
+	running sync.WaitGroup
 	matches atomic.Int64
 	ticks   atomic.Int64
 }
 
-// run plays the matches of one room until ctx is done. Its ticks are due at multiples of tickTime
-// after first.
+func (h *hall) countTick() { h.ticks.Add(1) }
+
+// run plays the matches of one room from the given time, until ctx is done.
 func (h *hall) run(ctx context.Context, first time.Time) {
 	time.Sleep(time.Until(first))
 	for ctx.Err() == nil {
-		if err := h.playMatch(ctx, first); err != nil {
+		id, s := matchSetup(int(h.matches.Add(1)), h.Length)
+		l, err := h.start(ctx, id, s)
+		if err != nil {
 			h.fail(err)
+			return
 		}
+		var connections sync.WaitGroup
+		for seat := range uint8(seats) {
+			connections.Go(func() {
+				ctx, cancel := context.WithCancel(ctx) // A request has a context of its own.
+				defer cancel()
+				if err := connect(ctx, l, s, seat); err != nil {
+					h.fail(err)
+				}
+			})
+		}
+		connections.Wait()
 	}
-}
-
-func (h *hall) playMatch(ctx context.Context, first time.Time) error {
-	n := int(h.matches.Add(1))
-	r, err := h.server.start(matchSetup(n, h.Length))
-	if err != nil {
-		return err
-	}
-	c := newClients(n)
-	for range h.Length {
-		time.Sleep(tickTime - time.Since(first)%tickTime)
-		if ctx.Err() != nil {
-			return nil
-		}
-		if err := r.tick(c); err != nil {
-			return err
-		}
-		h.ticks.Add(1)
-	}
-	h.rooms.Go(func() {
-		if err := r.finish(); err != nil {
-			h.fail(err)
-		}
-	})
-	return nil
 }
 
 func (h *hall) measure(ctx context.Context) (c Cost, err error) {

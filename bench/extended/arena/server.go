@@ -18,18 +18,18 @@ const commitDelay = 100 * time.Millisecond
 
 // A server stores matches and their rewards. It is safe for concurrent use.
 type server interface {
-	start(id string, s setup) (room, error)
+	start(id string, s setup) (table, error)
 	// checkpoint does the work that the database has deferred.
 	checkpoint() error
 	vacuum() error
 	close() error
 }
 
-// A room is a match in play. One goroutine uses it.
-type room interface {
-	// tick advances the match and shows it to the clients, without waiting for the disk. It may
-	// return the error of an earlier write.
-	tick(c *clients) error
+// A table is a match whose caller sets the pace. One goroutine uses it.
+type table interface {
+	// tick advances the match without waiting for the disk. It may return the error of an earlier
+	// write.
+	tick(inputs []input) error
 	// finish pays the players of a match that has ended, and waits until all of it is durable.
 	finish() error
 }
@@ -50,17 +50,17 @@ func open(name, dir string) (server, error) {
 // forgetful is the server that stores nothing, and so shows what the game itself costs.
 type forgetful struct{}
 
-func (forgetful) start(_ string, s setup) (room, error) { return &forgetfulRoom{newMatch(s)}, nil }
-func (forgetful) checkpoint() error                     { return nil }
-func (forgetful) vacuum() error                         { return nil }
-func (forgetful) close() error                          { return nil }
+func (forgetful) start(_ string, s setup) (table, error) { return &forgetfulTable{newMatch(s)}, nil }
+func (forgetful) checkpoint() error                      { return nil }
+func (forgetful) vacuum() error                          { return nil }
+func (forgetful) close() error                           { return nil }
 
-type forgetfulRoom struct{ match match }
+type forgetfulTable struct{ match match }
 
-func (r *forgetfulRoom) tick(c *clients) error {
-	r.match.advance(c.inputs())
-	c.show(&r.match)
+func (t *forgetfulTable) tick(inputs []input) error {
+	t.match.advance(inputs)
 	return nil
 }
 
-func (r *forgetfulRoom) finish() error { return nil }
+func (t *forgetfulTable) state() *match { return &t.match }
+func (t *forgetfulTable) finish() error { return nil }

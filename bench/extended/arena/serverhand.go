@@ -68,7 +68,7 @@ func openHandServer(dir string) (s *handServer, err error) {
 	return s, nil
 }
 
-func (s *handServer) start(id string, first setup) (room, error) {
+func (s *handServer) start(id string, first setup) (table, error) {
 	r := &handRoom{server: s, id: id, match: newMatch(first)}
 	return r, r.logKeyframe()
 }
@@ -171,10 +171,8 @@ type handRoom struct {
 	inputs []byte // of the ticks since the last row
 }
 
-func (r *handRoom) tick(c *clients) error {
-	inputs := c.inputs()
+func (r *handRoom) tick(inputs []input) error {
 	r.match.advance(inputs)
-	c.show(&r.match)
 	r.inputs = appendInputs(r.inputs, inputs)
 	if r.match.Tick%inputTicks != 0 && !r.match.ended() {
 		return nil
@@ -191,4 +189,5 @@ func (r *handRoom) logKeyframe() error {
 	return r.server.log(logRow{game: r.id, keyframe: true, tick: r.match.Tick, data: keyframe(&r.match)})
 }
 
+func (r *handRoom) state() *match { return &r.match }
 func (r *handRoom) finish() error { return r.server.pay(r) }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"path/filepath"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
+	"github.com/liap-tui/savepoint/room"
 )
 
 type started struct{ Setup setup }
@@ -93,8 +95,8 @@ func openTypedServer(dir string, recorded bool) (s *typedServer, err error) {
 	return s, nil
 }
 
-func (s *typedServer) start(id string, first setup) (room, error) {
-	r := &typedRoom{server: s, id: id, ref: s.matches.Ref(id)}
+func (s *typedServer) start(id string, first setup) (table, error) {
+	r := &typedTable{server: s, id: id, ref: s.matches.Ref(id)}
 	r.previous = r.ref.Go(context.Background(), started{first})
 	return r, r.previous.Err()
 }
@@ -110,21 +112,63 @@ func (s *typedServer) vacuum() error {
 
 func (s *typedServer) close() error { return s.db.Close() }
 
-type typedRoom struct {
+// runRooms runs package room, and returns the function that starts a match in it. It calls count at
+// each tick.
+func (s *typedServer) runRooms(ctx context.Context, count func()) (starter, error) {
+	rooms, err := room.Run(ctx, s.matches, room.Game[match, input]{
+		Rate:   ticksPerSecond,
+		Phases: []string{"playing", "ended"},
+		Tick: func(_ *match, sent []room.Input[input]) savepoint.Event[match] {
+			count()
+			inputs := make([]input, len(sent))
+			for i := range sent {
+				inputs[i] = sent[i].Value
+			}
+			return ticked{inputs}
+		},
+		Frame: (*match).frame,
+		Over:  (*match).ended,
+		Pay: func(m *match, payout *room.Payout) savepoint.Event[match] {
+			for _, p := range m.Players {
+				payout.Add(s.wallets, p.Account, earned{int(p.Score)})
+			}
+			return paid{}
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context, id string, first setup) (link, error) {
+		return roomLink{rooms, id}, rooms.Start(ctx, id, started{first})
+	}, nil
+}
+
+type roomLink struct {
+	rooms *room.Rooms[match, input]
+	id    string
+}
+
+func (l roomLink) send(account string, in input) error {
+	if err := l.rooms.Send(l.id, account, in); !errors.Is(err, savepoint.ErrNotFound) {
+		return err
+	}
+	return nil // The player has answered the last frame.
+}
+
+func (l roomLink) frames(ctx context.Context, account string) iter.Seq2[[]byte, error] {
+	return l.rooms.Frames(ctx, l.id, account)
+}
+
+// A typedTable stores the same events as a room, without waiting for the clock.
+type typedTable struct {
 	server   *typedServer
 	id       string
 	ref      savepoint.Ref[match]
 	previous *savepoint.Ack // of the latest write
 }
 
-func (r *typedRoom) tick(c *clients) error {
-	ack := r.ref.GoUpdate(context.Background(), func(m *savepoint.Machine[match]) error {
-		if err := m.Append(ticked{c.inputs()}); err != nil {
-			return err
-		}
-		c.show(m.State())
-		return nil
-	}, savepoint.Within(commitDelay))
+func (r *typedTable) tick(inputs []input) error {
+	ack := r.ref.Go(context.Background(), ticked{inputs}, savepoint.Within(commitDelay))
 	previous := r.previous
 	r.previous = ack
 	select {
@@ -135,7 +179,7 @@ func (r *typedRoom) tick(c *clients) error {
 	}
 }
 
-func (r *typedRoom) finish() error {
+func (r *typedTable) finish() error {
 	return r.server.db.Update(context.Background(), func(tx *savepoint.Tx) error {
 		m, err := r.server.matches.In(tx, r.id)
 		if err != nil {

@@ -40,7 +40,7 @@ func sizeAfter(name, dir string, matches, length int) (bytes int64, err error) {
 
 // playThrough plays and pays the matches from 1 to the given number.
 func playThrough(s server, matches, length int) (err error) {
-	rooms := make([]room, matches)
+	rooms := make([]table, matches)
 	connected := make([]*clients, matches)
 	for i := range rooms {
 		if rooms[i], err = s.start(matchSetup(i+1, length)); err != nil {
@@ -50,7 +50,7 @@ func playThrough(s server, matches, length int) (err error) {
 	}
 	for range length {
 		for i, r := range rooms {
-			if err := r.tick(connected[i]); err != nil {
+			if err := r.tick(connected[i].inputs()); err != nil {
 				return err
 			}
 		}
