@@ -84,6 +84,7 @@ var features = []feature{
 	{"resume", 45, []string{"timers"}, anywhere},
 	{"clockback", 30, nil, anywhere},
 	{"concurrent", 40, nil, anywhere},
+	{"rooms", 40, nil, anywhere},
 
 	// Reads.
 	{"labels", 50, nil, anywhere},

@@ -68,6 +68,9 @@ func Run(t *testing.T, c Config) {
 	if path := os.Getenv(childVariable); path != "" {
 		runChild(path, c.Engine)
 	}
+	if path := os.Getenv(hallVariable); path != "" {
+		runHallChild(path, c.Engine)
+	}
 	if path := os.Getenv(planVariable); path != "" {
 		runPlan(path, t.Name(), c.Engine)
 		return
