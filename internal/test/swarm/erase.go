@@ -30,7 +30,12 @@ func (w *world) mayPurge() bool {
 
 func (w *world) opVacuum(name) {
 	w.log("Vacuum")
-	w.must("Vacuum", vacuum(w.db))
+	if w.on("live") && w.env.engine == nil { // The command makes the server call it.
+		_, err := w.runCLI(nil, []string{"vacuum", w.path(), "-yes"})
+		w.must("vacuum", err)
+	} else {
+		w.must("Vacuum", vacuum(w.db))
+	}
 	w.use("vacuum")
 }
 
