@@ -39,13 +39,14 @@ func (l *jsonList) end() {
 	l.c.out.WriteString("\n]\n")
 }
 
-// recordPrinter prints records as a table, as a JSON array, or as JSON lines.
+// recordPrinter prints records as a table, as a JSON array, as JSON lines, or as CSV.
 type recordPrinter struct {
 	c     *call
 	named bool // the rows name the machine
 	kinds bool // the rows also name its kind
 	wide  bool // untruncated lines, with the phases
 	lines bool // JSON lines
+	csv   *recordSheet
 
 	failed bool // the search has failed, so an empty result proves nothing
 
@@ -77,6 +78,10 @@ func newRecordPrinter(c *call, named, wide bool) *recordPrinter {
 func (p *recordPrinter) print(r *savepoint.AnyRecord, err error, changes ...display.Change) {
 	if err != nil {
 		p.problem(r, err)
+		return
+	}
+	if p.csv != nil {
+		p.csv.print(r, changes)
 		return
 	}
 	if p.c.json {
@@ -182,6 +187,10 @@ func (p *recordPrinter) problem(r *savepoint.AnyRecord, err error) {
 	if gap, ok := errors.AsType[*savepoint.GapError](err); ok {
 		p.lost += int(gap.To - gap.From)
 	}
+	if p.csv != nil {
+		p.c.note("%s", withoutPrefix(text))
+		return
+	}
 	if p.c.json {
 		p.buf = fmt.Appendf(p.buf[:0], `{"kind":%s,"id":%s,"seq":%d,"problem":%s}`, display.AppendString(nil, r.Kind), display.AppendString(nil, r.ID), r.Seq, display.AppendString(nil, text))
 		p.json()
@@ -197,7 +206,7 @@ func (p *recordPrinter) end() error {
 	if p.c.json && !p.lines {
 		p.list.end()
 	}
-	if empty := p.day == "" && p.lost == 0; empty && !p.failed && !p.c.json && !p.lines {
+	if empty := p.day == "" && p.lost == 0 && (p.csv == nil || p.csv.rows == 0); empty && !p.failed && !p.c.json && !p.lines {
 		p.c.note("no matching records")
 	}
 	if errors.Is(p.unknown, savepoint.ErrNewer) {
@@ -205,8 +214,12 @@ func (p *recordPrinter) end() error {
 	} else if p.unknown != nil {
 		p.c.note("some saves are shown as stored, not as changes: %s", term.Printable(strings.TrimPrefix(p.unknown.Error(), libraryPrefix)))
 	}
-	if p.lost > 0 {
-		return problemsf("%s cannot be read", term.Count(p.lost, "record"))
+	var err error
+	if p.csv != nil {
+		err = p.csv.end()
 	}
-	return nil
+	if p.lost > 0 {
+		return errors.Join(err, problemsf("%s cannot be read", term.Count(p.lost, "record")))
+	}
+	return err
 }

@@ -72,7 +72,7 @@ func (p *historyPrinter) finish(ctx context.Context) error {
 func (p *recordPrinter) printAll(ctx context.Context, d *database, records ...savepoint.AnyRecord) {
 	byMachine := map[[2]string][]int{}
 	for i, r := range records {
-		if key := [2]string{r.Kind, r.ID}; !p.c.json && (r.Name == record.Changed || r.Name == record.Replaced) {
+		if key := [2]string{r.Kind, r.ID}; !p.c.json && p.csv == nil && (r.Name == record.Changed || r.Name == record.Replaced) {
 			byMachine[key] = append(byMachine[key], i)
 		}
 	}

@@ -26,7 +26,16 @@ shows the machine's phase, and the seq and time of its latest record. If the
 file hides IDs (HideIDs), the order is unspecified and -prefix is not supported.
 
 -label lists the machines whose latest state has a label (see Kind.Labels), even
-if their records are archived. It requires a running server or your Go types.`,
+if their records are archived. It requires a running server or your Go types.
+
+-csv prints a table for a spreadsheet, with a row for each machine. Its columns
+can be kind, id, seq, pos, phase, version, created, updated, revision, deleted,
+and paths in the latest state, which start with "state" and require a kind:
+
+  ls games.db match -phase over -csv -columns 'id,state.Seats[0].Gold'
+
+Archived machines are included. If a state is not stored, as during a game with
+Kind.Unrecorded, it requires a running server or your Go types.` + csvHelp,
 		remedies: []remedy{typesFromServer},
 		flags: func(f *flag.FlagSet) {
 			f.IntVar(&o.recent, "recent", 0, "list the `n` most recently written machines, latest first")
@@ -36,6 +45,7 @@ if their records are archived. It requires a running server or your Go types.`,
 			f.Var(&since, "since", "list only machines written since this `time` or age (such as 10m)")
 			f.Var(&until, "until", "list only machines not written after this `time` or age (such as 10m)")
 			f.BoolVar(&o.Deleted, "deleted", false, "include deleted machines")
+			o.csv.define(f)
 		},
 		run: func(ctx context.Context, c *call) error {
 			o.Since, o.Until = since.Time, until.Time
@@ -45,6 +55,9 @@ if their records are archived. It requires a running server or your Go types.`,
 			if o.label != "" && c.arg(1) == "" {
 				return usageErrorf("-label requires a kind: %s ls %s <kind>", c.name, c.args[0])
 			}
+			if err := o.csv.check(c); err != nil {
+				return err
+			}
 			return c.read(ctx, func(d *database) error { return o.list(ctx, c, d) })
 		}}
 }
@@ -53,6 +66,7 @@ type lsOptions struct {
 	savepoint.ListOptions
 	label  string // unlike ListOptions.Label, it works without the kind's types if a server has them
 	recent int    // if positive, list only this many machines, most recently written first
+	csv    csvFlags
 }
 
 func (o *lsOptions) list(ctx context.Context, c *call, d *database) error {
@@ -63,35 +77,51 @@ func (o *lsOptions) list(ctx context.Context, c *call, d *database) error {
 	if err != nil {
 		return err
 	}
+	if o.csv.on {
+		return o.printCSV(ctx, c, d, labeled)
+	}
 	p := headPrinter{c: c, table: c.table("llr"), list: jsonList{c: c}}
 	if !c.json {
 		p.table.Header("KIND", "MACHINE", "RECORD", "PHASE", "WRITTEN (UTC)")
 	}
-	latest := recentHeads{most: o.recent}
 	corrupt := 0
-	err = d.heads(ctx, c.arg(1), o.ListOptions, func(h savepoint.Head, err error) error {
+	err = o.each(ctx, d, c.arg(1), labeled, func(h *savepoint.Head, err error) error {
+		if err != nil {
+			corrupt++
+		}
+		p.print(h, err)
+		return nil
+	})
+	p.end()
+	if err == nil && corrupt > 0 {
+		err = problemsf("%s cannot be read", term.Count(corrupt, "machine"))
+	}
+	return err
+}
+
+// each calls fn for the machines that o selects, and for those whose heads cannot be read.
+func (o *lsOptions) each(ctx context.Context, d *database, kind string, labeled map[string]string, fn func(*savepoint.Head, error) error) error {
+	latest := recentHeads{most: o.recent}
+	err := d.heads(ctx, kind, o.ListOptions, func(h savepoint.Head, err error) error {
 		problem, hasLabel := labeled[h.ID]
 		if err == nil && problem != "" {
 			err = errors.New(problem)
 		}
 		switch {
 		case err != nil:
-			corrupt++
-			p.print(&h, err)
+			return fn(&h, err)
 		case o.label != "" && !hasLabel:
 		case o.recent > 0:
 			latest.add(h)
 		default:
-			p.print(&h, nil)
+			return fn(&h, nil)
 		}
 		return nil
 	})
 	for _, h := range latest.sorted() {
-		p.print(&h, nil)
-	}
-	p.end()
-	if err == nil && corrupt > 0 {
-		err = problemsf("%s cannot be read", term.Count(corrupt, "machine"))
+		if err := fn(&h, nil); err != nil {
+			return err
+		}
 	}
 	return err
 }

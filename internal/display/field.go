@@ -226,19 +226,29 @@ func (f *Field) Missing() string {
 	if len(f.reached) > 0 {
 		where = c.path(f.reached)
 	}
-	if list, ok := f.nearest.([]any); ok {
+	return c.describe(where, f.nearest)
+}
+
+// describe tells what a path can select in v, which is the value at where.
+func (s schema) describe(where string, v any) string {
+	if list, ok := v.([]any); ok {
 		return fmt.Sprintf("%s is a list of length %d, whose indexes start at [0]", where, len(list))
 	}
-	keys, _ := keysOf(f.nearest)
+	keys, _ := keysOf(v)
 	var names []string
-	for _, key := range slices.DeleteFunc(keys, c.isHidden) {
-		names = append(names, c.path([]any{key}))
+	for _, key := range slices.DeleteFunc(keys, s.isHidden) {
+		names = append(names, s.path([]any{key}))
 	}
-	if names == nil {
-		return where + " has no fields or elements"
+	return where + " " + having(names)
+}
+
+// having returns the predicate of a sentence that lists the fields or keys of a value.
+func having(names []string) string {
+	if len(names) == 0 {
+		return "has no fields or elements"
 	}
 	if most := 40; len(names) > most {
 		names = append(names[:most], "...")
 	}
-	return where + " has " + strings.Join(names, ", ")
+	return "has " + strings.Join(names, ", ")
 }

@@ -1,9 +1,10 @@
-// Package csvfile reads tables with a header row, as spreadsheets and database tools save them.
+// Package csvfile reads tables with a header row, as spreadsheets and database tools save them,
+// and writes tables for spreadsheets.
 //
-// The separator may be a comma, a semicolon, a tab or a pipe, or the character that a first line
-// such as "sep=;" declares. Lines may end in LF, CRLF or CR. Title lines above the header, blank
-// rows and repeated headers are skipped. So are the line of dashes and the row count that psql
-// prints.
+// In the input, the separator may be a comma, a semicolon, a tab or a pipe, or the character that a
+// first line such as "sep=;" declares. Lines may end in LF, CRLF or CR. Title lines above the
+// header, blank rows and repeated headers are skipped. So are the line of dashes and the row count
+// that psql prints.
 package csvfile
 
 import (

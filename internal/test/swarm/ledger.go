@@ -34,6 +34,7 @@ func (w *world) checkLedger(live bool, kinds []string) {
 			continue
 		}
 		field := pick(rng, w.ledgerFields(k))
+		w.checkTable(live, k, kind, field)
 		args := []string{"query", w.path(), "-kind", kind, "-field", field.path, "-n", "0", "-json"}
 		match := everything
 		if rng.IntN(3) == 0 {
@@ -44,13 +45,7 @@ func (w *world) checkLedger(live bool, kinds []string) {
 			args = append(args, "-newest")
 		}
 		w.log("the command runs %q; live: %t", args[2:], live)
-		var out []byte
-		var err error
-		if live {
-			out, err = w.runCLI(nil, args, w.readingTool()...)
-		} else {
-			out, err = w.runCommand(w.commandOptions(), nil, true, args...)
-		}
+		out, err := w.runReader(live, args)
 		var lines []ledgerLine
 		if len(out) > 0 {
 			w.must("query -field", json.Unmarshal(out, &lines))
@@ -65,6 +60,14 @@ func (w *world) checkLedger(live bool, kinds []string) {
 			}
 		}
 	}
+}
+
+// runReader runs a command through the server if live is set, and otherwise on the file.
+func (w *world) runReader(live bool, args []string) ([]byte, error) {
+	if live {
+		return w.runCLI(nil, args, w.readingTool()...)
+	}
+	return w.runCommand(w.commandOptions(), nil, true, args...)
 }
 
 func (w *world) storedNames() (names []string) {
