@@ -14,6 +14,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
+	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/keep"
 )
 
@@ -100,6 +101,7 @@ func TestLogField_ChangedRule(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "r.db")
 	play := func(k savepoint.Kind[rubber], events ...savepoint.Event[rubber]) *savepoint.DB {
 		db := openLogged(t, path, true)
+		bridge.Of(db).AcceptRules()
 		s, err := savepoint.Register(db, k)
 		require.NoError(t, err)
 		for _, e := range events {

@@ -17,6 +17,7 @@ import (
 // newRule is a release whose Apply gives the stored moves another result.
 func newRule(k *savepoint.Kind[game]) {
 	k.Version, k.Events["move"] = savepoint.V(1, 1, 0), loudMove{}
+	k.ReplaysFrom = k.Version
 }
 
 type loudMove move
@@ -29,7 +30,6 @@ func TestRules_TheGamesKeepTheirStates(t *testing.T) {
 	h.move(old)
 	next := h.run(release{Name: "new", kind: newRule}).awaitStep("serving")
 	require.NoError(t, old.wait())
-	assert.Contains(t, next.output(), "this release changes a rule")
 	h.finish(next)
 }
 

@@ -29,7 +29,8 @@ func TestMachine_ChangedRule(t *testing.T) {
 	require.NoError(t, err)
 	defer db.Close()
 	s, err = savepoint.Register(db, savepoint.Kind[Table]{
-		Name: "tables", Version: savepoint.V(1, 1, 0), Events: savepoint.Events[Table]{"bet": doubleBet{}}, Unrecorded: true,
+		ReplaysFrom: savepoint.V(1, 1, 0),
+		Name:        "tables", Version: savepoint.V(1, 1, 0), Events: savepoint.Events[Table]{"bet": doubleBet{}}, Unrecorded: true,
 		Phase: func(t *Table) string { return t.Phase },
 	})
 	require.NoError(t, err)

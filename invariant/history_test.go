@@ -27,6 +27,7 @@ func TestCheck_ContinuesAfterAChangedRule(t *testing.T) {
 	require.NoError(t, db.Close())
 
 	k.Version, k.Events = savepoint.V(1, 1, 0), savepoint.Events[kitty]{"staked": stakedTwo{}}
+	k.ReplaysFrom = k.Version
 	db, s = openAt(t, path, k)
 	play(t, s, "g", stakedTwo{1}, stakedTwo{1})
 
@@ -58,6 +59,7 @@ func TestCheck_ContinuesAtARecordedState(t *testing.T) {
 	require.NoError(t, db.Close())
 
 	k.Version, k.Events = savepoint.V(1, 1, 0), savepoint.Events[kitty]{"staked": stakedTwo{}}
+	k.ReplaysFrom = k.Version
 	db, _ = openAt(t, path, k)
 	var broken []uint64
 	for v, err := range written("kitty", "`Chips` is at least 0").Check(t.Context(), db, all) {

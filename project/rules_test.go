@@ -43,6 +43,7 @@ func TestWinnerAt_ChangedRule(t *testing.T) {
 	require.NoError(t, games.DB().Close())
 
 	k.Version, k.Events = savepoint.V(1, 1, 0), savepoint.Events[Game]{"won": wonByEve{}}
+	k.ReplaysFrom = k.Version
 	games = must(savepoint.Register(openWith(t, path, savepoint.Options{}), k))
 	for id, want := range map[string][]string{
 		"plain": {"ann"}, "later events": {"ann", "cy"}, "deleted": {"ann", "cy"}, "reopened": {"ann", ""},

@@ -144,6 +144,9 @@ func (db *DB) checkReplay(ctx context.Context, at Address, st any, h *record.Hea
 	case match == SumUnknown && k.Patched == nil:
 		db.Maintainer.Unchecked()
 	}
+	if match != SumEqual && k.GivesUp(h.Version) {
+		return k.errTailGivenUp(at.ID, h, seq)
+	}
 	return nil
 }
 

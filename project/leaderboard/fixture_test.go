@@ -19,6 +19,7 @@ import (
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // A duel is a game of one move.
@@ -91,6 +92,7 @@ func (s setup) openGames(t *testing.T, path string) league {
 	if s.kind == nil {
 		s.kind = &duelKind
 	}
+	bridge.Of(db).AcceptRules() // Some tests change a rule.
 	duels, err := savepoint.Register(db, *s.kind)
 	require.NoError(t, err)
 	_, foul := s.kind.Events["won"].(duelFoul)

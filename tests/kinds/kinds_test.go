@@ -99,7 +99,7 @@ func TestRegister_UnknownPhase(t *testing.T) {
 		}
 		return d, nil
 	}}}
-	s, err := savepoint.Register(db, migrated)
+	s, err := savepoint.Register(dbtest.AcceptRules(db), migrated)
 	require.NoError(t, err)
 	assert.Equal(t, "playing", dbtest.Load(t, s, "g").Phase)
 	require.NoError(t, db.Close())

@@ -45,8 +45,8 @@ func TestRules_AfterACrashThePreviousReleaseRunsFirst(t *testing.T) {
 	c := openClub(t, path, savepoint.Options{})
 	c.stop()
 	assert.Regexp(t, `WARN.*replays that no digest confirms.* machines=1 first="\[busy playing\]"`, c.logged())
-	_, err = rehearseClub(t, path, newRule)
-	require.NoError(t, err)
+	_, err = rehearseClub(t, path, newRule, givesUp)
+	dbtest.AssertError(t, err, savepoint.ErrProgram, "1 problem", `"busy applauded"`)
 
 	c = openClub(t, path, savepoint.Options{}, newRule)
 	for id, want := range map[string]int{"playing": 3, "applauded": 101, "busy playing": 3} {
@@ -323,7 +323,8 @@ func TestRules_ASnapshotByHandAcceptsAnOlderCrash(t *testing.T) {
 	dbtest.AssertError(t, err, savepoint.ErrProgram, `"busy playing"`, "call Store.Snapshot")
 	c = openClub(t, path, savepoint.Options{}, minorVersion(1))
 	dbtest.Must(t)(c.Snapshot(t.Context(), "busy playing"))
+	dbtest.Must(t)(c.Snapshot(t.Context(), "busy applauded"))
 	c.stop()
-	_, err = rehearseClub(t, path, newRule, minorVersion(2))
+	_, err = rehearseClub(t, path, newRule, minorVersion(2), givesUp)
 	assert.NoError(t, err)
 }

@@ -44,7 +44,7 @@ func TestRules_ARollbackAndASecondDeployRepairTheGames(t *testing.T) {
 			openClub(t, path, savepoint.Options{}).stop()
 
 			_, err := rehearseClub(t, path, newRule)
-			require.NoError(t, err)
+			dbtest.AssertError(t, err, savepoint.ErrProgram, "1 problem", "Kind.ReplaysFrom") // Only replays are at stake.
 			c = openClub(t, path, savepoint.Options{}, newRule)
 			for id, want := range map[string]int{"playing": 3, "applauded": 101, "busy playing": 3} {
 				assert.Equal(t, want, c.points(id), id)
@@ -99,9 +99,9 @@ func TestRules_AnExtractShowsUnstoredMovesFromAnEarlierStrategy(t *testing.T) {
 		c = openClub(t, dbfile.Copied(t, path), savepoint.Options{Strategy: running})
 		extract := c.extract()
 		for _, change := range []func(*rallyKind){hitsTwice, newRule} {
-			rep, err := rehearseClub(t, extract, change, keepsNoMoves)
+			_, err := rehearseClub(t, extract, change, keepsNoMoves)
 			assert.ErrorContains(t, err, `"g"`, running)
-			assert.Contains(t, fmt.Sprint(rep.Warnings), `"finished"`, running)
+			assert.ErrorContains(t, err, `"finished"`, running)
 		}
 		rep, err := rehearseClub(t, extract, branchedRule, keepsNoMoves)
 		assert.NoError(t, err, running)

@@ -165,13 +165,11 @@ func TestRules_OnlyAMinorVersionDeclaresAChange(t *testing.T) {
 	c.stop()
 	for name, path := range sources {
 		t.Run(name, func(t *testing.T) {
-			rep, err := rehearseClub(t, path, newRule)
+			_, err := rehearseClub(t, path, newRule)
+			dbtest.AssertError(t, err, savepoint.ErrProgram, "1 problem", "in 5 of 6 machines", `version 1.0.0 in "g0" (record 2: Points)`)
+			rep, err := rehearseClub(t, path, newRule, givesUp)
 			require.NoError(t, err)
 			assert.True(t, rep.NewRules)
-			require.Len(t, rep.Warnings, 1)
-			dbtest.AssertError(t, rep.Warnings[0].Err, nil, "version 1.1.0 replays the moves of version 1.0.0 differently in 5 of 6 machines",
-				`"g0" (record 2: Points)`, `"g2"`, "Meta.Version")
-			assert.NotContains(t, rep.Warnings[0].Err.Error(), `"g3"`)
 
 			rep, err = rehearseClub(t, path, branchedRule)
 			require.NoError(t, err)
@@ -192,29 +190,22 @@ func TestRules_OnlyAMinorVersionDeclaresAChange(t *testing.T) {
 
 func unchangedDoc(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
 
-func TestRules_TheWarningIsAboutTheRunningVersion(t *testing.T) {
+func TestRules_TheRefusalNamesTheLatestVersionThatIsLost(t *testing.T) {
 	path := dbtest.NewPath(t)
 	c := openClub(t, path, savepoint.Options{})
-	c.hit("old", 1)
+	c.hit("old", 1, 1)
 	c.stop()
-	c = openClub(t, path, savepoint.Options{}, newRule)
-	c.hit("new", 1)
+	c = openClub(t, path, savepoint.Options{}, branchedRule)
+	c.hit("new", 1, 1)
 	c.stop()
 
-	rep, err := rehearseClub(t, path, newRule, func(k *rallyKind) { k.Version = savepoint.V(1, 2, 0) })
+	rep, err := rehearseClub(t, path, newRule, givesUp, minorVersion(2))
 	require.NoError(t, err)
-	assert.Empty(t, rep.Warnings)
 	assert.False(t, rep.NewRules, "the running release has the same rule")
 
-	rep, err = rehearseClub(t, path, func(k *rallyKind) { k.Version = savepoint.V(1, 2, 0) })
-	require.NoError(t, err)
-	require.Len(t, rep.Warnings, 1)
-	assert.ErrorContains(t, rep.Warnings[0].Err, `of version 1.1.0 differently in 1 of 2 machines in play, such as "new"`)
+	rep, err = rehearseClub(t, path, minorVersion(2))
+	dbtest.AssertError(t, err, savepoint.ErrProgram, "1 of 2 machines", `version 1.1.0 in "new"`, "savepoint.V(1, 2, 0)")
 	assert.True(t, rep.NewRules)
-
-	rep, err = rehearseClub(t, path, newRule)
-	require.NoError(t, err)
-	assert.Empty(t, rep.Warnings, "the version is not new")
 }
 
 func TestRules_KindsWithoutSnapshotsAtCloseNeedTheBranch(t *testing.T) {
@@ -244,6 +235,7 @@ func TestRules_TheRehearsalKnowsWhatCloseSkips(t *testing.T) {
 		rallyMigration(unchangedDoc)(k)
 		hitsTwice(k)
 		k.Version = savepoint.V(2, 1, 0)
+		givesUp(k)
 	}
 	_, err := rehearseClub(t, c.extract(), third)
 	dbtest.AssertError(t, err, savepoint.ErrProgram, "1 problem", `"unmigrated"`, "run migrate")

@@ -140,7 +140,7 @@ func compareStarts[S any](t *testing.T, ctx context.Context, o savepoint.Options
 		db, err := savepoint.OpenContext(opening, path, &o)
 		require.NoError(t, err)
 		defer db.Close()
-		s := dbtest.Succeeds[*savepoint.Store[S]](t)(savepoint.Register(db, next))
+		s := dbtest.Succeeds[*savepoint.Store[S]](t)(savepoint.Register(dbtest.AcceptRules(db), next))
 		note := func(values ...any) { seen = append(seen, fmt.Sprintf("%+v", values)) }
 		for saved, err := range kept(db).Active(ctx) {
 			require.NoError(t, err)

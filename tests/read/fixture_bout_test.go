@@ -144,7 +144,7 @@ func openBouts(t *testing.T, path string, large int64, o savepoint.Options, k sa
 	}
 	db := dbtest.Open(t, path, &o)
 	bridge.Of(db).SetLargeKind(large)
-	return dbtest.Succeeds[*savepoint.Store[bout]](t)(savepoint.Register(db, k))
+	return dbtest.Succeeds[*savepoint.Store[bout]](t)(savepoint.Register(dbtest.AcceptRules(db), k))
 }
 
 // run calls fn between a start and a Close.

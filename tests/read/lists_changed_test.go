@@ -110,9 +110,6 @@ func TestChangedPhase_IsRejected(t *testing.T) {
 				if o.ReadOnly {
 					require.NoError(t, err)
 					err = db.Rehearse(t.Context())
-					if k.Version == old.Version { // The replay notices it first.
-						want = []string{"a replay differs", "phase"}
-					}
 				}
 				dbtest.AssertError(t, err, nil, want...)
 				require.NoError(t, db.Close())

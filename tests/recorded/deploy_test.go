@@ -91,7 +91,7 @@ func TestDeploy_AfterUnrecordedMoves(t *testing.T) {
 		s.deploy(0, sourced).play(joined{"Ottoline"}).stop()
 		require.Equal(t, deployClean, deployRehearse(s, newRelease(0, sourced), 0))
 		deployRehearse(s, newRelease(0, sourced, withRule(times(2))), 1)
-		require.Contains(t, deployRehearse(s, newRelease(1, sourced), 0), "replays and undo can stop")
+		require.Contains(t, deployRehearse(s, newRelease(1, sourced), 1), "Kind.ReplaysFrom")
 	}
 }
 

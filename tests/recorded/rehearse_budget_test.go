@@ -51,12 +51,7 @@ func TestBudget_AllMovesThatFit(t *testing.T) {
 					assert.Empty(t, rep.Warnings, source)
 					assert.Equal(t, moves, rep.Moves, source)
 
-					rep, err = sampleRehearse(t, path, newRelease(0, mode, richOpening, withToast, endsWithToast))
-					if finished {
-						require.NoError(t, err, source)
-						require.Len(t, rep.Warnings, 1, source)
-						err = rep.Warnings[0].Err
-					}
+					_, err = sampleRehearse(t, path, newRelease(0, mode, richOpening, withToast, endsWithToast))
 					assert.ErrorContains(t, err, `"g"`, source)
 				}
 			})
@@ -92,10 +87,8 @@ func TestBudget_RareEventOfAFinishedGame(t *testing.T) {
 					assert.Empty(t, rep.Warnings, source)
 					assert.InDelta(t, 5000, rep.Moves, 1500, source)
 
-					rep, err = sampleRehearse(t, path, newRelease(0, with(withLouder)...))
-					require.NoError(t, err, source)
-					require.Len(t, rep.Warnings, 1, source)
-					assert.ErrorContains(t, rep.Warnings[0].Err, "boasted", source)
+					_, err = sampleRehearse(t, path, newRelease(0, with(withLouder)...))
+					assert.ErrorContains(t, err, "boasted", source)
 				}
 			})
 		}

@@ -37,7 +37,7 @@ func TestUnreplayable_ConfirmedBeforeTheChange(t *testing.T) {
 
 	require.NoError(t, s.DB().Rehearse(t.Context()))
 	s.stop()
-	require.Contains(t, log.String(), "1 of 1 recently finished machine differently")
+	require.NotContains(t, log.String(), "level=WARN")
 }
 
 // Each digest before a Rebuild differs, but one repetition of the Rebuild explains them all.

@@ -38,10 +38,11 @@ func TestUnreplayable_Verify(t *testing.T) {
 			for _, changed := range []rule{times(2), verifyRejecting} {
 				_, err := s.deploy(1, withRule(changed)).At(t.Context(), "g", savepoint.AtSeq(4))
 				require.Equal(t, c.lost, err != nil, err)
-				for _, command := range []string{"verify", "rehearse"} {
-					out := deployRun(s.stop(), cli.Kind(newRelease(1).kind), 0, command)
-					require.Equal(t, c.lost, strings.Contains(out, "1 of 2 machines cannot be replayed"), out)
-				}
+				out := deployRun(s.stop(), cli.Kind(newRelease(1).kind), 0, "verify")
+				require.Equal(t, c.lost, strings.Contains(out, "1 of 2 machines cannot be replayed"), out)
+				status := map[bool]int{false: 0, true: 1}[c.lost]
+				out = deployRun(s, cli.Kind(newRelease(1).kind), status, "rehearse")
+				require.Equal(t, c.lost, strings.Contains(out, "in 1 of 2 machines"), out)
 			}
 		})
 	}
@@ -72,9 +73,13 @@ func TestUnreplayable_FinalScoring(t *testing.T) {
 				end(s)
 				require.Equal(t, deployClean, deployRehearse(s, newRelease(0, mode, finalBonus(10)), 0))
 				for minor := range 2 {
-					out := deployRehearse(s, newRelease(minor, mode, finalBonus(50)), 0)
-					require.Equal(t, minor == 0 || !recorded, strings.Contains(out, "1 of 1 recently finished machine differently"), out)
-					require.Equal(t, !recorded, strings.Contains(out, "1 of 2 machines (1 in play, 1 recently finished) cannot"), out)
+					status := 1
+					if recorded && minor == 1 {
+						status = 0
+					}
+					out := deployRehearse(s, newRelease(minor, mode, finalBonus(50)), status)
+					require.Equal(t, !recorded, strings.Contains(out, "Kind.ReplaysFrom"), out)
+					require.Equal(t, minor == 0, strings.Contains(out, "raise the minor version"), out)
 				}
 			})
 		}
@@ -101,7 +106,7 @@ func TestUnreplayable_SampleInTheExtract(t *testing.T) {
 	s.deploy(0, unrecorded, erasable, finalBonus(50), func(r *release) { r.options.ReadOnly = true })
 	require.Empty(t, dbtest.ListIDs(t, s.Store, savepoint.ListOptions{}))
 	var rep findings.Report
-	require.NoError(t, bridge.Of(s.DB()).Rehearse(t.Context(), &rep))
-	require.Len(t, rep.Warnings, 1)
-	require.ErrorContains(t, rep.Warnings[0].Err, `22 of 22 recently finished machines differently, such as "g21"`)
+	require.ErrorIs(t, bridge.Of(s.DB()).Rehearse(t.Context(), &rep), savepoint.ErrProgram)
+	require.Len(t, rep.Problems, 22)
+	require.Equal(t, "g21", rep.Problems[0].ID)
 }

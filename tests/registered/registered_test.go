@@ -221,6 +221,7 @@ func TestMigration(t *testing.T) {
 	}}, {From: from, To: kind.Version, Event: "placed", Up: savepoint.StructMigration(func(e Placed) (Placed, error) {
 		return Placed{Square{e.At.Y, e.At.X}, Rook{}, e.From}, nil
 	})}}
+	kind.ReplaysFrom = kind.Version // The migrated events would write another Log.
 	within(t, path, kind, func(s *savepoint.Store[Board]) {
 		_, err := s.Migrate(t.Context(), savepoint.MigrateOptions{})
 		require.NoError(t, err)

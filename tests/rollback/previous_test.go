@@ -93,7 +93,7 @@ func openServed(t *testing.T, path string) *sp.DB {
 
 func served[S any](t *testing.T, path string, k sp.Kind[S]) *sp.Store[S] {
 	t.Helper()
-	s, err := sp.Register(openServed(t, path), k)
+	s, err := sp.Register(dbtest.AcceptRules(openServed(t, path)), k)
 	require.NoError(t, err)
 	return s
 }

@@ -15,6 +15,7 @@ import (
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/project"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
 var (
@@ -27,7 +28,7 @@ func open[S any](t *testing.T, path string, k sp.Kind[S]) *sp.Store[S] {
 	long.SkipOnWindows(t, "the admin socket")
 	db := must(sp.Open(path, &sp.Options{Admin: true, Logger: slog.New(slog.DiscardHandler)}))
 	t.Cleanup(func() { assert.NoError(t, db.Close()) })
-	s, err := sp.Register(db, k)
+	s, err := sp.Register(dbtest.AcceptRules(db), k)
 	require.NoError(t, err)
 	return s
 }

@@ -30,8 +30,12 @@ func ExplainRejected(ctx context.Context, db *core.DB, k *core.Kind, id string, 
 	if !ok || failed.Part != "event" || p.What == PointLatest {
 		return err
 	}
-	if env, _, _ := db.LogOf(k, id).Record(ctx, failed.Seq); env.Name == "" || !k.OtherRules(&env) {
+	env, _, _ := db.LogOf(k, id).Record(ctx, failed.Seq)
+	switch {
+	case env.Name == "" || !k.OtherRules(&env):
 		return err
+	case isGivenUp(k, &env):
+		return errGivenUp(k, failed.Seq)
 	}
 	return fmt.Errorf("%w: %w; %s", errs.ErrOtherRules, err, keepOldRule)
 }
@@ -182,11 +186,18 @@ type playedCheck struct {
 	redacted bool
 	// doubtful reports that moves of other rules were applied since the last match.
 	doubtful bool
+	// givenUp is a move on which the state in question depends, and that isGivenUp, or 0.
+	givenUp uint64
 }
 
 func (c *playedCheck) run(ctx context.Context) error {
 	if err := c.findSpan(ctx, c.seen); err != nil || c.from == nil || c.from.Seq == c.seq {
 		return err
+	}
+	if err := c.findGivenUp(ctx); err != nil {
+		return err
+	} else if c.givenUp > 0 {
+		return c.refuse(ctx)
 	}
 	err := c.replaySpan(ctx)
 	if core.IsProgramError(err) {
@@ -425,6 +436,9 @@ func (c *playedCheck) refuse(ctx context.Context) error {
 	if later.Reason == record.Rebuilt && c.repeatsRebuild(ctx, last, &later) {
 		c.PlayedSpan = PlayedSpan{Until: last, confirmed: last, rebuiltAt: last}
 		return nil
+	}
+	if c.givenUp > 0 {
+		return errGivenUp(c.log.Kind, c.givenUp)
 	}
 	from, to := c.suspects()
 	err = fmt.Errorf("%w: this release does not replay records %d to %d as they were played; %s",

@@ -55,6 +55,10 @@ func (d importer) continueFrom(ctx context.Context, s *record.Snapshot) error {
 		if err := d.DropSnapshotsBetween(ctx, r.Confirmed, d.Seq); err != nil {
 			return err
 		}
+	} else if k.GivesUp(d.Head.Version) && !d.Head.Recorded { // A difference may have vanished.
+		if err := d.DropSnapshotsBetween(ctx, r.Confirmed, d.Seq); err != nil {
+			return err
+		}
 	}
 	d.SetSnapshotState(st, enc)
 	if !readable {

@@ -1,6 +1,7 @@
 package rehearsal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,12 +23,14 @@ import (
 // A trial holds the result of rehearsing one machine.
 type trial struct {
 	verification.TrialFindings
-	err     error
-	exposed bool                           // its last moves may get other rules; see compareTail
-	sealed  bool                           // the machine has its own key
-	stale   bool                           // err is about the stored phase or labels, and includes its remedy
-	cause   verification.SuspectDivergence // what verdict has found
-	version uint64                         // of the kind, as stored in the head
+	id       string
+	finished bool
+	err      error
+	exposed  bool                           // its last moves may get other rules; see compareTail
+	sealed   bool                           // the machine has its own key
+	stale    bool                           // err is about the stored phase or labels, and includes its remedy
+	cause    verification.SuspectDivergence // what verdict has found
+	version  uint64                         // of the kind, as stored in the head
 
 	moves        int  // that were replayed
 	unreplayable bool // see report.Verify
@@ -135,6 +138,8 @@ func dependsOnTail(ctx context.Context, log core.StoredLog, h *record.Head, s *c
 func (t *trial) verify(ctx context.Context, r *rehearser, k *core.Kind, id string, h *record.Head, spans []verification.Span, latest *core.LoadedState) error {
 	return core.RetryRewritten(ctx, func() error {
 		*t = trial{
+			id:            id,
+			finished:      latest == nil,
 			version:       h.Version,
 			TrialFindings: verification.TrialFindings{Closing: r.storesAtClose(k, id, h)},
 		}
@@ -149,8 +154,8 @@ func (t *trial) verify(ctx context.Context, r *rehearser, k *core.Kind, id strin
 		t.Uncompared = t.Uncompared || v.Agreed < v.Report.Head
 		t.unreplayable = v.Report.Unreplayable
 		openTail := v.Agreed < v.Report.Head && len(t.Differences) == 0
-		if err == nil && openTail && latest != nil {
-			r.compareTail(k, id, latest, t)
+		if err == nil && openTail && (latest != nil || k.GivesUp(h.Version)) {
+			r.compareTail(k, id, cmp.Or(latest, &core.LoadedState{Latest: *h, Seq: v.Report.Head}), t)
 		}
 		return err
 	})

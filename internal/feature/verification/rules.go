@@ -19,6 +19,7 @@ import (
 type rulesMet struct {
 	declared bool   // one of them may follow other rules
 	other    uint64 // the latest version among them that declares other rules, or 0
+	givenUp  bool   // the kind gives up the replay of one of them
 	excused  bool   // they replay differently, which is no fault
 }
 
@@ -27,6 +28,7 @@ func (m *rulesMet) meet(k *core.Kind, e *record.Envelope) {
 		return
 	}
 	m.declared = true
+	m.givenUp = m.givenUp || (k.GivesUp(e.Version) && !e.Recorded())
 	if !k.SameRules(e.Version) {
 		m.other = max(m.other, e.Version)
 	}
@@ -36,7 +38,7 @@ func (m *rulesMet) meet(k *core.Kind, e *record.Envelope) {
 // fault: a version or a rollback has declared other rules, and a stored state keeps loads from
 // replaying the record.
 func (v *Verifier) excuseDifference(ctx context.Context, seq uint64) bool {
-	if v.checksAllRules() {
+	if v.checksAllRules() && !v.givenUp {
 		return false
 	}
 	declared := v.declared || v.compactsEnded()

@@ -19,6 +19,7 @@ type TrialFindings struct {
 	Outcomes    []string // events that are nondeterministic
 	Replayed    []string // events since the last stored state
 
+	Lost           uint64      // the version with other rules whose past states cannot be read, or 0
 	RecordedChange uint64      // the latest version with other rules whose recorded moves differ, or 0
 	Panic          *RuleChange // the latest recorded move of other rules for which Apply panics, or nil
 }

@@ -1,6 +1,7 @@
 package verification
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -14,10 +15,13 @@ import (
 // Not every difference costs a past state, since that state may be stored too. So a Verifier only
 // collects the states in doubt, and leaves the verdict to the check that a read of them runs.
 
+// A doubtedState is the state after record seq. other is as in rulesMet.
+type doubtedState struct{ seq, other uint64 }
+
 // doubt notes that the state after record seq may not be what was played, unless it is stored.
 func (v *Verifier) doubt(seq uint64) {
 	if first := v.replay.FirstApplied; first > 0 && first <= seq {
-		v.doubts = append(v.doubts, seq)
+		v.doubts = append(v.doubts, doubtedState{seq, v.other})
 	}
 }
 
@@ -35,18 +39,22 @@ func (v *Verifier) checkDoubts(ctx context.Context) error {
 	if !reported || v.Kind.Patched != nil {
 		return nil
 	}
-	slices.Sort(v.doubts)
+	slices.SortFunc(v.doubts, func(a, b doubtedState) int { return cmp.Compare(a.seq, b.seq) })
 	var checked uint64 // A check may have to repeat an entire Rebuild, but then covers all states before it.
-	for _, seq := range v.doubts {
-		if seq <= checked {
+	for _, d := range v.doubts {
+		if d.seq <= checked || (v.Report.Unreplayable && d.other <= v.Trial.Lost) {
 			continue
 		}
-		span, err := history.CheckState(ctx, v.DB.LogOf(v.Kind, v.Machine.ID), seq, v.Start)
-		if errors.Is(err, errs.ErrOtherRules) {
+		span, err := history.CheckState(ctx, v.DB.LogOf(v.Kind, v.Machine.ID), d.seq, v.Start)
+		switch {
+		case errors.Is(err, errs.ErrGivenUp):
+		case errors.Is(err, errs.ErrOtherRules):
 			v.Report.Unreplayable = true
-			return nil
-		}
-		if err != nil && !core.IsUnreadable(err) {
+			if v.Trial == nil {
+				return nil
+			}
+			v.Trial.Lost = max(v.Trial.Lost, d.other)
+		case err != nil && !core.IsUnreadable(err):
 			return err
 		}
 		checked = span.Until

@@ -24,10 +24,17 @@ type (
 		Floor         floor
 	}
 	openedAs[S any] arena
+	// renumbered has another rule than opened.
+	renumbered arena
 )
 
 func (f icyFloor) String() string           { return []string{"sand", "ice", "grass"}[f] }
 func (openedAs[S]) Apply(*S, sp.Meta) error { return nil }
+
+func (e renumbered) Apply(a *arena, _ sp.Meta) error {
+	a.Number = e.Number + 1
+	return nil
+}
 
 func arenasAs[S any](initial S) sp.Kind[S] {
 	return sp.Kind[S]{Name: arenaKind.Name, Events: sp.Events[S]{"opened": openedAs[S]{}}, Unrecorded: true, New: func() S { return initial }}
@@ -59,6 +66,15 @@ func (w *world) tryMistakes() {
 
 	programs, err := kindnote.ReadPrograms(ctx, notes.Store{Engine: inner.Engine()}, arenaKind.Name)
 	w.must("read the programs of a kind", err)
+	// A handover has had its rehearsal, and a rollback declares other rules.
+	judged := len(programs.Accepted) > 0 && !w.on("handover") && w.RolledBackAt == 0
+	if judged && !w.on("corrupt") {
+		changed := arenaKind
+		changed.Events = sp.Events[arena]{"opened": renumbered{}}
+		changed.Phase = func(*arena) string { return "" } // That makes it another program.
+		_, err = sp.Register(w.db, changed)
+		rejected("raise the minor version, and also either keep the old rule", err)
+	}
 	n, _, err := kindnote.Read(ctx, inner.Engine(), arenaKind.Name)
 	w.must("read the note of a kind", err)
 	// An import leaves no programs, and a rollback permits a release to lack the kind.

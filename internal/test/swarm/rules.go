@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
 	"github.com/liap-tui/savepoint/report"
 )
 
@@ -17,16 +18,16 @@ import (
 //
 //  1. No deploy, rollback, retention, export or redaction changes the score of a game.
 //  2. A past state has the score that was played, or is refused with ErrNoPoint.
-//  3. If a minor version or a rollback has declared the change, nothing reports a fault.
+//  3. If a minor version or a rollback has declared the change, nothing reports a fault, except that
+//     the rehearsal refuses an update that loses replays. The run deploys it nevertheless.
 //  4. Otherwise the rehearsal refuses the update, even if it replays only a few moves, and retention
 //     still archives finished games.
 
 // These are parts of the warnings that a changed rule causes.
 const (
-	warnChangedRules = "their states stay as they were played"
-	warnCannotTell   = "cannot tell whether this release changes" // if Close stores no snapshot
-	warnUnconfirmed  = "replays that no digest confirms"          // after a kill or a restore, or see dropsDigests
-	warnNotRetained  = "retention failed for a machine"           // only if the change is not declared
+	warnCannotTell  = "cannot tell whether this release changes" // if Close stores no snapshot
+	warnUnconfirmed = "replays that no digest confirms"          // after a kill or a restore, or see dropsDigests
+	warnNotRetained = "retention failed for a machine"           // only if the change is not declared
 )
 
 // followsNewRule reports whether the releases have different rules for a move.
@@ -319,9 +320,26 @@ func (w *world) replayStart(n name, seq uint64) uint64 {
 func (w *world) rehearse() {
 	err := w.db.Rehearse(ctx)
 	explained := slices.ContainsFunc(w.Model.names(), func(n name) bool { return w.mayDiverge(w.Model[n]) })
+	if isLoss(err) && w.has("minor") && slices.ContainsFunc(w.Model.names(), w.mayLoseReplays) {
+		return
+	}
 	if !explained || !isDivergence(err) {
 		w.must("Rehearse", err)
 	}
+}
+
+// isLoss reports whether a rehearsal has found only that replays are lost.
+func isLoss(err error) bool {
+	problems, _ := errors.AsType[findings.Problems](err)
+	return len(problems) > 0 && !slices.ContainsFunc(problems, func(p findings.Problem) bool {
+		return !strings.Contains(p.Err.Error(), "cannot replay the moves of older versions")
+	})
+}
+
+// mayLoseReplays reports whether a game has unrecorded moves that the release scores differently.
+func (w *world) mayLoseReplays(n name) bool {
+	m := w.Model[n]
+	return m != nil && slices.ContainsFunc(m.Records, func(r record) bool { return w.rescores(&r) && !r.Recorded })
 }
 
 // rehearseUpdate is like rehearse, for an update that has just started. It also checks that an

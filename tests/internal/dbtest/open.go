@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // Engines lists the engines that the API tests run on. Each function returns a path for Open.
@@ -58,10 +59,18 @@ func Open(t testing.TB, path string, o *savepoint.Options) *savepoint.DB {
 	return db
 }
 
-// OpenKind opens a database and registers a kind. The database is closed when the test ends.
+// AcceptRules lets db register a kind with changed rules, as if the sample at the start had missed
+// the change. The tests of what then happens to the stored games need that.
+func AcceptRules(db *savepoint.DB) *savepoint.DB {
+	bridge.Of(db).AcceptRules()
+	return db
+}
+
+// OpenKind opens a database and registers a kind, with AcceptRules. The database is closed when the
+// test ends.
 func OpenKind[S any](t *testing.T, path string, o savepoint.Options, k savepoint.Kind[S]) *savepoint.Store[S] {
 	t.Helper()
-	s, err := savepoint.Register(Open(t, path, &o), k)
+	s, err := savepoint.Register(AcceptRules(Open(t, path, &o)), k)
 	require.NoError(t, err)
 	return s
 }

@@ -59,7 +59,7 @@ func UseWith[S any](t *testing.T, at Place, o savepoint.Options, k savepoint.Kin
 	db, err := savepoint.Open(path, opts)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close()) }()
-	s, err := savepoint.Register(db, k)
+	s, err := savepoint.Register(AcceptRules(db), k)
 	require.NoError(t, err)
 	fn(s)
 }

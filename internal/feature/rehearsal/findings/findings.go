@@ -28,6 +28,14 @@ type Problem struct {
 	Err      error
 }
 
+// WithoutKind describes the problem for a message that has named the kind.
+func (p Problem) WithoutKind() string {
+	if p.ID == "" {
+		return p.Err.Error()
+	}
+	return fmt.Sprintf("machine %q: %v", p.ID, p.Err)
+}
+
 // Problems is a list of problems that serves as an error. Its message gives their number and lists
 // the first ten. It wraps those ten.
 type Problems []Problem
