@@ -132,12 +132,13 @@ func (d *Draft) KeepStored(reason string) {
 // BeginOlder declares that the draft's next records are in the form of the version to which the
 // kind is rolled back. phase is the machine's phase in that version, or "" if it is unknown.
 func (d *Draft) BeginOlder(phase string) {
+	d.back, d.deferred = cmp.Or(d.back, d.deferred), nil
 	d.wentBack = true
 	d.olderPhase = phase
 }
 
 // IgnoreRollback exempts the draft from its kind's rollback, which it is canceling.
-func (d *Draft) IgnoreRollback() { d.back = nil }
+func (d *Draft) IgnoreRollback() { d.back, d.deferred = nil, nil }
 
 // EndWithOlder adds env, which holds the draft's state in an older version, as the last record of
 // the caller's write. The live state stays as it is, and EncodeState must have encoded it.

@@ -13,9 +13,13 @@ import (
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// A Rollback makes each write of a kind end in the form of an older version. Package migration
-// implements it. A write calls its methods with the machine's lock held.
+// A Rollback leaves the machines of a kind in the form of an older version, after each write or at
+// Close. Package migration implements it. A write calls its methods with the machine's lock held.
 type Rollback interface {
+	// Defers reports whether a write is stored as usual, and only calls Written.
+	Defers() bool
+	// Written notes that a machine gets a record, so that Close has to hand it back.
+	Written(id string)
 	// Target returns the older version, in its stored form.
 	Target() uint64
 	// Admit rejects a draft, or reports whether it needs GoBack. wentBack is set if the draft has
@@ -165,6 +169,14 @@ func (k *Kind) NewerEvent(name string) error {
 		return nil
 	}
 	return fmt.Errorf("%w: only a release that was rolled back has the event %q", savepoint.ErrNewer, name)
+}
+
+// rollbackAdvice is like [DB.TailAdvice], for moves of a release that was rolled back.
+func (k *Kind) rollbackAdvice(h *record.Head) string {
+	if h.Version < k.PackedVersion || h.Updated > k.RollbackTime {
+		return ""
+	}
+	return "; the release that was rolled back stored no state after these moves: start that release, and " + kindnote.CommandAdvice
 }
 
 // LacksFields reports whether the kind drops stored fields because of a rollback, in states that it

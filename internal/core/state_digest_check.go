@@ -135,7 +135,7 @@ func (db *DB) checkReplay(ctx context.Context, at Address, st any, h *record.Hea
 	switch {
 	case match == SumDiffers:
 		what := fmt.Sprintf("the replay from record %d differs from the last stored state%s%s%s",
-			after, k.EncodingCaveat(), db.OtherProcessor(ctx, k, at.ID, after, seq), db.TailAdvice(k, h))
+			after, k.EncodingCaveat(), db.OtherProcessor(ctx, k, at.ID, after, seq), db.TailAdvice(k, h)+k.rollbackAdvice(h))
 		db.Maintainer.Diverged(k.Name, at.ID, report.Divergence{Seq: seq, At: seq, What: what})
 		if k.mismatchIsCertain(h) {
 			return &savepoint.ProgramError{Kind: k.Name, ID: at.ID, Part: "state", Seq: seq,

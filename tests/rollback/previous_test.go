@@ -171,6 +171,14 @@ func everyChange(t *testing.T, previous sp.Kind[pot], newer sp.Kind[jackpot]) {
 	killed := dbfile.Copied(t, path)
 	require.NoError(t, games.DB().Close())
 
+	db := openServed(t, killed)
+	_, err := sp.Register(db, previous)
+	require.ErrorContains(t, err, `run "rollback <file.db>" with this binary while the newer release is running`)
+	require.NoError(t, db.Close())
+	games = served(t, killed, newer)
+	rollBack(t, killed, cli.Kind(previous))
+	require.NoError(t, games.DB().Close())
+
 	for _, path := range []string{killed, path} {
 		for range 2 { // The consent outlasts a write and a restart.
 			old = served(t, path, previous)
@@ -422,6 +430,7 @@ func TestPrevious_RefusesWhatItCannotRead(t *testing.T) {
 // That some games do not load is a reason to roll back, and must not prevent it.
 func TestPrevious_GameThatTheNewerReleaseCannotLoad(t *testing.T) {
 	path, faulty := shortPath(t), potKind(sp.Hybrid)
+	faulty.Events = sp.Events[pot]{"bet": bet{}, "unlimited": idleMove[pot]{}}
 	faulty.Validate = func(p *pot) error {
 		if p.Chips == 13 {
 			return errors.New("unlucky")

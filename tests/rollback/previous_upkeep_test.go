@@ -100,21 +100,6 @@ func TestPrevious_AbandonedBeforeTheFirstGame(t *testing.T) {
 	assert.EqualValues(t, 1, must(games.Append(t.Context(), "g", richBet{})).Seq)
 }
 
-// During a rollback, one write can store two snapshots.
-func TestPrevious_PrunesASnapshotOfTheSameWrite(t *testing.T) {
-	path, newer := shortPath(t), jackpotKind(sp.Hybrid, v1)
-	newer.Snapshot = sp.SnapshotPolicy{Events: 1, Keep: 1}
-	games := served(t, path, newer)
-	rollBack(t, path, cli.Kind(potKind(sp.Hybrid)))
-	dbtest.AppendAll(t, games, "g", richBet{}, richBet{})
-	var seqs []uint64
-	for info, err := range games.Snapshots(t.Context(), "g", sp.SnapshotRange{}) {
-		require.NoError(t, err)
-		seqs = append(seqs, info.Seq)
-	}
-	assert.Equal(t, []uint64{0, 4}, seqs)
-}
-
 func TestPrevious_RebuildAfterARedactionKeepsLosses(t *testing.T) {
 	ctx, path, newer := t.Context(), shortPath(t), jackpotKind(sp.Hybrid, v1)
 	games := served(t, path, newer)

@@ -443,7 +443,9 @@ func (c *playedCheck) refuse(ctx context.Context) error {
 	from, to := c.suspects()
 	err = fmt.Errorf("%w: this release does not replay records %d to %d as they were played; %s",
 		errs.ErrOtherRules, from, to, keepOldRule)
-	if later.HandsBack() {
+	// A rollback adds no record to a kind that seems unchanged. If the read fails, err is enough.
+	asked, _, _ := c.log.Record(ctx, c.seq)
+	if later.HandsBack() || (asked.Time != 0 && asked.Time <= c.log.Kind.RollbackTime) {
 		return byNewerRules{err}
 	}
 	return err

@@ -53,13 +53,14 @@ type Migrator struct {
 	Options Options
 	rep     *savepoint.MigrateReport
 
-	releases kindnote.Releases    // as they were when the call began
-	previous *repair.PreviousKind // set by the command rollback
-	starting bool                 // Register has made the call
-	back     *rollback            // the rollback that the call has begun
-	before   *rollback            // the one that it has replaced, or nil
-	skipped  []string             // see repair.Prepared
-	warned   atomic.Bool          // see warnOfExtraField
+	releases  kindnote.Releases    // as they were when the call began
+	previous  *repair.PreviousKind // set by the command rollback
+	unchanged bool                 // see repair.Prepared
+	starting  bool                 // Register has made the call
+	back      *rollback            // the rollback that the call has begun
+	before    *rollback            // the one that it has replaced, or nil
+	skipped   []string             // see repair.Prepared
+	warned    atomic.Bool          // see warnOfExtraField
 
 	mu     sync.Mutex   // guards rep.Lost and passed
 	passed []string     // see repair.Prepared

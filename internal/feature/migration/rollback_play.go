@@ -21,14 +21,16 @@ import (
 // The converted record also holds the state that it was made from, and the newer release continues
 // from that state; see [record.Newer]. So nothing is lost until the older release writes to the
 // machine, and a rollback can simply end, as it does with the process.
+//
+// The rollback of the command converts no write until Close; see [debt].
 type rollback struct {
 	to         savepoint.Version
 	storedNote *kindnote.Rollback // nil if all writes are rejected
 	noDown     bool               // Down is missing or is not used, so no write can be converted
 	acceptLoss bool
 	restore    bool
-	previous   bool // the command rollback has begun it, so to may be the kind's version
-	canceling  bool // to is the kind's version, and machines are being reinstated
+	debt       *debt // set if the command rollback has begun it, so that to may be the kind's version
+	canceling  bool  // to is the kind's version, and machines are being reinstated
 
 	closing atomic.Bool  // only the handlers of projections may still write
 	writes  atomic.Int64 // counts the writes that were admitted
@@ -68,7 +70,7 @@ func (r *rollback) blocks() bool {
 // cause returns the start of Meta.Cause for the rollback's records.
 func (r *rollback) cause(k *core.Kind) string {
 	cause := fmt.Sprintf(record.CauseMigrated, k.Version, r.to)
-	if r.previous {
+	if r.debt != nil {
 		cause += record.CauseForPrevious
 	}
 	return cause
@@ -92,7 +94,7 @@ func (r *rollback) goesBack(d *core.Draft, wentBack bool) bool {
 		return false
 	}
 	newerThanTarget := d.Head.Version > savepoint.PackVersion(r.to)
-	notYetHandedBack := r.previous && !wentBack
+	notYetHandedBack := r.debt != nil && !wentBack && r.debt.needsState(d.Machine.Kind, &d.Head, d.Seq)
 	return newerThanTarget || notYetHandedBack
 }
 
@@ -169,19 +171,26 @@ func rollbacks(db *core.DB) (all []*rollback) {
 	return all
 }
 
-// finishRollbacks ends play on the kinds that were rolled back, and lets the running projections
-// read the last moves, which the older release cannot decode. Their handlers may write to those
-// kinds too, so it repeats until there are no new writes.
-func finishRollbacks(ctx context.Context, db *core.DB) {
+// finishRollbacks ends play on the kinds that were rolled back, and stores what the older release
+// still needs.
+func finishRollbacks(ctx context.Context, db *core.DB) error {
 	all := rollbacks(db)
 	if len(all) == 0 {
-		return
+		return nil
 	}
-	ctx, cancel := db.Projections.Closing(ctx)
-	defer cancel()
 	for _, r := range all {
 		r.closing.Store(true)
 	}
+	err := settleDebts(ctx, db)
+	awaitProjections(ctx, db, all)
+	return err
+}
+
+// awaitProjections lets the running projections read the last moves, which the older release cannot
+// decode. Their handlers may write to the kinds of all, so it repeats until there are no new writes.
+func awaitProjections(ctx context.Context, db *core.DB, all []*rollback) {
+	ctx, cancel := db.Projections.Closing(ctx)
+	defer cancel()
 	for written := true; written; {
 		_ = db.FlushUnchecked(ctx) // Shutdown flushes again, and reports an error then.
 		if behind := db.Projections.CatchUp(ctx); len(behind) > 0 {

@@ -110,7 +110,7 @@ func NoteRelease(db *core.DB, k *core.Kind) {
 }
 
 // CloseRollbacks leaves the rollbacks of all kinds ready for the next process.
-func CloseRollbacks(ctx context.Context, db *core.DB, handsOver bool) {
+func CloseRollbacks(ctx context.Context, db *core.DB, handsOver bool) error {
 	for _, k := range db.Kinds.All() {
 		if s := core.Attached[kindStart](k).suspended.Swap(nil); s != nil && !handsOver {
 			if err := repeatRollback(ctx, db, k, s); err != nil {
@@ -119,7 +119,7 @@ func CloseRollbacks(ctx context.Context, db *core.DB, handsOver bool) {
 			}
 		}
 	}
-	finishRollbacks(ctx, db)
+	return finishRollbacks(ctx, db)
 }
 
 // repeatRollback rolls the kind back again, unless it has been written to.

@@ -36,8 +36,10 @@ func Probe(db *core.DB, notes map[string][]byte, register func() error) (all []r
 		p.Nil = slices.DeleteFunc(slices.Clone(p.Lacks.Fields), func(name string) bool {
 			return isField(k, name)
 		})
+		p.Agrees = !k.RolledBack && !p.Lacks.PermitsLoss() && agrees(db.Background, db, k)
 		p.Replays = k.ReplaysApply()
-		p.NewerMajor = savepoint.KeepsEvents(k.Strategy) && hadNewerMajor(k)
+		p.KeepsEvents = savepoint.KeepsEvents(k.Strategy)
+		p.NewerMajor = p.KeepsEvents && hadNewerMajor(k)
 		all = append(all, p)
 	}
 	return all, nil

@@ -36,6 +36,9 @@ func (c Consent) With(other *Consent) *Consent {
 		Events: both(c.Events, other.Events), Phases: both(c.Phases, other.Phases), AnyPhase: c.AnyPhase || other.AnyPhase, Kind: c.Kind || other.Kind}
 }
 
+// PermitsLoss reports whether c names a field, an event or a phase.
+func (c Consent) PermitsLoss() bool { return len(c.Fields)+len(c.Events)+len(c.Phases) > 0 }
+
 // Consent returns the consent in n, or nil.
 func (n *Note) Consent() *Consent { return n.writer().Consent }
 
@@ -127,7 +130,7 @@ func (w *Waiver) LacksFields() bool { return w != nil && len(w.Needed.Fields) > 
 // Remaining returns the consent that stays in the note when the release writes, or nil. older means
 // that the kind has had a newer version.
 func (w *Waiver) Remaining(older bool) *Consent {
-	if w == nil || (!older && len(w.Needed.Fields)+len(w.Needed.Events)+len(w.Needed.Phases) == 0) {
+	if w == nil || (!older && !w.Needed.PermitsLoss()) {
 		return nil
 	}
 	return &w.Needed

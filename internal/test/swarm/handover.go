@@ -27,6 +27,9 @@ func (w *world) opHandover(n name) {
 // moves after Shutdown has done its slow work, and the next Open overlaps with the end of the
 // backup. Sometimes the handover is canceled instead, and the result is false.
 func (w *world) handOver(n name, next release) bool {
+	if w.rolledBackTo > 0 && w.Updated { // The model cannot tell in which stage Shutdown hands games back.
+		w.migrateByCommand()
+	}
 	w.log("a handover begins")
 	updates := next != w.release
 	if updates {

@@ -161,11 +161,8 @@ func (w *world) kill(seed uint64, ops []op) int {
 		unclean = false
 	}
 	w.moveClock(1)
-	if handedBack = w.sometimes("takeover", 1) && handedBack && !w.chance(4); handedBack {
-		w.log("the previous release starts")
-		w.use("takeover")
-		w.setup, w.RolledBackAt = w.previous(), w.Tick
-	} else if w.mayUpdateAfterKill(possible) && !w.chance(4) {
+	handedBack = w.sometimes("takeover", 1) && handedBack && !w.chance(4)
+	if !handedBack && w.mayUpdateAfterKill(possible) && !w.chance(4) {
 		w.use("hotfix")
 		w.switchTo(release{Version: w.Version, Updated: true, Previous: w.Version})
 	}
@@ -214,11 +211,11 @@ func (w *world) kill(seed uint64, ops []op) int {
 	if reached > 0 && reached < len(atomic) {
 		w.fail("a kill tears a DB.Update", "%v", atomic)
 	}
-	if handedBack {
-		w.rehearse()
-	}
 	w.start()
 	w.maybeCheckAll()
+	if handedBack {
+		w.takeOverAfterKill()
+	}
 	if byRegister {
 		// Unless the kind is written to or migrated, Close repeats the Restore that Register has
 		// canceled, and the next Register cancels it again. The model has no records for that, so
@@ -264,7 +261,7 @@ func (w *world) spawn(a assignment) []byte {
 }
 
 // readNotes returns the states in which each game may be, oldest first, the seqs of a DB.Update
-// that was in progress, and whether the previous release may start.
+// that was in progress, and whether a rollback of the command was pending.
 func (w *world) readNotes(notes []byte) (possible map[name][]*machine, atomic map[name]uint64, handedBack bool) {
 	possible = map[name][]*machine{}
 	for n, m := range w.Model {
