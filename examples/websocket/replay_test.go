@@ -91,7 +91,16 @@ func afterChangedRule(t *testing.T, recorded bool) http.Handler {
 	timeOutGame(t, games, "t")
 	require.NoError(t, db.Close())
 
-	return routes(t.Context(), openGames(t, path, nil), settingsOf(t, nil))
+	db, err = savepoint.Open(path, nil)
+	require.NoError(t, err)
+	t.Cleanup(func() { db.Close() })
+	current := kind(db)
+	if !recorded {
+		current.ReplaysFrom = current.Version
+	}
+	games, err = savepoint.Register(db, current)
+	require.NoError(t, err)
+	return routes(t.Context(), games, settingsOf(t, nil))
 }
 
 func TestReplay_ChangedRule(t *testing.T) {
