@@ -9,10 +9,13 @@ import (
 	"github.com/liap-tui/savepoint"
 )
 
-// maxInputs limits the inputs of one player in one tick.
-const maxInputs = 16
+// The limits on the inputs of one tick.
+const (
+	maxOfPlayer = 16
+	maxInputs   = 4096
+)
 
-var errFlood = fmt.Errorf("room: the player has sent %d inputs since the last tick: %w", maxInputs, savepoint.ErrBusy)
+var errFlood = fmt.Errorf("room: a tick takes %d inputs, and %d from one player: %w", maxInputs, maxOfPlayer, savepoint.ErrBusy)
 
 // An inbox holds the inputs for the next tick.
 type inbox[I any] struct {
@@ -25,7 +28,7 @@ type inbox[I any] struct {
 func (b *inbox[I]) add(in Input[I]) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.counts[in.Player] == maxInputs {
+	if b.counts[in.Player] == maxOfPlayer || len(b.inputs) == maxInputs {
 		return errFlood
 	}
 	if b.counts == nil {

@@ -101,8 +101,9 @@ func (rs *Rooms[S, I]) Start(ctx context.Context, id string, first savepoint.Eve
 // that the player belongs to the match. The caller must not change the input afterwards. An input is
 // lost if the server stops or hands over before that tick.
 //
-// A tick takes up to 16 inputs from each player; for more, the error matches savepoint.ErrBusy. It
-// matches savepoint.ErrNotFound if the match is not in play. Other errors are as for [Rooms.Frames].
+// A tick takes up to 16 inputs from each player, and 4,096 in all; for more, the error matches
+// savepoint.ErrBusy. It matches savepoint.ErrNotFound if the match is not in play. Other errors are
+// as for [Rooms.Frames].
 func (rs *Rooms[S, I]) Send(id, player string, input I) error {
 	r := rs.find(id)
 	switch {

@@ -188,6 +188,11 @@ func TestSend_FloodIsBounded(t *testing.T) {
 			s.play(1)
 		}
 		assert.Len(s, s.stored("m").Inputs, 2*17)
+
+		for player := range 4096 {
+			require.NoError(s, s.Send("m", fmt.Sprint(player), "x"))
+		}
+		assert.ErrorIs(s, s.Send("m", "ann", "x"), savepoint.ErrBusy)
 	})
 }
 
