@@ -2,9 +2,7 @@ package csvfile
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/base64"
-	"encoding/csv"
 	"fmt"
 	"math"
 	"regexp"
@@ -17,36 +15,37 @@ import (
 )
 
 // A Writer writes a table that a spreadsheet opens without losing digits or running formulas.
-type Writer struct {
-	out   *bufio.Writer
-	line  bytes.Buffer
-	csv   *csv.Writer // to line
-	cells []string
-}
+type Writer struct{ out *bufio.Writer }
 
 // NewWriter writes the header to out, and returns a Writer for the rows. Errors stay in out until
 // it is flushed.
 func NewWriter(out *bufio.Writer, header []any) *Writer {
-	w := &Writer{out: out}
-	w.csv = csv.NewWriter(&w.line)
+	w := &Writer{out}
 	out.WriteString("\ufeff") // Without the byte order mark, Excel does not assume UTF-8.
 	w.Row(header)
 	return w
 }
 
-// Row writes a row, whose values are the readable forms of documents.
+// Row writes a row, whose values are the readable forms of documents. Unlike encoding/csv, it also
+// quotes a cell with a semicolon or a tab, because a spreadsheet may accept several separators.
 func (w *Writer) Row(values []any) {
-	w.cells = w.cells[:0]
-	for _, v := range values {
-		w.cells = append(w.cells, cell(v))
+	// A spreadsheet that expects semicolons reads the line as one cell, and -5,1+cmd is a formula
+	// where the comma is the decimal sign. A quote after the comma makes that a syntax error.
+	startsWithSign := false
+	for i, v := range values {
+		s := cell(v)
+		if i > 0 {
+			w.out.WriteByte(',')
+		}
+		blankLine := s == "" && len(values) == 1 // Readers would skip it.
+		if startsWithSign || blankLine || strings.ContainsAny(s, `,"`+separators) || strings.HasPrefix(s, " ") {
+			w.out.WriteString(`"` + strings.ReplaceAll(s, `"`, `""`) + `"`)
+		} else {
+			w.out.WriteString(s)
+		}
+		startsWithSign = startsWithSign || (i == 0 && strings.HasPrefix(s, "-"))
 	}
-	w.line.Reset()
-	_ = w.csv.Write(w.cells) // A bytes.Buffer does not fail.
-	w.csv.Flush()
-	if w.line.Len() == len("\n") { // Readers skip a blank line.
-		w.out.WriteString(`""`)
-	}
-	w.out.Write(w.line.Bytes())
+	w.out.WriteByte('\n')
 }
 
 func cell(v any) string {
@@ -105,10 +104,16 @@ func text(s string) string {
 	if strings.IndexAny(s, "'\t\r") == 0 || startsFormula(s) || lossy.MatchString(s) {
 		b.WriteByte('\'')
 	}
+	// An importer that ends the row at a line break no longer knows that the rest is quoted.
+	laterLine := false
 	for i, r := range s { // An invalid byte becomes U+FFFD, or the file would not be UTF-8.
 		switch {
-		case strings.ContainsRune(separators, r):
+		case strings.ContainsRune(separators, r) || (laterLine && r == ','):
+			laterLine = laterLine || r == '\r' || r == '\n'
 			b.WriteRune(r)
+			if laterLine && strings.TrimLeft(s[i+1:], `"`) == "" {
+				b.WriteByte(' ') // It would take the closing quote for an opening one.
+			}
 			if startsFormula(s[i+1:]) {
 				b.WriteByte('\'')
 			}

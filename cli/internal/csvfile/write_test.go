@@ -2,6 +2,7 @@ package csvfile
 
 import (
 	"bufio"
+	"encoding/csv"
 	"math"
 	"strings"
 	"testing"
@@ -51,6 +52,8 @@ func TestCell(t *testing.T) {
 		{"\t=1", "'\t'=1"},
 		{"a; \"=1", "a;' \"=1"},
 		{"a\r\n=1\nb", "a\r\n'=1\nb"},
+		{"a,=1\nb,=1, c", "a,=1\nb,'=1, c"},
+		{"a\n", "a\n "},
 		{"\x00=1\x1b\xff", `\u0000=1\u001b` + "\ufffd"},
 	} {
 		assert.Equal(t, c.want, cell(c.value), "%#v", c.value)
@@ -65,4 +68,60 @@ func TestWriter(t *testing.T) {
 	w.Row([]any{"a \"b\",\nc"})
 	require.NoError(t, out.Flush())
 	assert.Equal(t, "\ufeff'=name\n\"\"\n\"a \"\"b\"\",\nc\"\n", b.String())
+}
+
+func line(t *testing.T, values ...any) string {
+	var b strings.Builder
+	out := bufio.NewWriter(&b)
+	NewWriter(out, values)
+	require.NoError(t, out.Flush())
+	return strings.TrimSuffix(strings.TrimPrefix(b.String(), "\ufeff"), "\n")
+}
+
+func TestWriter_Quotes(t *testing.T) {
+	assert.Equal(t, "\"a;b\",\"a\tb\",\" a\",-5,,a b", line(t, "a;b", "a\tb", " a", int64(-5), nil, "a b"))
+	assert.Equal(t, `-5,"1+cmd|'x'!A0","3"`, line(t, int64(-5), "1+cmd|'x'!A0", int64(3)))
+}
+
+// splitLine splits a line as a spreadsheet does: a quote counts only at the start of a cell.
+func splitLine(line, separators string) (cells []string) {
+	cell, atStart, quoted := "", true, false
+	for i := 0; i < len(line); i++ {
+		switch c := line[i]; {
+		case quoted && strings.HasPrefix(line[i:], `""`):
+			cell, i = cell+`"`, i+1
+		case c == '"' && (quoted || atStart):
+			quoted = !quoted
+		case !quoted && strings.IndexByte(separators, c) >= 0:
+			cells, cell, atStart = append(cells, cell), "", true
+			continue
+		default:
+			cell += string(c)
+		}
+		atStart = false
+	}
+	return append(cells, cell)
+}
+
+// TestWriter_NoFormula writes all short texts of the special characters, and reads each line by itself.
+func TestWriter_NoFormula(t *testing.T) {
+	texts := []string{""}
+	for i := 0; len(texts[i]) < 4; i++ {
+		for _, c := range "a=\",;\t\n " {
+			texts = append(texts, texts[i]+string(c))
+		}
+	}
+	for _, s := range texts {
+		row := line(t, s, s, "a,=1,a")
+		read, err := csv.NewReader(strings.NewReader(row)).Read()
+		require.NoError(t, err)
+		require.Equal(t, []string{text(s), text(s), "a,=1,a"}, read)
+		for _, separators := range []string{",", ";", "\t", ",;\t"} {
+			for l := range strings.Lines(row) {
+				for _, c := range splitLine(l, separators) {
+					require.False(t, strings.HasPrefix(strings.TrimLeft(c, " "), "="), "%q split at %q", row, separators)
+				}
+			}
+		}
+	}
 }
