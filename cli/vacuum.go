@@ -21,6 +21,7 @@ machines. If a server has the file open, it makes the copy while play continues.
 
 The command asks for confirmation only if the file has corrupt values, because
 its free space may contain intact copies of them that "salvage" can find.`,
+		remedies: []remedy{{savepoint.ErrClosed, vacuumAgain}, {engine.ErrUnavailable, vacuumAgain}},
 		run: func(ctx context.Context, c *call) error {
 			corrupt := int64(0)
 			if err := c.read(ctx, func(d *database) error {
@@ -55,6 +56,8 @@ its free space may contain intact copies of them that "salvage" can find.`,
 			return nil
 		}}
 }
+
+const vacuumAgain = "the server has stopped or handed over, and no data is lost: run the command again"
 
 // vacuum has the running server vacuum the file, or else does that itself.
 func vacuum(ctx context.Context, c *call) (rep engine.VacuumReport, err error) {

@@ -1,18 +1,24 @@
 package cli_test
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
+	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/engine"
 )
@@ -53,4 +59,32 @@ func TestVacuum_DuringPlay(t *testing.T) {
 	require.NoError(t, db.Close())
 	_, s = openScores(t, path, savepoint.Options{})
 	assert.EqualValues(t, points, must(s.Load(t.Context(), "bob")).Value.Points)
+}
+
+// TestVacuum_Interrupted ends first the command and then the server, each during a slow vacuum.
+func TestVacuum_Interrupted(t *testing.T) {
+	path, db, s := live(t, savepoint.Options{BackupRate: 1})
+	awaitCopy := func(exists bool) {
+		require.Eventually(t, func() bool {
+			return len(must(filepath.Glob(filepath.Join(filepath.Dir(path), "*vacuum*")))) > 0 == exists
+		}, time.Minute, time.Millisecond)
+	}
+	interrupted := func(ctx context.Context, interrupt func()) string {
+		var errs strings.Builder
+		var command sync.WaitGroup
+		command.Go(func() {
+			assert.NotZero(t, cli.Run(ctx, []string{"vacuum", path}, strings.NewReader(""), io.Discard, &errs))
+		})
+		awaitCopy(true)
+		must(s.Append(t.Context(), "ann", won{1}))
+		interrupt()
+		command.Wait()
+		awaitCopy(false)
+		return errs.String()
+	}
+	interrupted(context.WithCancel(t.Context()))
+	assert.Contains(t, interrupted(t.Context(), func() { assert.NoError(t, db.Close()) }), "run the command again")
+	good(t, "vacuum", path)
+	_, s = openScores(t, path, savepoint.Options{})
+	assert.EqualValues(t, 12, must(s.Load(t.Context(), "ann")).Value.Points)
 }
