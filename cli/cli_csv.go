@@ -134,13 +134,13 @@ func (s *sheet[R]) hasFields() bool {
 }
 
 // row prints a row. doc is the readable form of its document, or nil if it has none.
-func (s *sheet[R]) row(r R, doc any) {
+func (s *sheet[R]) row(r R, from display.Source, doc any) {
 	for i, column := range s.columns {
 		switch {
 		case column.fixed != nil:
 			s.values[i] = column.fixed(r)
 		case doc != nil:
-			s.values[i] = column.field.Value(doc)
+			s.values[i] = column.field.Value(from, doc)
 		default:
 			s.values[i] = nil
 		}

@@ -254,3 +254,36 @@ func commandOn(line, path string) []string {
 	words := strings.Fields(line)
 	return append([]string{words[0], path}, words[1:]...)
 }
+
+type (
+	looted[T any] struct{ Loot T }
+	bribed[T any] struct{ Loot T }
+)
+
+func (looted[T]) Apply(*struct{ N int }, savepoint.Meta) error { return nil }
+func (bribed[T]) Apply(*struct{ N int }, savepoint.Meta) error { return nil }
+
+// TestCSV_AliasOfOneEvent checks that an alias applies only to the event that declares it.
+func TestCSV_AliasOfOneEvent(t *testing.T) {
+	t.Parallel()
+	type (
+		state   = struct{ N int }
+		gold    struct{ Gold int }
+		renamed struct {
+			Coins int `msgpack:"Coins,alias:Gold"`
+		}
+	)
+	path := filepath.Join(t.TempDir(), "s.db")
+	kind := savepoint.Kind[state]{Name: "raid", Recorded: true, Events: savepoint.Events[state]{"looted": looted[gold]{}, "bribed": bribed[gold]{}}}
+	within(t, path, kind, func(s *savepoint.Store[state]) {
+		must(s.Append(t.Context(), "a", looted[gold]{gold{1}}))
+	})
+	kind.Events = savepoint.Events[state]{"looted": looted[renamed]{}, "bribed": bribed[gold]{}}
+	within(t, path, kind, func(s *savepoint.Store[state]) {
+		must(s.Append(t.Context(), "a", looted[renamed]{renamed{2}}))
+		must(s.Append(t.Context(), "a", bribed[gold]{gold{3}}))
+	})
+	code, rows, stderr := runCSV(t, nil, "query", path, "-columns", "event,data.Loot.Coins")
+	require.Zero(t, code, stderr)
+	assert.Equal(t, []string{"looted|1", "looted|2", "bribed|"}, rows[1:])
+}

@@ -74,7 +74,7 @@ func (o *lsOptions) printCSV(ctx context.Context, c *call, d *database, labeled 
 			if state != nil && !h.Upcast {
 				s.noteStored(kind, h.Version)
 			}
-			s.row(h, state)
+			s.row(h, display.Source{Kind: kind}, state)
 		}
 		return nil
 	})

@@ -89,12 +89,12 @@ func (s *recordSheet) print(r *savepoint.AnyRecord, changes []display.Change) {
 	if r.Event != nil {
 		s.noteStored(r.Kind, r.Version)
 	}
-	row := recordRow{AnyRecord: r}
+	row, from := recordRow{AnyRecord: r}, display.Source{Kind: r.Kind, Event: r.Name}
 	if !s.byField {
-		s.row(row, r.Event)
+		s.row(row, from, r.Event)
 	}
 	for _, change := range changes {
 		row.path, row.old, row.now = change.Values()
-		s.row(row, r.Event)
+		s.row(row, from, r.Event)
 	}
 }

@@ -15,7 +15,7 @@ import (
 type Column struct {
 	root    string // what the messages call the entire document
 	path    fieldpath.Path
-	aliases map[int]string // other names of the steps, by their indexes
+	aliases map[[2]string]map[int]string // by kind and event, other names of the steps by their indexes
 
 	certain bool // the types have the path, so it is right even if no document has it
 	changed bool // a type has the path only in some of its versions
@@ -34,13 +34,15 @@ type Source struct {
 // Column returns the Column for a path in the documents of the sources, which messages call root.
 // It fails if their types rule the path out.
 func (r *Reader) Column(ctx context.Context, root string, p fieldpath.Path, sources ...Source) (*Column, error) {
-	c := &Column{root: root, path: p, aliases: map[int]string{}, nearest: absent{}}
+	c := &Column{root: root, path: p, aliases: map[[2]string]map[int]string{}, nearest: absent{}}
 	var furthest *misfit
 	possible := len(sources) == 0
 	for _, s := range sources {
 		var have, lack bool
+		aliases := map[int]string{}
+		c.aliases[[2]string{s.Kind, s.Event}] = aliases
 		for _, n := range r.nodes(ctx, s) {
-			sure, m := c.fit(n)
+			sure, m := c.fit(n, aliases)
 			have, lack = have || sure, lack || !sure
 			switch {
 			case m == nil:
@@ -64,13 +66,14 @@ func (c *Column) name(p fieldpath.Path) string {
 	return append(fieldpath.Path{{Name: c.root}}, p...).String()
 }
 
-// Value returns the value in the readable form of a document, or nil if it has none.
-func (c *Column) Value(doc any) any {
+// Value returns the value in the readable form of a source's document, or nil if it has none.
+func (c *Column) Value(from Source, doc any) any {
+	aliases := c.aliases[[2]string{from.Kind, from.Event}]
 	s := side{schema: schema{kept: has(doc, patch.MetaKey)}, root: doc, homes: homes{}}
 	at, keys, ok := s.lookup(c.path, false)
-	for p, tried := c.path, -1; !ok && len(keys) > tried && c.aliases[len(keys)] != ""; {
+	for p, tried := c.path, -1; !ok && len(keys) > tried && aliases[len(keys)] != ""; {
 		p, tried = slices.Clone(p), len(keys)
-		p[tried].Name = c.aliases[tried]
+		p[tried].Name = aliases[tried]
 		at, keys, ok = s.lookup(p, false)
 	}
 	if ok {

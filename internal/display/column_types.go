@@ -103,7 +103,7 @@ func (m *misfit) String() string {
 
 // fit follows c.path through a type, and notes the aliases on the way. If the type cannot tell
 // whether the path is right, sure is false and the misfit is nil.
-func (c *Column) fit(n *codec.Node) (sure bool, _ *misfit) {
+func (c *Column) fit(n *codec.Node, aliases map[int]string) (sure bool, _ *misfit) {
 	sure = true
 	for i, step := range c.path {
 		switch {
@@ -124,13 +124,13 @@ func (c *Column) fit(n *codec.Node) (sure bool, _ *misfit) {
 			for name, alias := range n.Aliases {
 				switch step.Name {
 				case name:
-					c.aliases[i] = alias
+					aliases[i] = alias
 				case alias:
-					c.aliases[i] = name
+					aliases[i] = name
 				}
 			}
 			if !ok {
-				field, ok = n.Fields[c.aliases[i]]
+				field, ok = n.Fields[aliases[i]]
 			}
 			if !ok {
 				return false, &misfit{step: i, fields: slices.Collect(maps.Keys(n.Fields))}
