@@ -29,6 +29,7 @@ type LoadedState struct {
 	unwalked bool        // as in Replay
 	branch   OlderBranch // as in Replay
 
+	givenUp bool // State was computed from moves that the kind gives up, and a digest has confirmed it
 	standIn bool // the machine is deleted, and State is the result of New because its state is unreadable
 
 	State  any    // *State[S]; nil until there is a state to start at

@@ -37,15 +37,6 @@ func (k *Kind) SameRules(version uint64) bool {
 // that a version has played.
 func (k *Kind) GivesUp(version uint64) bool { return version < savepoint.PackVersion(k.ReplaysFrom) }
 
-// errTailGivenUp is why a machine with the head h at seq does not load if its state was computed
-// from moves that the kind gives up, and no digest confirms the result.
-func (k *Kind) errTailGivenUp(id string, h *record.Head, seq uint64) error {
-	why := fmt.Errorf("version %s stored no snapshot after its last moves, and Kind.ReplaysFrom gives up their replay: "+
-		"call Store.Snapshot in a release that has their rules, because they cannot be confirmed if %w",
-		savepoint.UnpackVersion(h.Version), errs.ErrContradicted)
-	return &savepoint.ProgramError{Kind: k.Name, ID: id, Part: "state", Seq: seq, Why: why}
-}
-
 // OtherRules reports whether a version or a rollback has declared that e may follow other rules.
 func (k *Kind) OtherRules(e *record.Envelope) bool {
 	beforeRollback := k.RollbackTime != 0 && e.Time <= k.RollbackTime

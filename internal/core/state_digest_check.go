@@ -117,7 +117,10 @@ func (db *DB) checkLatest(ctx context.Context, k *Kind, id string, r *LoadedStat
 	if h.StateSeq != r.Seq {
 		db.late.addTo(&h, k.KeyOf(id), r.Seq)
 	}
-	return db.checkReplay(ctx, k.At(id), r.State, &h, r.FirstApplied-1, r.Seq)
+	if err := db.checkReplay(ctx, k.At(id), r.State, &h, r.FirstApplied-1, r.Seq); err != nil {
+		return err
+	}
+	return db.checkGivenUp(ctx, k.At(id), r, &h)
 }
 
 // checkReplay compares st, the result of replaying the records in (after, seq], with the digest in
@@ -143,9 +146,6 @@ func (db *DB) checkReplay(ctx context.Context, at Address, st any, h *record.Hea
 		}
 	case match == SumUnknown && k.Patched == nil:
 		db.Maintainer.Unchecked()
-	}
-	if match != SumEqual && k.GivesUp(h.Version) {
-		return k.errTailGivenUp(at.ID, h, seq)
 	}
 	return nil
 }

@@ -10,13 +10,7 @@ func NoteProcessor(db *core.DB, k *core.Kind) {
 	if !k.ReplaysApply() {
 		return
 	}
-	var now *processor.Point
-	if db.Writable() == nil {
-		now = &processor.Point{Pos: db.PosAtOpen, Time: core.Micros(db.Options.Now())}
-	}
-	if err := db.Processors.Start(db.Background, db.Notes, now); err != nil {
-		db.Log.Info("cannot record the processor architecture, which serves only for messages", "error", err)
-	}
+	startProcessors(db)
 	if k.IsNew || k.Recorded {
 		return
 	}
@@ -25,4 +19,15 @@ func NoteProcessor(db *core.DB, k *core.Kind) {
 		shapes = append(shapes, s.Text)
 	}
 	db.Processors.Warn(db.Notes, k.Name, shapes)
+}
+
+// startProcessors reads the architectures of the database and adds this one, if it has not yet.
+func startProcessors(db *core.DB) {
+	var now *processor.Point
+	if db.Writable() == nil {
+		now = &processor.Point{Pos: db.PosAtOpen, Time: core.Micros(db.Options.Now())}
+	}
+	if err := db.Processors.Start(db.Background, db.Notes, now); err != nil {
+		db.Log.Info("cannot record the processor architecture, which serves only for messages", "error", err)
+	}
 }

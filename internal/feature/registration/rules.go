@@ -25,6 +25,7 @@ func (c *checker) checkRules(ctx context.Context, k *core.Kind) ([]string, error
 	if err != nil || len(programs.Accepted) == 0 || slices.Contains(programs.Accepted, c.program) {
 		return nil, err
 	}
+	startProcessors(c.db) // The check leaves out the moves of another processor.
 	return c.rules(ctx, c.db, k), nil
 }
 

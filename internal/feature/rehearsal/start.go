@@ -11,6 +11,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/feature/closing/tails"
+	"github.com/liap-tui/savepoint/internal/feature/history"
 	"github.com/liap-tui/savepoint/internal/feature/rehearsal/findings"
 	"github.com/liap-tui/savepoint/internal/feature/verification"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
@@ -48,7 +49,8 @@ func CheckStart(ctx context.Context, db *core.DB, k *core.Kind) (problems []stri
 			break
 		}
 		p.addUnsteady(t.Outcomes)
-		if t.err = err; t.id != "" && t.concernsRules(ctx, db, k) {
+		p.addUnsteady(t.Varying) // They would differ in any build.
+		if t.err = err; t.id != "" && t.concernsRules(k) {
 			trials = append(trials, t)
 		}
 	}
@@ -126,6 +128,9 @@ func (t *trial) tryLatest(ctx context.Context, r *rehearser, k *core.Kind, id st
 	if err != nil || cost == 0 || *work < weight {
 		return err
 	}
+	if r.db.OtherProcessor(ctx, k, id, after, seq) != "" {
+		return nil
+	}
 	span := verification.Span{After: after, To: engine.All}
 	var latest *core.LoadedState
 	if cost > *work { // Digests and recorded states may still tell something about the first moves.
@@ -135,19 +140,22 @@ func (t *trial) tryLatest(ctx context.Context, r *rehearser, k *core.Kind, id st
 		latest = &core.LoadedState{Latest: h, Seq: seq}
 	}
 	*work -= cost
-	return t.verify(ctx, r, k, id, &h, []verification.Span{span}, latest)
+	err = t.verify(ctx, r, k, id, &h, []verification.Span{span}, latest)
+	if span.To < seq && len(t.Differences) > 0 { // A complete replay forgets them at a Rebuild.
+		isRebuild := func(e *record.Envelope) bool { return e.Reason == record.Rebuilt }
+		if rebuilt, err := history.HasRecordAfter(ctx, log, span.To, isRebuild); rebuilt || err != nil {
+			*t = trial{}
+		}
+	}
+	return err
 }
 
 // concernsRules reports whether t may show a changed rule. A refusal at a start keeps the server
-// down, so it must not follow from corruption, a failing migration or another processor.
-func (t *trial) concernsRules(ctx context.Context, db *core.DB, k *core.Kind) bool {
+// down, so it must not follow from corruption or a failing migration.
+func (t *trial) concernsRules(k *core.Kind) bool {
 	if t.err == nil {
-		moved := slices.ContainsFunc(t.Differences, func(d verification.SuspectDivergence) bool { return d.Moved })
-		return !moved && (t.unreplayable || !k.Upcasts(t.version) || k.GivesUp(t.version))
+		return t.unreplayable || !k.Upcasts(t.version) || k.GivesUp(t.version)
 	}
 	failed, ok := errors.AsType[*savepoint.ProgramError](t.err)
-	if !ok || failed.Part != "event" || k.Upcasts(t.version) || core.IsUnknownVersion(t.err) {
-		return false
-	}
-	return db.OtherProcessor(ctx, k, t.id, failed.Seq-1, failed.Seq) == ""
+	return ok && failed.Part == "event" && !k.Upcasts(t.version) && !core.IsUnknownVersion(t.err)
 }

@@ -17,6 +17,7 @@ type TrialFindings struct {
 	Uncompared  bool        // some moves have no stored state to compare with
 	Differences []SuspectDivergence
 	Outcomes    []string // events that are nondeterministic
+	Varying     []string // the same, in a kind whose loads depend on their results
 	Replayed    []string // events since the last stored state
 
 	Lost           uint64      // the version with other rules whose past states cannot be read, or 0
