@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -203,4 +204,28 @@ func TestReplaysFrom_NoOperationInventsAState(t *testing.T) {
 			})
 		}
 	}
+}
+
+// rallyBanner makes the state far larger than the machine's only snapshot, and counts its calls.
+type rallyBanner struct{}
+
+var bannerCalls atomic.Int64
+
+func (rallyBanner) Apply(s *rally, _ savepoint.Meta) error {
+	bannerCalls.Add(1)
+	s.Points, s.Note = s.Points-1, strings.Repeat("x", 200<<10)
+	return nil
+}
+
+func TestStart_ALargeRecordedStateGetsFewMoves(t *testing.T) {
+	banners := func(k *rallyKind) { k.Events["banner"] = rallyBanner{} }
+	c := openClub(t, dbtest.NewPath(t), savepoint.Options{}, recordsMoves, banners)
+	for i := range 4 * 80 {
+		c.Go(t.Context(), fmt.Sprint(i%4), rallyBanner{})
+	}
+	c.stop()
+	bannerCalls.Store(0)
+	require.NoError(t, startError(t, c.DB().Path(), recordsMoves, banners, anotherBuild))
+	assert.Positive(t, bannerCalls.Load())
+	assert.LessOrEqual(t, bannerCalls.Load(), int64(50))
 }

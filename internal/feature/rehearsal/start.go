@@ -27,6 +27,7 @@ const (
 	startMachines = 16       // from each source; see startSample
 	startWork     = 10_000   // the records that are replayed, if the states are small
 	workBytes     = 16 << 10 // a record counts once more for each such part of its state
+	recordedBytes = 1 << 10  // the same for a recorded move, whose state is decoded and compared
 )
 
 // CheckStart returns the problems that a rehearsal finds in the rules of k, which is being
@@ -111,6 +112,13 @@ func (t *trial) tryLatest(ctx context.Context, r *rehearser, k *core.Kind, id st
 	}
 	// A replay starts at a snapshot. It takes the closest one, and earlier ones within its share.
 	after, cost, weight := seq, 0, 1
+	if h.Recorded { // Its state may have outgrown all snapshots.
+		latest, err := log.RecordedSnapshot(ctx, seq)
+		if latest == nil {
+			return err
+		}
+		weight += len(latest.State) / recordedBytes
+	}
 	_, err = log.Walk(ctx, machinelog.Snapshots(seq).Backward(true), func(e *machinelog.Entry) error {
 		if e.Err != nil || e.Seq < h.Base {
 			return engine.Stop
