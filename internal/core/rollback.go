@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/machinelog"
@@ -171,9 +172,22 @@ func (k *Kind) NewerEvent(name string) error {
 	return fmt.Errorf("%w: only a release that was rolled back has the event %q", savepoint.ErrNewer, name)
 }
 
+// withdrawn reports whether a release that was rolled back may have stored the head h.
+func (k *Kind) withdrawn(h *record.Head) bool {
+	return k.RollbackTime != 0 && h.Version >= k.PackedVersion && h.Updated <= k.RollbackTime
+}
+
+// errTailWithdrawn is why a machine with the head h at seq does not load if a newer version has
+// played its last moves before a rollback, and no digest confirms their replay.
+func (k *Kind) errTailWithdrawn(id string, h *record.Head, seq uint64) error {
+	why := fmt.Errorf("version %s has played its last moves%s, because they cannot be confirmed if %w",
+		savepoint.UnpackVersion(h.Version), k.rollbackAdvice(h), errs.ErrContradicted)
+	return &savepoint.ProgramError{Kind: k.Name, ID: id, Part: "state", Seq: seq, Why: why}
+}
+
 // rollbackAdvice is like [DB.TailAdvice], for moves of a release that was rolled back.
 func (k *Kind) rollbackAdvice(h *record.Head) string {
-	if h.Version < k.PackedVersion || h.Updated > k.RollbackTime {
+	if !k.withdrawn(h) {
 		return ""
 	}
 	return "; the release that was rolled back stored no state after these moves: start that release, and " + kindnote.CommandAdvice

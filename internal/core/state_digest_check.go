@@ -147,14 +147,17 @@ func (db *DB) checkReplay(ctx context.Context, at Address, st any, h *record.Hea
 	case match == SumUnknown && k.Patched == nil:
 		db.Maintainer.Unchecked()
 	}
+	if match != SumEqual && k.withdrawn(h) && !k.SameRules(h.Version) && ctx.Value(importKey{}) == nil {
+		return k.errTailWithdrawn(at.ID, h, seq)
+	}
 	return nil
 }
 
 // mismatchIsCertain reports whether a replay whose digest differs from the one in h has other values
 // than the players saw. Equal values can have another digest after an encoding method or the option
-// omitempty has changed.
+// omitempty has changed. After a rollback, a changed rule is the likelier cause than that option.
 func (k *Kind) mismatchIsCertain(h *record.Head) bool {
-	omits := k.HadOmitEmpty || codec.HasOmitEmpty(k.StateType)
+	omits := (k.HadOmitEmpty || codec.HasOmitEmpty(k.StateType)) && !k.withdrawn(h)
 	return k.Patched == nil && !h.DoubtfulSums && !k.SelfCoded() && !omits
 }
 

@@ -152,7 +152,10 @@ func TestCost_TicksStoreNoStates(t *testing.T) {
 			rollBack(t, path, cli.Kind(previous))
 			s.play(1)
 			size, states := s.stored(s.DB())
-			s.play(150)
+			s.play(1)
+			_, next := s.stored(s.DB())
+			require.Equal(t, states, next, "a tick stores no state") // 150 such ticks would take minutes.
+			s.play(149)
 			assert.NotContains(t, rehearse(t, 0, path, cli.Kind(previous)), "skipped siege")
 			s.play(1)
 			sizeNow, statesNow := s.stored(s.DB())

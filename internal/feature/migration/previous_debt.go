@@ -21,8 +21,8 @@ import (
 
 // A debt is what Close has to store for one kind after the command rollback: the states of the
 // machines that were played since, and then the operator's consent. Until then, moves cost what they
-// did before. If the process is killed, the consent is missing, so Register rejects the previous
-// release and asks for the command again. Any release of the library does that.
+// did before. If the process is killed, Register finds a newer major version or no consent, so it
+// rejects the previous release and asks for the command again. Any release of the library does that.
 type debt struct {
 	migrator *Migrator                        // of the command
 	consent  atomic.Pointer[kindnote.Consent] // nil until the command has succeeded

@@ -107,7 +107,8 @@ func (t *trial) tryLatest(ctx context.Context, r *rehearser, k *core.Kind, id st
 	log := r.db.LogOf(k, id)
 	stored, h, err := log.ReadHead(ctx)
 	seq := stored.Seq
-	if err != nil || h.Deleted || seq <= h.Base || (k.GivesUp(h.Version) && !tails.Has(&h, seq)) {
+	withdrawn := h.Version > k.PackedVersion // A load checks its last moves.
+	if err != nil || h.Deleted || withdrawn || seq <= h.Base || (k.GivesUp(h.Version) && !tails.Has(&h, seq)) {
 		return err
 	}
 	// A replay starts at a snapshot. It takes the closest one, and earlier ones within its share.
