@@ -233,10 +233,13 @@ var edits = []struct {
 			return err
 		}
 		s.words++
-		return s.Redact(s.t.Context(), id, []uint64{st.Seq}, func(r *savepoint.Record[chat]) error {
+		return s.RedactWith(s.t.Context(), id, []uint64{st.Seq}, func(r *savepoint.Record[chat]) error {
 			r.Event = word{-s.words}
 			return nil
-		})
+		}, savepoint.RedactOptions[chat]{State: func(c *chat, _ savepoint.Meta) error {
+			c.Words[len(c.Words)-1] = -s.words
+			return nil
+		}})
 	}},
 	{"compact", func(s *server, id string) error {
 		_, err := s.Compact(s.t.Context(), id, savepoint.Latest())
