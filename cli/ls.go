@@ -73,6 +73,9 @@ func (o *lsOptions) list(ctx context.Context, c *call, d *database) error {
 	if err := checkKind(ctx, d, c.arg(1)); err != nil {
 		return err
 	}
+	if err := o.checkPhase(ctx, c, d, c.arg(1)); err != nil {
+		return err
+	}
 	labeled, err := o.labeled(ctx, d, c.arg(1))
 	if err != nil {
 		return err
