@@ -140,7 +140,7 @@ func TestRegister_OlderProgram(t *testing.T) {
 				require.NoError(t, err)
 			})
 			_, err := tryWith(t, at, savepoint.Options{}, old)
-			dbtest.AssertError(t, err, nil, `to roll back, run "rollback <file.db>"`, "or accept the loss", "SAVEPOINT_ACCEPT_LOSS_OF='purse:Copper,purse:given.To.Copper,purse:given.Was.Copper'")
+			dbtest.AssertError(t, err, nil, "to roll back, ", `run "rollback <file.db>"`, "accept the loss", "SAVEPOINT_ACCEPT_LOSS_OF='purse:Copper,purse:given.To.Copper,purse:given.Was.Copper'")
 			lost := []string{"purse:Copper", "purse:given.To.Copper", "purse:given.Was.Copper"}
 			_, err = tryWith(t, at, savepoint.Options{AcceptLossOf: lost[:2]}, old)
 			dbtest.AssertError(t, err, nil, "given.Was.Copper")
