@@ -114,7 +114,7 @@ func TestShard_ReadsWhileOwned(t *testing.T) {
 		"stats":                "won",
 		"export":               "annabel",
 		"verify":               "verified 1 machine",
-		"rehearse":             "rehearsed 1 machine",
+		"rehearse":             "rehearsed 1 unfinished machine",
 		"expiry -days 1":       "0 machines",
 		"rollback -dry-run":    "no owner with an admin socket on this host",
 	} {

@@ -46,7 +46,7 @@ func deployRehearse(s *studio, r *release, status int) string {
 }
 
 // deployClean is the entire output of a rehearsal that has nothing to remark.
-const deployClean = "rehearsed 1 machine in play: 0 problems, 0 skipped"
+const deployClean = "rehearsed 1 unfinished machine: 0 problems, 0 skipped"
 
 // deployEndings are the conditions in which the next release can find the running one.
 var deployEndings = map[string]func(*studio) *studio{

@@ -201,7 +201,10 @@ func everyChange(t *testing.T, previous sp.Kind[pot], newer sp.Kind[jackpot]) {
 	require.NoError(t, old.Purge(ctx, "new")) // The next release has not corrected its rule.
 	require.NoError(t, old.Purge(ctx, "deleted"))
 	corrected := newer
-	corrected.Events = sp.Events[jackpot]{"bet": correctedBet{}, "doubled": doubled{}}
+	corrected.Events = sp.Events[jackpot]{"bet": successorBet{}, "doubled": doubled{}}
+	if newer.Version != v1 {
+		corrected.Version.Minor++
+	}
 	rehearse(t, 0, path, cli.Kind(corrected), cli.Kind(sp.Kind[pot]{Name: "cup"}))
 	killed = dbfile.Copied(t, path)
 	require.NoError(t, old.DB().Close())
@@ -218,6 +221,16 @@ func everyChange(t *testing.T, previous sp.Kind[pot], newer sp.Kind[jackpot]) {
 		_, err := sp.Register(openServed(t, path), previous)
 		require.Error(t, err, "the consent has ended")
 	}
+}
+
+// successorBet is a correctedBet that keeps the rule of the withdrawn versions.
+type successorBet richBet
+
+func (e successorBet) Apply(p *jackpot, m sp.Meta) error {
+	if m.Version == sp.V(1, 1, 0) || m.Version == v2 {
+		return richBet(e).Apply(p, m)
+	}
+	return correctedBet(e).Apply(p, m)
 }
 
 type correctedBet richBet

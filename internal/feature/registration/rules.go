@@ -17,7 +17,7 @@ type RulesCheck func(context.Context, *core.DB, *core.Kind) (problems []string)
 // keep a server from restarting. A database without programs, as after an import, shows nothing.
 func (c *checker) checkRules(ctx context.Context, k *core.Kind) ([]string, error) {
 	rehearsed := c.db.HandedOver || core.Attached[acceptedRules](c.db).all
-	goesBack := (k.RolledBack && c.completes) || k.Fields.Accepted.Mentions(k.Name)
+	goesBack := (k.RolledBack && c.completes && !k.Reuses(k.PackedVersion)) || k.Fields.Accepted.Mentions(k.Name)
 	if k.Untyped() || c.isTool() || c.probe != nil || c.db.Writable() != nil || rehearsed || goesBack {
 		return nil, nil
 	}

@@ -108,7 +108,9 @@ func (t *trial) tryLatest(ctx context.Context, r *rehearser, k *core.Kind, id st
 	stored, h, err := log.ReadHead(ctx)
 	seq := stored.Seq
 	withdrawn := h.Version > k.PackedVersion // A load checks its last moves.
-	if err != nil || h.Deleted || withdrawn || seq <= h.Base || (k.GivesUp(h.Version) && !tails.Has(&h, seq)) {
+	// A rollback lowers the version in the head, but not in the records.
+	givenUp := k.GivesUp(h.Version) && !k.Reuses(k.PackedVersion)
+	if err != nil || h.Deleted || withdrawn || seq <= h.Base || (givenUp && !tails.Has(&h, seq)) {
 		return err
 	}
 	// A replay starts at a snapshot. It takes the closest one, and earlier ones within its share.

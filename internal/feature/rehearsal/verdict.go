@@ -20,6 +20,7 @@ import (
 //
 //   - A move of the release's own minor version replays differently.
 //   - Store.At would refuse a state of an older version that the kind does not give up.
+//   - Store.At would refuse a state of a withdrawn release whose minor version this one reuses.
 //   - A load would apply other rules to the last moves of a machine.
 
 // judge adds the results for the machines of one kind to the report. unsteady holds the names of the
@@ -44,7 +45,9 @@ func (r *rehearser) judge(k *core.Kind, trials []trial, unsteady map[string]bool
 		}
 		switch err := t.verdict(unsteady); {
 		case err != nil:
-			if remedy := r.remedy(k, t, err); remedy != "" && !advised[remedy] {
+			remedy := r.remedy(k, t, err)
+			repeats := advised[remedy]
+			if remedy != "" && !repeats {
 				err = fmt.Errorf("%w; what to do: %w", err, remedy)
 				advised[remedy] = true
 				if t.cause.Declared && losesReplays(k, t) && remedy != errs.NeverStored {
@@ -54,7 +57,7 @@ func (r *rehearser) judge(k *core.Kind, trials []trial, unsteady map[string]bool
 			if errors.Is(err, errs.ErrKeyStore) { // Otherwise it would look like a newer Kind.Version.
 				err = fmt.Errorf("%w: %w", keystore.ErrNoKey, err)
 			}
-			r.problem(k.Name, t.id, err)
+			r.rep.Problems = append(r.rep.Problems, findings.Problem{Kind: k.Name, ID: t.id, Err: err, Repeats: repeats})
 		case losesReplays(k, t):
 			lost = append(lost, t)
 		case !t.finished && t.Change == nil && (t.Uncompared || slices.ContainsFunc(t.Differences, isUnrecorded)):
@@ -77,7 +80,7 @@ func (t *trial) changesRuleOf(version uint64) bool {
 // losesReplays reports whether the release is to blame for past states that cannot be read. The
 // target of a rollback is not, because the operator has accepted that loss.
 func losesReplays(k *core.Kind, t *trial) bool {
-	return t.Lost > 0 && t.Lost < k.PackedVersion && !k.RolledBack
+	return t.Lost > 0 && (k.Reuses(t.Lost) || (t.Lost < k.PackedVersion && !k.RolledBack))
 }
 
 func isUnrecorded(d verification.SuspectDivergence) bool { return !d.Recorded }
@@ -126,6 +129,12 @@ func (r *rehearser) reportLost(k *core.Kind, lost []*trial, tried int) {
 	from := savepoint.V(v.Major, v.Minor+1, 0)
 	if v.Major < k.Version.Major {
 		from = savepoint.V(v.Major+1, 0, 0)
+	}
+	if k.Reuses(t.Lost) {
+		r.problem(k.Name, "", fmt.Errorf("version %s cannot replay the moves of version %s, which was rolled back, in %d of %s, such as %s, and one minor version cannot have two rules; "+
+			"what to do: raise Kind.Version to %s, and also %s: savepoint.V(%d, %d, 0)",
+			k.Version, v, len(lost), plural.Count(tried, "machine"), example, from, errs.KeepOrGiveUp, from.Major, from.Minor))
+		return
 	}
 	r.problem(k.Name, "", fmt.Errorf("version %s cannot replay the moves of older versions in %d of %s, such as those of version %s in %s; what to do: %s: savepoint.V(%d, %d, 0)",
 		k.Version, len(lost), plural.Count(tried, "machine"), v, example, errs.KeepOrGiveUp, from.Major, from.Minor))

@@ -18,12 +18,15 @@ import (
 // rulesMet describes the records that a Verifier has replayed since the last stored state.
 type rulesMet struct {
 	declared bool   // one of them may follow other rules
-	other    uint64 // the latest version among them that declares other rules, or 0
+	other    uint64 // the latest version among them that declares other rules or was withdrawn, or 0
 	givenUp  bool   // the kind gives up the replay of one of them
 	excused  bool   // they replay differently, which is no fault
 }
 
 func (m *rulesMet) meet(k *core.Kind, e *record.Envelope) {
+	if k.Reuses(e.Version) && !e.Recorded() {
+		m.other = max(m.other, e.Version)
+	}
 	if !k.OtherRules(e) {
 		return
 	}

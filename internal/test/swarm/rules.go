@@ -332,7 +332,7 @@ func (w *world) rehearse() {
 func isLoss(err error) bool {
 	problems, _ := errors.AsType[findings.Problems](err)
 	return len(problems) > 0 && !slices.ContainsFunc(problems, func(p findings.Problem) bool {
-		return !strings.Contains(p.Err.Error(), "cannot replay the moves of older versions")
+		return !strings.Contains(p.Err.Error(), "cannot replay the moves of ")
 	})
 }
 
