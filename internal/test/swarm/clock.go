@@ -54,14 +54,14 @@ func (w *world) opWait(n name) {
 const maxHold = 10_000_000
 
 // opClockBack sets the clock back, either into the last few operations or beyond all timers. It
-// stops at the latest transaction; see acrossBehind for a clock that is slightly behind one.
-// Sometimes it corrects a wrong date instead, and then no earlier time may hold a game.
+// stops at the latest time that holds a game; see acrossBehind for a clock that is slightly behind
+// one. Sometimes it corrects a wrong date instead, and then no earlier time may hold a game.
 func (w *world) opClockBack(name) {
 	delta := 2 + w.rng.Int64N(pick(w.rng, []int64{30, 2 * timerSpan}))
 	for _, m := range w.Model {
-		for i := range m.Records {
-			if r := &m.Records[i]; r.Joint && r.Time <= w.Clock {
-				delta = min(delta, w.Clock-r.Time)
+		for _, t := range m.holdingTimes() {
+			if t <= w.Clock {
+				delta = min(delta, w.Clock-t)
 			}
 		}
 	}
@@ -70,6 +70,18 @@ func (w *world) opClockBack(name) {
 	}
 	w.log("the clock goes back by %d", delta)
 	w.moveClock(-delta)
+}
+
+// holdingTimes returns the times that the game's later records wait for: those of its transactions,
+// and of its returns past a transaction or past such a return.
+func (m *machine) holdingTimes() (times []int64) {
+	var latest uint64
+	for seq := m.First + 1; seq <= m.seq(); seq++ {
+		if r := m.record(seq); r.Joint || (r.WentBack && r.From < latest) {
+			times, latest = append(times, r.Time), seq
+		}
+	}
+	return times
 }
 
 // correctsDates reports whether opClockBack may leave games whose times are a minute in the future.
