@@ -120,6 +120,9 @@ func TestVerdict_AWithdrawnVersionMayReturn(t *testing.T) {
 		c.hit("during", 1)
 		assert.Equal(t, make([]error, 3), c.verdicts()())
 	})
+	t.Run("as the previous release, before its first write", func(t *testing.T) {
+		assert.Equal(t, make([]error, 3), afterRollback(t, sameKind, hitsTwice, 3).verdicts()())
+	})
 	t.Run("with recorded moves", func(t *testing.T) {
 		c := afterRollback(t, recordsMoves, branchedRule, 3)
 		c.hit("during", 1)
