@@ -52,7 +52,11 @@ func (w *world) opCorrupt(n name) {
 	if !records && slices.ContainsFunc(victims, w.needsSnapshot) { // A replay by other rules comes before the mirror.
 		fresh = false
 	}
+	beforeClose := maps.Clone(w.Model)
 	w.close()
+	if slices.ContainsFunc(victims, func(v name) bool { return w.Model[v].seq() > beforeClose[v].seq() }) {
+		fresh = false // After the command rollback, Close may add a record after the snapshot.
+	}
 	w.copyFile(w.path(), w.file("intact.db"))
 	w.log("corrupt the snapshots of %v; their records too: %t", victims, records)
 	buckets := []string{"snapshots", "bases"}
