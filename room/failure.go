@@ -2,7 +2,6 @@ package room
 
 import (
 	"errors"
-	"io/fs"
 	"runtime/debug"
 	"slices"
 
@@ -26,15 +25,9 @@ func mayBlameInputs(err error) bool {
 
 // isPermanent reports whether err would come again until someone changes the program or restarts it.
 func isPermanent(err error) bool {
-	return isPanic(err) || isErased(err) || isAny(err, savepoint.ErrRefused, savepoint.ErrBadEvent, savepoint.ErrTooLarge,
+	return isPanic(err) || isAny(err, savepoint.ErrRefused, savepoint.ErrBadEvent, savepoint.ErrTooLarge,
 		savepoint.ErrProgram, savepoint.ErrNewer, savepoint.ErrNoMigration, savepoint.ErrBadID,
 		savepoint.ErrUnsupported, savepoint.ErrNested, savepoint.ErrReadOnly, savepoint.ErrStopped)
-}
-
-// isErased reports whether err means that a purge has deleted a machine's key. The machine is then
-// still in a restored backup, or in the file if the server crashed during the purge.
-func isErased(err error) bool {
-	return errors.Is(err, keystore.ErrNoKey) && errors.Is(err, fs.ErrNotExist)
 }
 
 func isPanic(err error) bool {

@@ -2,8 +2,6 @@ package room
 
 import (
 	"context"
-	"log/slog"
-	"slices"
 
 	"github.com/liap-tui/savepoint"
 )
@@ -16,13 +14,13 @@ type Payout struct {
 	// a leaderboard, would make the transaction start again.
 	appends []func() error
 	err     error
-	erased  []machine // those that Give has found to lack a key
 }
-
-type machine struct{ kind, id string }
 
 // Give appends an event to a machine that exists, such as a player's profile, and reports whether
 // it exists. So a reward never brings back a player who was deleted or purged during the match.
+//
+// If an erasable machine lacks its key, the payout waits, because the key store may only be missing.
+// If a restored backup has brought back a purged profile, purge it again.
 func (p *Payout) Give[T any](store *savepoint.Store[T], id string, event savepoint.Event[T]) bool {
 	return p.add(store, id, event, false)
 }
@@ -34,15 +32,11 @@ func (p *Payout) Add[T any](store *savepoint.Store[T], id string, event savepoin
 }
 
 func (p *Payout) add[T any](store *savepoint.Store[T], id string, event savepoint.Event[T], create bool) bool {
-	target := machine{store.Kind(), id}
-	if p.err != nil || (!create && slices.Contains(p.erased, target)) {
+	if p.err != nil {
 		return false
 	}
 	m, err := store.In(p.tx, id)
 	if p.err = err; err != nil {
-		if !create && isErased(err) {
-			p.erased = append(p.erased, target)
-		}
 		return false
 	}
 	if head := m.Head(); !create && (head.Seq == 0 || head.Deleted) {
@@ -54,26 +48,13 @@ func (p *Payout) add[T any](store *savepoint.Store[T], id string, event savepoin
 
 // pay settles the match if it is over and not paid yet, and waits until that is durable.
 func (r *room[S, I]) pay(ctx context.Context) error {
-	for p := new(Payout); ; {
-		// An erased machine fails the transaction, so another must leave it out.
-		known := len(p.erased)
-		err := r.transact(ctx, p)
-		if len(p.erased) == known {
-			return err
-		}
-		r.log(slog.LevelWarn, "room: a reward is left out because its recipient has no key: if it was purged, purge it again", "error", err)
-	}
-}
-
-// transact makes one attempt at the payout.
-func (r *room[S, I]) transact(ctx context.Context, p *Payout) error {
 	g, matches := &r.rooms.game, r.rooms.matches
 	return matches.DB().Update(ctx, func(tx *savepoint.Tx) error {
 		m, err := matches.In(tx, r.id)
 		if err != nil || m.Head().Seq == 0 || !g.inPlay(m.Head()) || !g.Over(m.State()) {
 			return err
 		}
-		*p = Payout{tx: tx, erased: p.erased}
+		p := &Payout{tx: tx}
 		settled := g.Pay(m.State(), p)
 		if p.err != nil {
 			return p.err

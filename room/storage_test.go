@@ -163,9 +163,9 @@ func TestPay_DuringAPurgeLeavesNoProfileAndNoKey(t *testing.T) {
 	assert.Equal(t, rounds*races, s.gold("bob"))
 }
 
-// A restored backup still has a profile that was purged since, but no key for it. So has a file
-// after a crash during Purge.
-func TestPay_SkipsAnErasedProfileButWaitsForTheKeyStore(t *testing.T) {
+// A restored backup still has a profile that was purged since, but no key for it. A key store whose
+// disk is not mounted looks the same, so no reward may be dropped for that.
+func TestPay_WaitsForAMissingKey(t *testing.T) {
 	dir := t.TempDir()
 	keys := &flakyKeys{Store: keystore.Dir(t.TempDir())}
 	o, backup := savepoint.Options{KeyStore: keys}, filepath.Join(dir, "backup.db")
@@ -183,14 +183,16 @@ func TestPay_SkipsAnErasedProfileButWaitsForTheKeyStore(t *testing.T) {
 	_, err = s.races.Append(t.Context(), "m", begun{0})
 	require.NoError(t, err)
 	require.Eventually(t, func() bool { return s.log.count("a match has failed") > 0 }, patience, time.Millisecond)
+	assert.False(t, s.stored("m").Closed)
 	keys.down.Store(false)
+	require.NoError(t, s.accounts.Purge(t.Context(), "ann"))
 	assert.Contains(t, s.follow("m", -1), "true")
 	assert.Equal(t, 1, s.gold("bob"))
 	_, err = s.accounts.Load(t.Context(), "ann")
-	assert.ErrorIs(t, err, keystore.ErrNoKey)
+	assert.ErrorIs(t, err, savepoint.ErrNotFound)
 }
 
-// flakyKeys is a key store that cannot be read while it is down.
+// flakyKeys is a key store that seems empty while it is down.
 type flakyKeys struct {
 	keystore.Store
 	down atomic.Bool
@@ -198,7 +200,7 @@ type flakyKeys struct {
 
 func (k *flakyKeys) Get(ctx context.Context, name string) ([]byte, error) {
 	if k.down.Load() {
-		return nil, os.ErrDeadlineExceeded
+		return nil, os.ErrNotExist
 	}
 	return k.Store.Get(ctx, name)
 }

@@ -17,7 +17,6 @@ import (
 	sp "github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/succession"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
-	"github.com/liap-tui/savepoint/keystore"
 	realtime "github.com/liap-tui/savepoint/room"
 )
 
@@ -268,7 +267,7 @@ func (h *hall) audit(idle bool) (unpaid []string) {
 			h.must("Load of a profile", err)
 			h.same("the prizes of a profile", id, strings.Join(slices.Sorted(slices.Values(due[id])), " "),
 				strings.Join(slices.Sorted(slices.Values(st.Value.Prizes)), " "))
-		} else if !errors.Is(err, keystore.ErrNoKey) { // See restoreHall.
+		} else {
 			h.expect("Load of a purged profile", sp.ErrNotFound, err)
 		}
 	}
@@ -330,7 +329,7 @@ func (h *hall) handOverHall() {
 }
 
 // restoreHall copies the file during play, purges a profile, and returns to the copy. An erasable
-// profile is then still in the file, without its key. Any other is back, as documented.
+// profile then lacks its key, and is purged again. Any other is back, as documented.
 func (h *hall) restoreHall() {
 	h.log("the rooms return to a backup")
 	file, purged := h.file(fmt.Sprintf("duels-%d.db", h.ops.Load())), maps.Clone(h.purged)
@@ -353,6 +352,11 @@ func (h *hall) restoreHall() {
 		h.purged = purged
 	}
 	h.connectHall(ctx)
+	for id := range h.purged {
+		if !purged[id] {
+			h.must("Purge of a restored profile", h.profiles.Purge(ctx, id))
+		}
+	}
 	h.runRooms()
 }
 
