@@ -243,7 +243,8 @@ var masks = []struct {
 	{regexp.MustCompile(`[\d,]+ (values|states compared|snapshots)s?\b`), "N $1"},
 	{regexp.MustCompile(`\d+ full cop(y|ies)\b`), "N full copies"},
 	{regexp.MustCompile(`(?m)^(\w+|  \d)  [\d,]+  SIZE`), "$1  N  SIZE"},
-	{regexp.MustCompile(`(?m)^\(preallocated\)  SIZE\n`), ""}, // on some file systems
+	{regexp.MustCompile(`(?m)^\(preallocated\)  SIZE\n`), ""},                    // on some file systems
+	{regexp.MustCompile(`(?m)^! savepoint: the position index is lost.*\n`), ""}, // in some runs of a salvage without meta pages
 	{regexp.MustCompile(`(?m)^(GENERATION  TIME  \d+  full copy|a full copy is in progress.*)\n`), ""},
 }
 
