@@ -67,6 +67,8 @@ func TestSize_AMigrationReopensTheLastMachine(t *testing.T) {
 	})
 	eachSize(t, "rehearsal", func(t *testing.T, large int64) {
 		var log strings.Builder
+		next := next
+		next.ReplaysFrom = next.Version // Its migration leaves the events as they are.
 		s := aged(t, large).startAs(t, large, savepoint.Options{ReadOnly: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}, asStored(next))
 		require.NoError(t, s.DB().Rehearse(t.Context()))
 		require.NoError(t, s.DB().Close())

@@ -110,8 +110,7 @@ func TestBudget_LargeFinishedGameKeepsItsScoring(t *testing.T) {
 	}
 	s.playAtOnce("g", 250, joined{host}).playAtOnce("g", 0, toasted{})
 	rep, err := sampleRehearse(t, s.sources()["extract"], newRelease(0, smallState, withUpload, withLouderToast, endsWithToast))
-	require.NoError(t, err)
-	assert.Len(t, rep.Warnings, 1)
+	require.ErrorContains(t, err, "toasted")
 	assert.Less(t, rep.Moves, 250)
 }
 

@@ -110,9 +110,16 @@ func TestHistory_NextMigrationStartsFromTheOlderVersion(t *testing.T) {
 			ctx, old := t.Context(), minorRolledBack(t, c.strategy, c.luck, c.live)
 			must(old.Append(ctx, "g", bet{N: 4}))
 			path := dbfile.Copied(t, old.DB().Path())
-			for range 2 { // The first write ends the consent.
+			for start := range 2 { // The first write ends the consent.
 				games := dbtest.OpenKind(t, path, sp.Options{Logger: slog.New(slog.DiscardHandler)}, cofferKind(c.strategy, c.live))
-				requireSound(t, games, "g")
+				if start == 0 && c.strategy == sp.EventSourced && c.luck != 0 {
+					// No snapshot precedes the move of the withdrawn rule, which this release lacks.
+					_, err := games.At(ctx, "g", sp.AtSeq(1))
+					assert.ErrorIs(t, err, sp.ErrNoPoint)
+					assert.ErrorContains(t, games.DB().Rehearse(ctx), "cannot replay the moves of older versions")
+				} else {
+					requireSound(t, games, "g")
+				}
 				assert.Equal(t, 7+c.luck, must(games.Load(ctx, "g")).Value.Coins)
 				assert.Equal(t, 3+c.luck, must(games.At(ctx, "g", sp.AtSeq(2))).Value.Coins)
 				assert.Len(t, dbtest.Records(t, games, "g"), int(must(games.Load(ctx, "g")).Seq))
