@@ -8,12 +8,15 @@ import (
 )
 
 const (
-	smallest = 128      // a smaller slice is cheaper to allocate
-	largest  = 64 << 10 // a larger one is too rare to be found again
+	smallest = 128 // a smaller slice is cheaper to allocate
+	largest  = 1 << 30
 )
 
 // pools holds a *[]byte for each free slice, by class.
-var pools [10 * 8]sync.Pool
+var pools [24 * 8]sync.Pool
+
+// holders holds the *[]byte that Get has emptied, so that Put need not allocate.
+var holders = sync.Pool{New: func() any { return new([]byte) }}
 
 // classOf returns the index in pools and the capacity for a size. There are eight classes for each
 // power of two.
@@ -29,8 +32,11 @@ func Get(size int) []byte {
 		return make([]byte, 0, size)
 	}
 	class, capacity := classOf(size)
-	if b, ok := pools[class].Get().(*[]byte); ok {
-		return (*b)[:0]
+	if holder, ok := pools[class].Get().(*[]byte); ok {
+		b := (*holder)[:0]
+		*holder = nil
+		holders.Put(holder)
+		return b
 	}
 	return make([]byte, 0, capacity)
 }
@@ -41,6 +47,8 @@ func Put(b []byte) {
 		return
 	}
 	if class, capacity := classOf(cap(b)); capacity == cap(b) {
-		pools[class].Put(&b)
+		holder := holders.Get().(*[]byte)
+		*holder = b
+		pools[class].Put(holder)
 	}
 }
