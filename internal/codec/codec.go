@@ -59,7 +59,7 @@ func MarshalInto(v any, buffer func(size int) []byte) ([]byte, error) {
 	}
 	out := append(buffer(len(b)), b...)
 	s.out = b
-	s.release()
+	s.release(len(b))
 	return out, nil
 }
 
@@ -72,7 +72,7 @@ func Encodes(v any, b []byte) bool {
 	}
 	same := bytes.Equal(own, b)
 	s.out = own
-	s.release()
+	s.release(len(own))
 	return same
 }
 
@@ -161,7 +161,7 @@ type (
 	msgUnmarshaler interface{ UnmarshalMsg([]byte) ([]byte, error) }
 )
 
-var spareLimit = threshold.New("codec.spareLimit", 256<<10, 64) // larger buffers are not kept
+var spareLimit = threshold.New("codec.spareLimit", 256<<10, 64) // larger buffers are kept only while needed
 
 // appendValue appends the encoding of v to dst. s provides reusable buffers, and may be nil. If it
 // is not nil, the caller must release it.
@@ -181,7 +181,7 @@ func appendValue(dst []byte, v any, s *scratch) (b []byte, err error) {
 		w := writer{scratch: s}
 		b = w.boxed(dst, p, v)
 		if s == nil && w.scratch != nil {
-			w.scratch.release()
+			w.scratch.release(len(b) - len(dst))
 		}
 		if err = w.err; err != nil && w.path != "" {
 			err = fmt.Errorf("%s: %w", strings.TrimPrefix(w.path, "."), err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -151,5 +152,26 @@ func mapsOfPointers[K comparable](t *testing.T, key func(int) K) {
 		delete(want, key(0))
 		delete(got, key(0))
 		require.True(t, reflect.DeepEqual(want, got), "%d entries in a %T", n, got)
+	}
+}
+
+// Short slices share an allocation, but each has the capacity that decoding gives it.
+func TestCopier_ShortSlices(t *testing.T) {
+	type state struct {
+		Rows  [][][3]int16
+		Hands map[string]struct{ Cards []int }
+	}
+	build := func() reflect.Value {
+		s := &state{Hands: map[string]struct{ Cards []int }{}}
+		for n := range 50 {
+			s.Rows = append(s.Rows, slices.Repeat([][3]int16{{1, 2, int16(n)}}, n))
+			s.Hands[fmt.Sprint(n)] = struct{ Cards []int }{slices.Repeat([]int{n}, n)}
+		}
+		return reflect.ValueOf(s)
+	}
+	require.True(t, copies(t, 0, build))
+	got := codec.CopierOf(reflect.TypeFor[state]()).Clone(build().Interface()).(*state)
+	for i, row := range reloaded(t, build()).Interface().(*state).Rows {
+		require.Equal(t, cap(row), cap(got.Rows[i]), "row %d", i)
 	}
 }

@@ -117,7 +117,7 @@ func (r *reader) read(p *plan, i int, x slot) (next int, err *ShapeError) {
 }
 
 // value returns a reflect.Value for the value at x, which has p's type.
-func (p *plan) value(x slot) reflect.Value { return x.value(p.typ) }
+func (p *plan) value(x slot) reflect.Value { return p.access.value(x) }
 
 func (r *reader) integer(op op, i int, x slot) (next int, ok bool) {
 	if op >= opUint {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/liap-tui/savepoint/internal/run/buffers"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -233,6 +234,8 @@ type spans struct {
 	table []block // hash table by number, with linear probing; its length is a power of two
 	used  []int   // occupied indexes of table
 	last  int     // index of the most recently used block
+
+	demand buffers.Demand // for table
 }
 
 type span struct{ start, end uintptr }
@@ -345,9 +348,10 @@ func (s *spans) grow() {
 	}
 }
 
-// reset forgets all ranges. It keeps the table for reuse unless that is large.
+// reset forgets all ranges. It keeps the table for reuse unless that is large and has not been
+// needed for a while.
 func (s *spans) reset() {
-	if len(s.table) > 4096 {
+	if len(s.table) > 4096 && !s.demand.Justifies(len(s.table), len(s.used)) {
 		*s = spans{few: s.few}
 	}
 	for _, i := range s.used {

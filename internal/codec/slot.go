@@ -13,11 +13,27 @@ type slot struct{ p unsafe.Pointer }
 // target returns the slot of the value that the pointer v points to.
 func target(v reflect.Value) slot { return slot{v.UnsafePointer()} }
 
+// slotOfBytes returns the slot of the memory of b, which extends up to its capacity.
+func slotOfBytes(b []byte) slot { return slot{unsafe.Pointer(unsafe.SliceData(b))} }
+
 // at returns a pointer to the value at x, whose type or underlying type is T.
 func at[T any](x slot) *T { return (*T)(x.p) }
 
 // value returns a settable reflect.Value for the value at x, which has type t.
 func (x slot) value(t reflect.Type) reflect.Value { return reflect.NewAt(t, x.p).Elem() }
+
+// A pointerMaker makes pointers of one type. Unlike reflect.NewAt, it need not look that type up.
+type pointerMaker struct{ null any }
+
+func pointerMakerOf(t reflect.Type) pointerMaker {
+	return pointerMaker{reflect.Zero(reflect.PointerTo(t)).Interface()}
+}
+
+// value is like [slot.value], for the type that m was made for.
+func (m pointerMaker) value(x slot) reflect.Value {
+	(*struct{ typ, data unsafe.Pointer })(unsafe.Pointer(&m.null)).data = x.p
+	return reflect.ValueOf(m.null).Elem()
+}
 
 // An offset is the location of a field within its struct.
 type offset uintptr
@@ -56,8 +72,8 @@ func (x slot) len() int {
 // value. It must not be used for a type whose plan.copied is true.
 func boxOf(v any) slot { return slot{(*[2]unsafe.Pointer)(unsafe.Pointer(&v))[1]} }
 
-// elements returns the slot at which the elements of the slice at x start. Call element on the
-// result to reach one of them.
+// elements returns the slot at which the elements of the slice or string at x start. Call element
+// on the result to reach one of them.
 func (x slot) elements() slot { return slot{*(*unsafe.Pointer)(x.p)} }
 
 // element returns the slot of element i of an array at x, whose elements have the given size.
@@ -100,25 +116,33 @@ func (x slot) cloneFlat(y slot, size uintptr) {
 	*(*[]byte)(x.p) = b[: n : uintptr(cap(b))/size]
 }
 
+// moveFlat moves the elements of the slice at x to memory, all of which becomes its capacity. They
+// have the given size and contain no pointers.
+func (x slot) moveFlat(memory []byte, size uintptr) {
+	n := x.len()
+	copy(memory, unsafe.Slice((*byte)(x.elements().p), uintptr(n)*size))
+	*(*[]byte)(x.p) = memory[: n : uintptr(len(memory))/size]
+}
+
 // plus returns the offset of a field of a struct that is skip bytes after at.
 func (at offset) plus(field offset, skip uintptr) offset { return at + field + offset(skip) }
 
 // pointerEntries copies the entries of a map of pointers, the usual shape of a real-time game,
 // without reflection. known is false, and nothing is copied, if the key type is an uncommon one.
-func (c *Copier) pointerEntries(to, from slot, depth int) (ok, known bool) {
+func (c *Copier) pointerEntries(to, from slot, depth int, short *shortSlices) (ok, known bool) {
 	switch c.typ.Key().Kind() {
 	case reflect.Int:
-		return copyPointers[int](c.elem, to, from, depth), true
+		return copyPointers[int](c.elem, to, from, depth, short), true
 	case reflect.Int32:
-		return copyPointers[int32](c.elem, to, from, depth), true
+		return copyPointers[int32](c.elem, to, from, depth, short), true
 	case reflect.Int64:
-		return copyPointers[int64](c.elem, to, from, depth), true
+		return copyPointers[int64](c.elem, to, from, depth, short), true
 	case reflect.Uint32:
-		return copyPointers[uint32](c.elem, to, from, depth), true
+		return copyPointers[uint32](c.elem, to, from, depth, short), true
 	case reflect.Uint64:
-		return copyPointers[uint64](c.elem, to, from, depth), true
+		return copyPointers[uint64](c.elem, to, from, depth, short), true
 	case reflect.String:
-		return copyPointers[string](c.elem, to, from, depth), true
+		return copyPointers[string](c.elem, to, from, depth, short), true
 	}
 	return false, false
 }
@@ -128,14 +152,14 @@ func (c *Copier) pointerEntries(to, from slot, depth int) (ok, known bool) {
 //
 // It assumes that the representation of a map depends neither on the name of its key type nor on
 // what its elements point to. TestCopier_MapsOfPointers checks that.
-func copyPointers[K comparable](c *Copier, to, from slot, depth int) bool {
+func copyPointers[K comparable](c *Copier, to, from slot, depth int, short *shortSlices) bool {
 	originals := *at[map[K]unsafe.Pointer](from)
 	copies := *at[map[K]unsafe.Pointer](to)
 	s := slab{needed: len(originals)}
 	var original, copied unsafe.Pointer
 	for key, p := range originals {
-		original, copied = p, nil
-		if !c.pointer(slot{unsafe.Pointer(&copied)}, slot{unsafe.Pointer(&original)}, depth, &s) {
+		original, copied = p, p
+		if !c.pointer(slot{unsafe.Pointer(&copied)}, slot{unsafe.Pointer(&original)}, depth, short, &s) {
 			return false
 		}
 		copies[key] = copied
