@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/run/watchdog"
 )
 
 // This file finds the outages of a running server: the periods in which it is blocked, because it
@@ -48,13 +49,17 @@ func (u *Uptime) unblock() {
 
 // Watch wraps the committer's commit function, so that its results begin and end outages.
 func (u *Uptime) Watch(commit func([]engine.Step, []engine.Result) error) func([]engine.Step, []engine.Result) error {
+	dog := watchdog.New(slowCommit, func(time.Duration) (again bool) {
+		u.Block()
+		return false
+	})
 	return func(steps []engine.Step, results []engine.Result) error {
 		if !u.serving.Load() {
 			return commit(steps, results)
 		}
-		watchdog := time.AfterFunc(slowCommit, u.Block)
+		dog.Begin()
 		err := commit(steps, results)
-		slow := !watchdog.Stop()
+		_, slow := dog.End()
 		failed := err != nil
 		grew := false
 		for i := range steps {
