@@ -30,7 +30,7 @@ type room[S, I any] struct {
 	reopened bool        // guarded by rooms.mu
 
 	// The frames of the latest tick. Once the audience has ended, they are those of the result,
-	// unless the match has stopped, and connections may read them.
+	// unless the match or the server has stopped, and connections may read them.
 	frames []frame
 
 	// Only the room's goroutine uses these.
@@ -63,7 +63,6 @@ func (r *room[S, I]) run() bool {
 			}
 			r.log(slog.LevelError, "room: a match has stopped; fix the cause, and the next start resumes it", args...)
 			r.stopped.Store(true)
-			r.audience.end()
 			return false
 		case !r.failing:
 			r.failing = true
@@ -132,6 +131,7 @@ func (r *room[S, I]) tickToEnd(ctx context.Context) error {
 		}
 		previous = ack
 		r.audience.show(r.frames)
+		r.frames = slices.Delete(r.frames, 0, len(r.frames))
 	}
 }
 
@@ -176,7 +176,7 @@ func (r *room[S, I]) draw(match *S, build func(*S, string) ([]byte, error)) {
 	r.frames = r.audience.appendFrames(r.frames[:0])
 	for i := range r.frames {
 		f := &r.frames[i]
-		f.data, f.err = build(match, f.viewer)
+		f.data, f.err = build(match, f.viewer.name)
 	}
 }
 
@@ -192,10 +192,14 @@ func (r *room[S, I]) follow(ctx context.Context, viewer string, yield func([]byt
 		case <-ctx.Done():
 			f.err = context.Cause(ctx)
 		}
-		if !more && r.stopped.Load() {
+		switch {
+		case more:
+		case r.rooms.ctx.Err() != nil:
+			f.err = errClosed
+		case r.stopped.Load():
 			f.err = ErrStopped
-		} else if !more {
-			i := slices.IndexFunc(r.frames, func(f frame) bool { return f.viewer == viewer })
+		default:
+			i := slices.IndexFunc(r.frames, func(f frame) bool { return f.viewer.name == viewer })
 			if i < 0 {
 				return true
 			}

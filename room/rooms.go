@@ -131,9 +131,6 @@ func (rs *Rooms[S, I]) Send(id, player string, input I) error {
 //   - [ErrStopped].
 func (rs *Rooms[S, I]) Frames(ctx context.Context, id, viewer string) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
-		ctx, cancel := context.WithCancelCause(ctx)
-		defer cancel(nil)
-		defer context.AfterFunc(rs.ctx, func() { cancel(errClosed) })()
 		for {
 			r := rs.find(id)
 			stopped := r != nil && r.stopped.Load()
@@ -165,6 +162,9 @@ func (rs *Rooms[S, I]) Frames(ctx context.Context, id, viewer string) iter.Seq2[
 
 // result returns the frame of a match that is not in play, once its state is durable.
 func (rs *Rooms[S, I]) result(ctx context.Context, id, viewer string) (last []byte, inPlay bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(rs.ctx, cancel)()
 	err = rs.matches.View(ctx, id, func(st *savepoint.State[S]) (err error) {
 		if inPlay = rs.game.inPlay(st.Head); !inPlay {
 			last, err = rs.game.lastFrame(&st.Value, viewer)
@@ -192,8 +192,11 @@ func (rs *Rooms[S, I]) open(id string) {
 	r := &room[S, I]{rooms: rs, id: id, match: rs.matches.Ref(id)}
 	rs.rooms[id] = r
 	go func() {
+		release := context.AfterFunc(rs.ctx, r.audience.end) // A tick may be blocked.
 		for r.run() && !rs.remove(r) {
 		}
+		release()
+		r.audience.end()
 	}()
 }
 
@@ -207,7 +210,6 @@ func (rs *Rooms[S, I]) remove(r *room[S, I]) bool {
 		return false
 	}
 	delete(rs.rooms, r.id)
-	r.audience.end()
 	return true
 }
 
