@@ -380,7 +380,7 @@ func (l *Ledger) CountChanges() layout.Counts {
 }
 
 // maxSpare is how many machineStates are kept for the next group.
-var maxSpare = threshold.New("bolt.maxSpare", 4096, 1)
+var maxSpare = threshold.New("bolt.maxSpare", 1024, 1)
 
 // FreesSpace reports whether a step may use the reserve. That is so if each of its writes purges,
 // deletes or trims a machine, or adds no events and no snapshots.
