@@ -40,6 +40,9 @@ type Cache struct {
 
 	ended endedSet
 
+	awake  []*Machine  // those that may rest; see cache_rest.go
+	rester *time.Timer // runs DB.restUnused; may be nil while awake is empty
+
 	left     []*Machine                        // machines evicted under the current lock, for keepSums
 	keepSums func(left []*Machine, swept bool) // see DB.keepSums; called without the lock
 	leaving  atomic.Int64                      // how many calls of keepSums with machines are under way
@@ -164,14 +167,10 @@ func (c *Cache) Close() {
 	defer c.mu.Unlock()
 	c.closed = true
 	c.leavePool()
-	if c.sweeper != nil {
-		c.sweeper.Stop()
-	}
-	if c.trimmer != nil {
-		c.trimmer.Stop()
-	}
-	if c.ended.sweeper != nil {
-		c.ended.sweeper.Stop()
+	for _, timer := range []*time.Timer{c.sweeper, c.trimmer, c.ended.sweeper, c.rester} {
+		if timer != nil {
+			timer.Stop()
+		}
 	}
 }
 

@@ -60,7 +60,7 @@ func (db *DB) EachDueAtClose(fn func(m *Machine, unsaved bool, size int)) {
 			continue
 		}
 		if unsaved := m.unsaved != nil; unsaved || m.dueAtClose() {
-			fn(m, unsaved, len(m.encoded.state))
+			fn(m, unsaved, m.encoded.size())
 		}
 		m.Unlock()
 	}

@@ -121,8 +121,8 @@ func (d *Draft) KeepStored(reason string) {
 	s.Reason = reason
 	s.Newer = m.Newer
 	s.SetRecorded(m.recorded)
-	for i := range m.Keys {
-		s.Keys = append(s.Keys, m.Keys[i].Key)
+	for _, k := range m.Keys() {
+		s.Keys = append(s.Keys, k.Key)
 	}
 	d.Head.Snapshot = m.Seq
 	d.Head.SnapshotTime = d.Now

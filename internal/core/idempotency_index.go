@@ -18,8 +18,8 @@ func (db *DB) lookUpKey(ctx context.Context, m *Machine, name string, sum uint64
 	if k := m.rememberedKey(name, sum); k != nil {
 		return k, nil
 	}
-	n := len(m.Keys)
-	if n < MaxKeys || m.Keys[n-MaxKeys].Seq <= m.Head.Base || !savepoint.KeepsEvents(m.Kind.Strategy) {
+	keys := m.keys // If any are still packed, there are fewer than MaxKeys.
+	if len(keys) < MaxKeys || keys[len(keys)-MaxKeys].Seq <= m.Head.Base || !savepoint.KeepsEvents(m.Kind.Strategy) {
 		m.keyIndex = nil // The log has no other keys.
 		return nil, nil
 	}
@@ -64,7 +64,7 @@ func (db *DB) updateKeyIndex(ctx context.Context, m *Machine) (err error) {
 		}
 		m.keyIndex = x
 	}
-	latest := m.Keys[len(m.Keys)-MaxKeys:] // No key is missing among these.
+	latest := m.keys[len(m.keys)-MaxKeys:] // No key is missing among these.
 	if first := &latest[0]; x.Through()+1 < first.Seq {
 		if err := m.awaitRecord(ctx, first.Seq); err != nil {
 			return err

@@ -13,16 +13,30 @@ type encodedState struct {
 	state []byte
 	seq   uint64 // the seq of state
 	tail  Tail
+
+	// shed is what Machine.shed has dropped: the size of state, and the first records after it.
+	shed struct{ state, records, bytes int }
 }
 
+// size returns the size of the state, even if it has been shed.
+func (e *encodedState) size() int { return len(e.state) + e.shed.state }
+
+// later returns the size of the records after the state, including those that have been shed.
+func (e *encodedState) later() int { return len(e.tail.bytes) + e.shed.bytes }
+
+// tailAfter returns the seq that precedes the first record of the tail.
+func (e *encodedState) tailAfter() uint64 { return e.seq + uint64(e.shed.records) }
+
 // current reports whether e.state is the state at seq, with no records after it.
-func (e *encodedState) current(seq uint64) bool { return e.seq == seq && len(e.tail.ends) == 0 }
+func (e *encodedState) current(seq uint64) bool {
+	return e.seq == seq && len(e.tail.ends) == 0 && e.shed.state == 0
+}
 
 // reset makes state, at seq, the encoded state and drops all records. It keeps
 // the tail's memory.
 func (e *encodedState) reset(state []byte, seq uint64) {
-	e.state, e.seq = state, seq
 	e.tail.reset()
+	*e = encodedState{state: state, seq: seq, tail: e.tail}
 }
 
 // minTail is how many bytes of records an encodedState may always hold, however small its state is;

@@ -1,7 +1,6 @@
 package core
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"time"
 
@@ -28,9 +27,7 @@ func revisionName(k *Kind, last string, now int64, before any, enc []byte) (stri
 		if err != nil {
 			return "", fmt.Errorf("convert the state to a document: %w", err)
 		}
-		h := sha256.New()
-		codec.SumDocument(h, doc)
-		return fmt.Sprintf("%x", h.Sum(nil)[:16]), nil
+		return fmt.Sprintf("%.16x", codec.SumDocuments(doc)), nil
 	}
 	return "", nil
 }

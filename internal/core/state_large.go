@@ -136,17 +136,17 @@ func (c *replayCost) snapshotReason(n uint64, budget time.Duration) string {
 // has just happened and so may happen again. Each such replay counts for only one call.
 func (m *Machine) slowTail() bool {
 	e := &m.encoded
-	if m.spaced == nil || len(e.state) <= sampling.SmallState {
+	if m.spaced == nil || e.size() <= sampling.SmallState {
 		return false
 	}
-	n := uint64(len(e.tail.ends))
+	n := m.Seq - e.seq
 	justReplayed := m.replayedTail && n >= sampling.DigestEvery
 	m.replayedTail = false
 	if justReplayed {
 		return true
 	}
 	cost := m.spaced.sinceEncoded.since(e.seq)
-	return cost.snapshotReason(n, m.spaced.budget(len(e.state))) != ""
+	return cost.snapshotReason(n, m.spaced.budget(e.size())) != ""
 }
 
 // noteElements takes an upper bound for the number of the state's elements after an event. The
@@ -196,7 +196,7 @@ func (m *Machine) planSizeCheck(enc []byte, seq uint64, limit int) {
 	s.slack = size - elements
 	if size > sampling.SmallState && size <= limit/2 {
 		room := min(size, (limit-size)/2, int(s.room)/2)
-		grown := max(1, size-len(before.state))
+		grown := max(1, size-before.size())
 		s.measureAt += (seq - before.seq) * uint64(room) / uint64(grown)
 	}
 }

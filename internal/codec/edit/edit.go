@@ -7,7 +7,6 @@ package edit
 import (
 	"bytes"
 	"cmp"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"reflect"
@@ -147,8 +146,7 @@ func (t Type) Checksum(game string, state []byte, list []Assignment) (string, er
 	if err != nil {
 		return "", err
 	}
-	sum := sha256.New()
-	codec.SumDocument(sum, game)
+	parts := []any{game}
 	for _, a := range list {
 		steps, _, err := fieldpath.CutAssignment(a.Path)
 		if err = cmp.Or(t.canceled(), err); err != nil {
@@ -158,16 +156,16 @@ func (t Type) Checksum(game string, state []byte, list []Assignment) (string, er
 		if p, err := doc.find(steps, isContent(decode(a.Value))); err == nil {
 			seen = doc.seen(p)
 		}
-		codec.SumDocument(sum, seen)
+		parts = append(parts, seen)
 	}
-	return fmt.Sprintf("%.6x", sum.Sum(nil)), nil
+	return fmt.Sprintf("%.6x", codec.SumDocuments(parts...)), nil
 }
 
 // seen returns the Change.Seen of the value at p.
 func (d document) seen(p place) []byte {
-	sum, v := sha256.New(), d.value(p)
-	codec.SumDocument(sum, []any{fmt.Sprint(p.owners), v == nil, decode(v)})
-	return sum.Sum(nil)
+	v := d.value(p)
+	sum := codec.SumDocuments([]any{fmt.Sprint(p.owners), v == nil, decode(v)})
+	return sum[:]
 }
 
 // An editor makes one assignment.
