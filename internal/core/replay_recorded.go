@@ -38,18 +38,33 @@ func (l StoredLog) RecordedAt(e *machinelog.Entry, before []byte) ([]byte, error
 // another version than the record, or if corruption keeps it from following from the closest
 // snapshot.
 func (l StoredLog) RecordedSnapshot(ctx context.Context, seq uint64) (*record.Snapshot, error) {
+	return l.recordedSnapshotAfter(ctx, nil, seq)
+}
+
+// recordedSnapshotAfter is like RecordedSnapshot, but starts at the snapshot from, unless that is nil.
+func (l StoredLog) recordedSnapshotAfter(ctx context.Context, from *record.Snapshot, seq uint64) (*record.Snapshot, error) {
 	var r LoadedState
-	var from *record.Snapshot
+	start := func() (err error) {
+		r.startAt(from)
+		r.recorded, err = from.RecordedState()
+		return err
+	}
+	want := machinelog.NewestSnapshot(seq).AndRecords(seq)
+	if from != nil {
+		if start() != nil {
+			return nil, nil
+		}
+		want = machinelog.Records(from.Seq, seq)
+	}
 	var version uint64 // of r.enc, the state in the latest record that has changed it
 	var deltas delta.Follower
-	_, err := l.Walk(ctx, machinelog.NewestSnapshot(seq).AndRecords(seq).Consecutive(), func(e *machinelog.Entry) (err error) {
+	_, err := l.Walk(ctx, want.Consecutive(), func(e *machinelog.Entry) (err error) {
 		switch env := e.Record; {
 		case e.Err != nil || (from == nil && !e.IsSnapshot):
 			return engine.Stop
 		case e.IsSnapshot:
 			from = e.KeepSnapshot()
-			r.startAt(from)
-			r.recorded, err = from.RecordedState()
+			err = start()
 		case env.Recorded():
 			r.recorded, err = deltas.Next(r.recorded, env.Delta)
 			r.enc, r.shape, version = r.recorded, env.RecordedShape, env.Version
