@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -21,16 +22,22 @@ import (
 // playedFile returns the path of a file with the given number of machines and records per machine.
 func playedFile(b *testing.B, machines, records int) (path string) {
 	b.Helper()
+	return playedWith(b, scores, machines, records, func(n int) savepoint.Event[score] { return won{n / records % 7} })
+}
+
+// playedWith is like playedFile for any kind. move returns the file's nth move.
+func playedWith[S any](b *testing.B, kind savepoint.Kind[S], machines, records int, move func(n int) savepoint.Event[S]) (path string) {
+	b.Helper()
 	path = filepath.Join(b.TempDir(), "scores.db")
 	db, err := savepoint.Open(path, nil)
 	require.NoError(b, err)
-	s, err := savepoint.Register(db, scores)
+	s, err := savepoint.Register(db, kind)
 	require.NoError(b, err)
 	var last *savepoint.Ack
 	for m := range machines {
 		id := fmt.Sprintf("game-%07d", m)
-		for range records {
-			last = s.Go(b.Context(), id, won{m % 7}, savepoint.By("ann"))
+		for n := range records {
+			last = s.Go(b.Context(), id, move(m*records+n), savepoint.By("ann"))
 		}
 	}
 	require.NoError(b, last.Err())
@@ -96,6 +103,51 @@ func BenchmarkExport(b *testing.B) {
 		runs(b, io.Discard, "export", path)
 	}
 	b.ReportMetric(float64(records)*float64(b.N)/b.Elapsed().Seconds(), "records/s")
+}
+
+// BenchmarkImport imports the export of 50,000 moves into a new file. The case "play" makes the same
+// moves instead.
+func BenchmarkImport(b *testing.B) {
+	records := size(50_000)
+	for _, unrecorded := range []bool{false, true} {
+		for _, moves := range []int{5, records} {
+			kind := savepoint.Kind[benchBoard]{Name: "board", Events: savepoint.Events[benchBoard]{"put": benchMove{}}, Unrecorded: unrecorded}
+			play := func(b *testing.B) string {
+				return playedWith(b, kind, records/moves, moves, func(n int) savepoint.Event[benchBoard] { return benchMove{n % 64, n % 13} })
+			}
+			run := func(b *testing.B, to io.Writer, args ...string) {
+				require.Zero(b, cli.Run(b.Context(), args, nil, to, io.Discard, cli.Kind(kind)))
+			}
+			name := fmt.Sprintf("unrecorded=%t/moves=%d/", unrecorded, moves)
+			b.Run(name+"play", func(b *testing.B) {
+				for b.Loop() {
+					play(b)
+				}
+			})
+			b.Run(name+"import", func(b *testing.B) {
+				var export bytes.Buffer
+				run(b, &export, "export", play(b))
+				lines := filepath.Join(b.TempDir(), "boards.jsonl")
+				require.NoError(b, os.WriteFile(lines, export.Bytes(), 0o600))
+				for b.Loop() {
+					run(b, io.Discard, "import", filepath.Join(b.TempDir(), "boards.db"), lines)
+				}
+			})
+		}
+	}
+}
+
+type benchBoard struct {
+	Turn  int
+	Cells [64]int
+}
+
+type benchMove struct{ Cell, Value int }
+
+func (p benchMove) Apply(b *benchBoard, _ savepoint.Meta) error {
+	b.Turn++
+	b.Cells[p.Cell] = p.Value
+	return nil
 }
 
 // BenchmarkShow shows a machine with 10,000 records, at its latest record and at one in the middle,

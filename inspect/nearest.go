@@ -118,7 +118,7 @@ func (p *prober) block(ctx context.Context, seq uint64) {
 	if i, _ := slices.BinarySearch(p.snapshots, seq); i < len(p.snapshots) {
 		end = p.snapshots[i]
 	}
-	err := bridge.Of(p.h.db).Records(ctx, p.head.Kind, p.head.ID, seq+1, func(later uint64, e *record.Envelope) bool {
+	err := bridge.Of(p.h.db).Records(ctx, p.head.Kind, p.head.ID, seq+1, end, func(later uint64, e *record.Envelope) bool {
 		if e.Standalone() || e.Recorded() || e.Name == record.Changed { // Its state needs no Apply.
 			end = min(end, later)
 		}

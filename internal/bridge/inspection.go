@@ -43,11 +43,11 @@ func (b DB) ReadConsistently(ctx context.Context, kind, id string, read func() e
 	return b.core.LogOf(b.core.Kinds.FindOrStub(kind), id).ReadConsistently(ctx, read)
 }
 
-// Records calls fn for each record of a machine, starting at seq from, until fn returns false.
+// Records calls fn for each record of a machine in [from, to], until fn returns false.
 // Unreadable records are skipped. The payload is valid only during the call.
-func (b DB) Records(ctx context.Context, kind, id string, from uint64, fn func(uint64, *record.Envelope) bool) error {
+func (b DB) Records(ctx context.Context, kind, id string, from, to uint64, fn func(uint64, *record.Envelope) bool) error {
 	log := b.core.LogOf(b.core.Kinds.FindOrStub(kind), id)
-	_, err := log.Walk(ctx, machinelog.Records(from-1, engine.All), func(e *machinelog.Entry) error {
+	_, err := log.Walk(ctx, machinelog.Records(from-1, to), func(e *machinelog.Entry) error {
 		return core.StopUnless(e.Err != nil || fn(e.Seq, new(*e.Record)))
 	})
 	return err

@@ -67,7 +67,8 @@ type changeDecoder struct {
 
 const changesHelp = "import the export unchanged; to edit, reorder or split the lines of a machine, export it without -changes"
 
-// follow must be called for each line in order. If the line has changes, it sets StateDoc.
+// follow must be called for each line in order. If the line has changes, it sets StateDoc. It
+// sets RecordedState if the line has a state that can be encoded.
 func (d *changeDecoder) follow(l *Line) error {
 	var state []byte
 	var err error
@@ -82,6 +83,9 @@ func (d *changeDecoder) follow(l *Line) error {
 		state, _ = codec.Marshal(l.EventDoc)
 	default:
 		return nil
+	}
+	if l.HasState {
+		l.RecordedState = state
 	}
 	*d = changeDecoder{machine{l.Kind, l.ID}, l.Number, state}
 	return nil

@@ -81,13 +81,15 @@ var lineFields = map[string]func(*Line, any) error{
 		return err
 	},
 	"origin": func(l *Line, v any) error {
-		var names []string
 		for _, o := range Origins {
-			names = append(names, o.String())
 			if o.String() == v {
 				l.Origin = uint8(o)
 				return nil
 			}
+		}
+		var names []string
+		for _, o := range Origins {
+			names = append(names, o.String())
 		}
 		return fmt.Errorf("is %v: use %s", v, strings.Join(names, ", "))
 	},
@@ -212,11 +214,19 @@ func microsIn(v any) (int64, error) {
 }
 
 func versionIn(v any) (uint64, error) {
-	var major, minor, patch uint16
-	if n, err := fmt.Sscanf(fmt.Sprint(v), "%d.%d.%d", &major, &minor, &patch); n != 3 || err != nil {
-		return 0, fmt.Errorf(`is %v: use a version such as "1.0.0"`, ShortValue(v))
+	text, _ := v.(string)
+	major, text, _ := strings.Cut(strings.TrimSpace(text), ".")
+	minor, patch, _ := strings.Cut(text, ".")
+	patch = strings.TrimSuffix(patch, strings.TrimLeft(patch, "0123456789")) // as in 1.0.0-beta
+	var packed uint64
+	for _, part := range [...]string{major, minor, patch} {
+		n, err := strconv.ParseUint(part, 10, 16)
+		if err != nil {
+			return 0, fmt.Errorf(`is %v: use a version such as "1.0.0"`, ShortValue(v))
+		}
+		packed = packed<<16 | n
 	}
-	return PackVersion(savepoint.V(major, minor, patch)), nil
+	return packed, nil
 }
 
 // snapshotField parses the field "snapshot" of a line. The field holds the metadata of a snapshot

@@ -58,11 +58,35 @@ func (l Limits) EventValues() int { return 2 * l.event }
 // ForeignObject parses a line of another program, which must be a JSON object. It represents values
 // as [ParseForeign] does.
 func (l Limits) ForeignObject(line []byte) (map[string]any, error) {
-	return l.object(line, foreignJSON)
+	var v any
+	err := l.object(line, foreignJSON, func(r *jsonReader) (err error) {
+		v, err = r.next(0)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return v.(map[string]any), nil
 }
 
-// object parses a line, which must be a JSON object.
-func (l Limits) object(line []byte, d dialect) (map[string]any, error) {
+// appendFields parses a line of an import, and appends its fields to dst.
+func (l Limits) appendFields(dst codec.Fields, line []byte) (codec.Fields, error) {
+	err := l.object(line, exportJSON, func(r *jsonReader) error {
+		if _, err := r.dec.ReadToken(); err != nil {
+			return err
+		}
+		r.left--
+		return r.members(0, func(name string, v any) error {
+			v, err := r.resolved(v)
+			dst = append(dst, codec.Field{Name: name, Value: v})
+			return err
+		})
+	})
+	return dst, err
+}
+
+// object checks that a line is a JSON object, which the function read must consume.
+func (l Limits) object(line []byte, d dialect, read func(*jsonReader) error) error {
 	text := bytes.TrimSpace(line)
 	if text[0] != '{' {
 		what := fmt.Sprintf("it begins with %.20q", text)
@@ -72,7 +96,7 @@ func (l Limits) object(line []byte, d dialect) (map[string]any, error) {
 		if text[0] == '[' {
 			what = `it is an array; use "jq -c .[]" to put each element on its own line`
 		}
-		return nil, fmt.Errorf("not a JSON object: %s", what)
+		return fmt.Errorf("not a JSON object: %s", what)
 	}
 	r := jsonReader{dialect: d, left: l.EventValues(), perField: l.EventValues()}
 	if len(text) > l.event && fullState.Match(text[:min(len(text), 64<<10)]) {
@@ -81,18 +105,12 @@ func (l Limits) object(line []byte, d dialect) (map[string]any, error) {
 		r.perField = codec.MaxElements + 4*MaxDepth
 		r.left = max(2*r.perField+l.event/4, l.state/8, r.left)
 	}
-	v, err := r.parse(text)
-	if err == nil {
-		v, err = r.literal(v)
+	err := r.read(text, func() error { return read(&r) })
+	switch {
+	case err == nil, errors.Is(err, savepoint.ErrTooLarge):
+		return err
+	case len(text) < 3, errors.Is(err, ErrIncomplete):
+		return fmt.Errorf(`%w: the input may be truncated; if an object spans several lines, use "jq -c ." to put it on one`, err)
 	}
-	if errors.Is(err, savepoint.ErrTooLarge) {
-		return nil, err
-	}
-	if err != nil {
-		if len(text) < 3 || errors.Is(err, ErrIncomplete) {
-			return nil, fmt.Errorf(`%w: the input may be truncated; if an object spans several lines, use "jq -c ." to put it on one`, err)
-		}
-		return nil, fmt.Errorf("not a JSON object: %w", err)
-	}
-	return v.(map[string]any), nil
+	return fmt.Errorf("not a JSON object: %w", err)
 }

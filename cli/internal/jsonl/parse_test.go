@@ -1,7 +1,9 @@
 package jsonl
 
 import (
+	"fmt"
 	"math"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -48,6 +50,48 @@ func TestParseDocument_TyposAreNotTruncations(t *testing.T) {
 	}
 }
 
+// TestParseDocument_SharesNothing parses more strings than a parser remembers, between texts that
+// fail in the middle of a list.
+func TestParseDocument_SharesNothing(t *testing.T) {
+	var got, want []any
+	for n := range 2000 {
+		_, err := ParseDocument([]byte(`[1,[2,"stale",`))
+		require.Error(t, err)
+		name := strings.Repeat("é", n%maxRecent) + strconv.Itoa(n)
+		text := fmt.Appendf(nil, `[%d,{%q:[%[2]q,[]]},"\u0041"]`, n, name)
+		given := string(text)
+		doc, err := ParseDocument(text)
+		require.NoError(t, err)
+		require.Equal(t, given, string(text))
+		clear(text)
+		got = append(got, doc)
+		want = append(want, []any{int64(n), map[string]any{name: []any{name, []any{}}}, "A"})
+	}
+	assert.Equal(t, want, got)
+}
+
+func TestLine_FieldsAndVersions(t *testing.T) {
+	for fields, problem := range map[string]string{
+		`"version":"1.2.3"`:                     "",
+		`"Version":"1.2.3-beta.1"`:              "",
+		`"version":"1.2"`:                       "use a version",
+		`"version":"1.65536.3"`:                 "use a version",
+		`"version":1.2`:                         "use a version",
+		`"id":null`:                             `duplicate field "id"`,
+		`"ID":"b"`:                              "duplicate fields",
+		`"data":{"a":1,"a":2}`:                  `duplicate field "a"`,
+		`"recorded_sum":null,"version":"1.2.3"`: "allowed only together",
+	} {
+		var l Line
+		err := l.parse([]byte(`{"id":"a","event":"e",`+fields+`}`), LimitsOf(&savepoint.Options{}))
+		if problem != "" {
+			assert.ErrorContains(t, err, problem, fields)
+		} else if assert.NoError(t, err, fields) {
+			assert.Equal(t, PackVersion(savepoint.V(1, 2, 3)), l.Version)
+		}
+	}
+}
+
 func TestJSONReader_LimitPerField(t *testing.T) {
 	list := func(n int) string { return "[" + strings.Repeat("{},", n-1) + "{}]" }
 	for text, fits := range map[string]bool{
@@ -66,7 +110,7 @@ func TestJSONReader_LimitPerField(t *testing.T) {
 func TestLineLimits_StateWithTooManyValues(t *testing.T) {
 	long.Sweep(t)
 	line := `{"event":"_replaced","data":[` + strings.Repeat("[],", codec.MaxElements+1000) + `[]]}`
-	_, err := LimitsOf(&savepoint.Options{}).object([]byte(line), exportJSON)
+	_, err := LimitsOf(&savepoint.Options{}).appendFields(nil, []byte(line))
 	assert.ErrorIs(t, err, savepoint.ErrTooLarge)
 }
 

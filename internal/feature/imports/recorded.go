@@ -85,14 +85,14 @@ func (d importer) contradicts(env *record.Envelope, enc []byte) bool {
 // kind's own encoding of it, which is used unless it has gained or lost a field. An export has no
 // shapes, so the shape is otherwise unknown.
 func (d importer) storedForm(enc []byte) (state []byte, shape uint32, err error) {
-	exported, errExported := codec.Document(d.r.RecordedState)
-	own, errOwn := codec.Document(enc)
+	exported, errExported := codec.ContentSum(d.r.RecordedState)
+	own, errOwn := codec.ContentSum(enc)
 	switch err := errors.Join(errExported, errOwn); {
 	case err != nil:
 		return nil, 0, err
-	case codec.Equal(exported, own):
+	case exported == own:
 		return enc, d.Machine.Kind.Shape, nil
-	case exported == nil:
+	case d.r.RecordedState[0] == codec.Nil:
 		return nil, 0, errors.New("the recorded state is null: restore it, or remove the field to apply the event")
 	}
 	return d.r.RecordedState, 0, nil
