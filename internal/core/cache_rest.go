@@ -18,10 +18,6 @@ var restAfter = time.Duration(threshold.New("savepoint.restMillis", 1000, 2)) * 
 // restBatch is how many machines are put to rest while the cache is locked.
 const restBatch = 64
 
-// briefUses is how many uses of a machine at rest need not leave it a live state: a move, and the
-// read that shows it. Each then saves a copy of the state. A further use shows that the game is busy.
-const briefUses = 2
-
 // bytesSuffice reports whether the live state of a locked machine is only a cache of its encoded
 // state, and is quick to decode.
 func (m *Machine) bytesSuffice() bool {
@@ -29,11 +25,43 @@ func (m *Machine) bytesSuffice() bool {
 		len(m.encoded.state) <= sampling.SmallState
 }
 
+// The first use of a machine at rest is usually a read, or a move that one read follows. That read
+// takes the live state instead of comparing and copying it, provided that no function of the
+// application has seen that state. Any further use shows that the game is busy, and keeps it.
+
+// A spareness says whether a machine's live state may be taken.
+type spareness uint8
+
+const (
+	notSpare     spareness = iota
+	spareDecoded           // the holder of the lock has decoded it
+	spareWritten           // the holder has made a move since, and leaves it to the next holder
+	spareLeft              // the previous holder has left it
+)
+
+func (s spareness) afterUnlock() spareness {
+	if s == spareWritten {
+		return spareLeft
+	}
+	return notSpare
+}
+
 // noteDecoded is called when the holder of the lock has computed the live state from the cache.
 func (m *Machine) noteDecoded() {
-	if m.briefLeft > 0 {
-		m.briefLeft--
-		m.brief = m.bytesSuffice() && !m.Kind.Upcasts(m.Head.Version) && !m.Kind.normal.testing.Load()
+	if m.rested && !m.Kind.Upcasts(m.Head.Version) && !m.Kind.normal.testing.Load() {
+		m.spare = spareDecoded
+	}
+	m.rested = false
+}
+
+// spareCopy lets the next holder of the lock take the copy that was made after the draft's last
+// Apply, if this is the first use after a rest. It must be followed by useCopy.
+func (d *Draft) spareCopy() {
+	m := d.Machine
+	seenAgain := d.snaps.overflow.seq != 0 || d.back != nil // by a further write, or for the phase
+	if m.spare == spareDecoded && d.state.copied != nil && !seenAgain {
+		m.Live = m.Kind.NewState() // The application may still have the address of the old one.
+		m.spare = spareWritten
 	}
 }
 
@@ -96,7 +124,7 @@ func (c *Cache) rest(m *Machine) bool {
 	m.packKeys()
 	if m.bytesSuffice() && !m.failed.Load() {
 		m.Live = nil
-		m.briefLeft = briefUses
+		m.rested = true
 	}
 	m.reported = m.size()
 	c.setSize(m, m.reported)

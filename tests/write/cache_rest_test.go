@@ -95,8 +95,17 @@ func TestRest_ChangesNoState(t *testing.T) {
 				}
 				dbtest.Must(t)(s.Append(ctx, "a", wrote{line}))
 			}
-			for range 2 {
+			for i := range 4 {
 				time.Sleep(pause)
+				if i >= 2 { // The read that follows a move must not take a state that a callback has had.
+					dbtest.Must(t)(s.Append(ctx, "a", wrote{"edit"}))
+				}
+				if i%2 == 1 {
+					require.NoError(t, s.View(ctx, "a", func(st *savepoint.State[diary]) error {
+						st.Value.Phases++
+						return nil
+					}))
+				}
 				for range 4 {
 					got := dbtest.Load(t, s, "a")
 					require.Equal(t, diary{Lines: []string{"edited", "c"}}, got.Value)
