@@ -55,8 +55,10 @@ func TestParseDocument_TyposAreNotTruncations(t *testing.T) {
 func TestParseDocument_SharesNothing(t *testing.T) {
 	var got, want []any
 	for n := range 2000 {
-		_, err := ParseDocument([]byte(`[1,[2,"stale",`))
-		require.Error(t, err)
+		if n%500 == 0 { // An error discards the parser.
+			_, err := ParseDocument([]byte(`[1,[2,"stale",`))
+			require.Error(t, err)
+		}
 		name := strings.Repeat("é", n%maxRecent) + strconv.Itoa(n)
 		text := fmt.Appendf(nil, `[%d,{%q:[%[2]q,[]]},"\u0041"]`, n, name)
 		given := string(text)
