@@ -16,12 +16,12 @@ import (
 // disk before it makes the next one.
 func BenchmarkAppend(b *testing.B) {
 	for _, c := range []struct {
-		name     string
-		strategy savepoint.Strategy
-		recorded bool
+		name       string
+		strategy   savepoint.Strategy
+		unrecorded bool
 	}{
 		{"Hybrid", savepoint.Hybrid, false},
-		{"Recorded", savepoint.Hybrid, true},
+		{"Unrecorded", savepoint.Hybrid, true},
 		{"EventSourced", savepoint.EventSourced, false},
 		{"SnapshotOnly", savepoint.SnapshotOnly, false},
 		{"Versioned", savepoint.Versioned, false},
@@ -29,7 +29,7 @@ func BenchmarkAppend(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			k := reference.Kind()
 			k.Strategy = c.strategy
-			k.Recorded, k.Unrecorded = c.recorded, !c.recorded
+			k.Unrecorded = c.unrecorded
 			f := newFile(b, sized(250), 10, k) // A state reaches its full size after ten moves.
 			for _, writers := range []int{1, 64} {
 				b.Run(fmt.Sprint("writers=", writers), func(b *testing.B) {

@@ -37,7 +37,9 @@ func BenchmarkLoad(b *testing.B) {
 			return err
 		})
 	})
-	eventSourced := reference.Kind()
+	unrecorded, next := reference.Kind(), nextVersion()
+	unrecorded.Unrecorded, next.Unrecorded = true, true
+	eventSourced := unrecorded
 	eventSourced.Strategy = savepoint.EventSourced
 	for _, c := range []struct {
 		name           string
@@ -46,9 +48,10 @@ func BenchmarkLoad(b *testing.B) {
 		migrates       bool
 	}{
 		{"snapshot", reference.Kind(), reference.Kind(), 100, 0, false},
-		{"snapshot_and_50_events", reference.Kind(), reference.Kind(), 150, 50, false},
-		{"100_events", eventSourced, eventSourced, 100, 100, false},
-		{"older_version", reference.Kind(), nextVersion(), 150, 50, true},
+		{"snapshot_and_50_moves", reference.Kind(), reference.Kind(), 150, 0, false},
+		{"Unrecorded/snapshot_and_50_events", unrecorded, unrecorded, 150, 50, false},
+		{"Unrecorded/100_events", eventSourced, eventSourced, 100, 100, false},
+		{"Unrecorded/older_version", unrecorded, next, 150, 50, true},
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			f := newFile(b, sized(100), c.moves, c.writer)
@@ -81,10 +84,10 @@ func BenchmarkLoad(b *testing.B) {
 // itself, so it does not have to check a replay for changed rules.
 func BenchmarkAt(b *testing.B) {
 	const moves = 100
-	for _, name := range []string{"Hybrid", "Recorded"} {
+	for _, name := range []string{"Hybrid", "Unrecorded"} {
 		b.Run(name, func(b *testing.B) {
 			k := reference.Kind()
-			k.Recorded, k.Unrecorded = name == "Recorded", name != "Recorded"
+			k.Unrecorded = name == "Unrecorded"
 			ids := gameIDs(1)
 			withDB(b, filepath.Join(b.TempDir(), "game.db"), savepoint.Options{}, k, func(s *store) {
 				appendMoves(b, s, ids, 1, moves)
@@ -104,13 +107,13 @@ func fromCache(b *testing.B, things string, read func(s *store, id string) error
 	f := newFile(b, sized(100), 10, reference.Kind())
 	withDB(b, f.path, savepoint.Options{}, reference.Kind(), func(s *store) {
 		require.NoError(b, s.Warm(b.Context(), f.ids...))
-		before := s.DB().Stats().Cache.Hits
+		before := s.DB().Stats().Cache.Misses
 		for i := 0; b.Loop(); i++ {
 			if err := read(s, f.ids[i%len(f.ids)]); err != nil {
 				b.Fatal(err)
 			}
 		}
-		require.EqualValues(b, b.N, s.DB().Stats().Cache.Hits-before, "cache hits")
+		require.Equal(b, before, s.DB().Stats().Cache.Misses, "games that were not cached")
 	})
 	reportRate(b, b.N, things)
 }

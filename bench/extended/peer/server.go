@@ -38,7 +38,7 @@ const lobbySize = 20
 func Servers() []Peer {
 	return []Peer{
 		{Name: "savepoint", Ours: true, Serve: serveTyped},
-		{Name: Recorded, Ours: true, Serve: serveRecorded},
+		{Name: "savepoint-unrecorded", Ours: true, Serve: serveUnrecorded},
 		{Name: "savepoint-projection", Ours: true, Serve: serveProjected},
 		{Name: sqliteByHand, Serve: serveByHand(openSQLiteLog)},
 		{Name: pebbleByHand, Serve: serveByHand(openPebbleLog)},

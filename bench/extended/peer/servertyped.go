@@ -39,12 +39,11 @@ func (m moved) Apply(g *cards.Game, meta savepoint.Meta) error {
 }
 
 var cardsKind = savepoint.Kind[cards.Game]{
-	Name:       "cards",
-	Events:     savepoint.Events[cards.Game]{"moved": moved{}},
-	Unrecorded: true,
-	Phase:      (*cards.Game).Phase,
-	Labels:     (*cards.Game).Labels,
-	Final:      []string{cards.Over},
+	Name:   "cards",
+	Events: savepoint.Events[cards.Game]{"moved": moved{}},
+	Phase:  (*cards.Game).Phase,
+	Labels: (*cards.Game).Labels,
+	Final:  []string{cards.Over},
 	Timer: func(s *savepoint.State[cards.Game]) (time.Time, savepoint.Event[cards.Game]) {
 		return s.Value.Deadline, moved(cards.Timeout())
 	},
@@ -52,9 +51,9 @@ var cardsKind = savepoint.Kind[cards.Game]{
 
 func serveTyped(dir string) (Server, error) { return serveKind(cardsKind, dir) }
 
-func serveRecorded(dir string) (Server, error) {
+func serveUnrecorded(dir string) (Server, error) {
 	k := cardsKind
-	k.Recorded, k.Unrecorded = true, false
+	k.Unrecorded = true
 	return serveKind(k, dir)
 }
 

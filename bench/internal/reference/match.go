@@ -53,7 +53,7 @@ func (m Move) Apply(s *Match, _ savepoint.Meta) error {
 
 // Kind returns the kind of a Match.
 func Kind() savepoint.Kind[Match] {
-	return savepoint.Kind[Match]{Name: "match", Events: savepoint.Events[Match]{"move": Move{}}, Unrecorded: true}
+	return savepoint.Kind[Match]{Name: "match", Events: savepoint.Events[Match]{"move": Move{}}}
 }
 
 // initialMoves returns the number of moves in a Match when the load begins.

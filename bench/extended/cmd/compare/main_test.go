@@ -51,14 +51,14 @@ func TestRun(t *testing.T) {
 func TestRun_Tail(t *testing.T) {
 	dir, out := t.TempDir(), t.TempDir()
 	var stdout, stderr bytes.Buffer
-	err := run(context.Background(), []string{"-dir", dir, "-out", out, "-machines", "20", "-rounds", "1", "-sustained", "200ms", "-wait", "0s", "-only", "tail", "-peers", "savepoint-api,pebble-by-hand"}, &stdout, &stderr)
+	err := run(context.Background(), []string{"-dir", dir, "-out", out, "-machines", "20", "-rounds", "1", "-sustained", "200ms", "-wait", "0s", "-only", "tail", "-peers", "savepoint-recorded,pebble-by-hand"}, &stdout, &stderr)
 	require.NoError(t, err, stderr.String())
 	for _, file := range []string{"new", "used"} {
-		require.Regexp(t, `(?m)^\| savepoint-api +\| +`+file+` \| +\d`, stdout.String())
+		require.Regexp(t, `(?m)^\| savepoint-recorded +\| +`+file+` \| +\d`, stdout.String())
 		svg, err := os.ReadFile(filepath.Join(out, "tail-"+file+".svg"))
 		require.NoError(t, err)
 		require.NoError(t, xml.Unmarshal(svg, new(struct{})))
-		require.Contains(t, string(svg), "savepoint-api")
+		require.Contains(t, string(svg), "savepoint-recorded")
 	}
 }
 
@@ -74,7 +74,7 @@ func TestRun_Ordinary(t *testing.T) {
 	// Such short CPU times may be rounded to zero, and the device may have no counters. The seven
 	// figures between them must be positive.
 	const row = ` +\| +[\d.]+k? \|( +[\d.]*[1-9][\d.]*k? \|){7}( +\S+ \|){2}$`
-	for _, name := range []string{"savepoint", "savepoint-recorded", "savepoint-projection", "sqlite-by-hand", "pebble-by-hand"} {
+	for _, name := range []string{"savepoint", "savepoint-unrecorded", "savepoint-projection", "sqlite-by-hand", "pebble-by-hand"} {
 		require.Regexp(t, `(?m)^\| `+name+row, stdout.String())
 	}
 }

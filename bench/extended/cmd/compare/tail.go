@@ -19,7 +19,7 @@ import (
 const tailWriters = 64
 
 // tailPeers are the peers that can keep up with the load.
-var tailPeers = []string{peer.API, "pebble-by-hand"}
+var tailPeers = []string{peer.Recorded, "pebble-by-hand"}
 
 // tailed holds the rounds of one peer: first the runs on new files, then the second runs on the
 // same files.
