@@ -70,11 +70,12 @@ func Encoded(k Kind, a, b []byte) []string {
 // States reports whether a and b, each a *State[S], would be stored as equal values. If not,
 // how lists where they differ.
 func States(k Kind, a, b any) (same bool, how []string) {
-	same, how = sameDocuments(k.Value(a), k.Value(b))
-	if same || !k.SelfCoded() {
-		return same, how
+	x, y := k.EncodeOrNil(a), k.EncodeOrNil(b)
+	if x != nil && bytes.Equal(x, y) {
+		return true, nil
 	}
-	if x, y := k.EncodeOrNil(a), k.EncodeOrNil(b); x != nil && Same(k, x, y) {
+	same, how = sameDocuments(k.Value(a), k.Value(b))
+	if same || (x != nil && k.SelfCoded() && Same(k, x, y)) {
 		return true, nil
 	}
 	return false, how
