@@ -90,8 +90,7 @@ func (r *redactor) editGame() error {
 		base.Digest = base.Digest.Next(base.State)
 	}
 	redacted := base.State
-	for i := range r.records {
-		e := &r.records[i]
+	for e := range r.all() {
 		var doc []byte
 		var err error
 		previous := stored

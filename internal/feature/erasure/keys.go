@@ -11,27 +11,32 @@ import (
 // clearKeys removes the idempotency key from all records of each write whose actor was cleared,
 // because keys usually contain the player's name.
 func (r *redactor) clearKeys() {
-	for rest := r.records; len(rest) > 0; {
-		key := rest[0].was.Key
-		n := 1
-		for n < len(rest) && rest[n].was.Key == key && !isKeyedDelete(&rest[n-1].was) {
-			n++
-		}
-		write := rest[:n]
-		rest = rest[n:]
-		lostOwnerOfKey := func(e redactedRecord) bool {
-			return e.now.Actor != e.was.Actor && r.ofClearedActor(key, e.was.ActorOfKey())
-		}
-		if key == "" || !slices.ContainsFunc(write, lostOwnerOfKey) {
+	var last uint64 // the end of the latest such write
+	for e := range r.all() {
+		key := e.was.Key
+		if e.Seq <= last || key == "" || e.now.Actor == e.was.Actor || !r.ofClearedActor(key, e.was.ActorOfKey()) {
 			continue
 		}
-		for i := range write {
-			if e := &write[i]; e.now.Key == key {
+		first := e.Seq
+		for r.continuesWrite(first) {
+			first--
+		}
+		for last = e.Seq; r.continuesWrite(last + 1); {
+			last++
+		}
+		for e := range r.span(first, last) {
+			if e.now.Key == key {
 				e.now.Key = ""
 				r.first = min(r.first, e.Seq)
 			}
 		}
 	}
+}
+
+// continuesWrite reports whether record seq has the same use of a key as the record before it.
+func (r *redactor) continuesWrite(seq uint64) bool {
+	before, e := r.at(seq-1), r.at(seq)
+	return before != nil && e != nil && before.was.Key == e.was.Key && !isKeyedDelete(&before.was)
 }
 
 // isKeyedDelete reports whether env ends a Store.Delete with a key, which the next write may reuse.
@@ -54,6 +59,7 @@ func (r *redactor) redactKeys(s *record.Snapshot) bool {
 		life := core.LifeAfter(&k)
 		e := r.at(k.Seq)
 		if e != nil && core.EndsWrite(&e.was) {
+			r.release(e)
 			e = r.at(k.Seq - 1)
 		}
 		switch {
@@ -68,6 +74,7 @@ func (r *redactor) redactKeys(s *record.Snapshot) bool {
 		case r.ofClearedActor(k.Name, k.Actor):
 			k.Name = ""
 		}
+		r.release(e)
 		if k.Name != "" {
 			keys = append(keys, k)
 		} else if full := len(s.Keys) >= core.MaxKeys; full && i >= len(s.Keys)-core.MaxKeys {

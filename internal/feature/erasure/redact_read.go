@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/savepoint"
@@ -86,27 +85,25 @@ func (r *redactor) readRecords(ctx context.Context) error {
 		r.leftovers = append(r.leftovers, rest[0])
 		rest = rest[1:]
 	}
-	r.records = slices.Grow(r.records, len(rest))
+	r.records = make([]redactedRecord, 0, len(rest))
 	return new(core.Replay).Run(ctx, log.In(copied), machinelog.Records(r.head.Base, top), func(e *machinelog.Entry) error {
-		stored := rest[0]
-		rest = rest[1:]
-		return r.addRecord(stored, e.KeepRecord())
+		r.records = append(r.records, redactedRecord{Record: rest[len(r.records)]})
+		return r.checkRecord(&r.records[len(r.records)-1], e.Record)
 	})
 }
 
-// addRecord appends a record to r.records, and returns an error if it rules out any redaction.
-func (r *redactor) addRecord(stored archive.Record, env record.Envelope) error {
+// checkRecord sets e.withdrawn, and returns an error if e rules out any redaction. env is its
+// envelope.
+func (r *redactor) checkRecord(e *redactedRecord, env *record.Envelope) error {
 	k := r.Kind
-	e := redactedRecord{Record: stored, was: env, now: env}
-	e.withdrawn = env.Version > k.PackedVersion && !knowsAllOf(k, &env)
+	e.withdrawn = env.Version > k.PackedVersion && !knowsAllOf(k, env)
 	switch {
-	case e.withdrawn && (k.Patched != nil || e.needsApply() || r.named(e.Seq)):
-		return e.errWithdrawn()
+	case e.withdrawn && (k.Patched != nil || needsApply(env) || r.named(e.Seq)):
+		return r.at(e.Seq).errWithdrawn()
 	case k.Patched != nil && r.Game == nil && k.Upcasts(env.Version):
 		return fmt.Errorf("%w: record %d was saved by version %s, and converting it needs the entire game: call Store.Redact of package keep",
 			savepoint.ErrUnsupported, e.Seq, savepoint.UnpackVersion(env.Version))
 	}
-	r.records = append(r.records, e)
 	return nil
 }
 

@@ -32,8 +32,7 @@ func (r *redactor) clearKeepPaths() {
 	if r.Kind.Patched == nil {
 		return
 	}
-	for i := range r.records {
-		e := &r.records[i]
+	for e := range r.all() {
 		n := len(e.was.Assigned)
 		because := e.now.Because
 		if !bytes.Equal(e.was.Payload, e.now.Payload) { // A key may have changed, even an integer.

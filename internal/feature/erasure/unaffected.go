@@ -41,15 +41,20 @@ func (r *redactedReplay) latestStart() *record.Snapshot {
 	for seq := range r.sources {
 		limit = min(limit, seq)
 	}
-	for e := r.at(r.head.Base + 1); e != nil && e.Seq <= limit; e = r.at(e.Seq + 1) {
+	for e := range r.span(r.head.Base+1, limit) {
 		// These are searched for the data, or determine the labels.
 		if e.withdrawn || e.was.IsRepairedState() || e.was.Name == record.Deleted {
 			limit = e.Seq - 1
+			break
 		}
 	}
-	for e := r.at(limit); e != nil; e = r.at(e.Seq - 1) {
-		s := r.snaps[e.Seq]
-		if s == nil || s.Version != e.was.Version || e.was.KeepsState() {
+	for seq := limit; r.entry(seq) != nil; seq-- {
+		s := r.snaps[seq]
+		if s == nil {
+			continue
+		}
+		e := r.at(seq)
+		if s.Version != e.was.Version || e.was.KeepsState() {
 			continue
 		}
 		replay := r.Kind.NewReplay(r.ID)
@@ -98,7 +103,7 @@ func (r *redactedReplay) skip(e *redactedRecord) bool {
 func (r *redactedReplay) hasUnchangedOrigin(e *redactedRecord) bool {
 	s := r.snaps[e.Seq]
 	switch {
-	case r.history == nil, !r.agrees, r.rebuilt.reaches(e.Seq), e.needsApply():
+	case r.history == nil, !r.agrees, r.rebuilt.reaches(e.Seq), needsApply(&e.was):
 		return false
 	case r.EditState != nil && e.Seq >= r.first:
 		return false
@@ -112,7 +117,7 @@ func (r *redactedReplay) hasUnchangedOrigin(e *redactedRecord) bool {
 
 // mayHaveChanged reports whether the redaction may have changed the state after record seq.
 func (r *redactedReplay) mayHaveChanged(seq uint64) bool {
-	if e := r.at(seq); e != nil {
+	if e := r.entry(seq); e != nil {
 		return seq >= r.first && !e.agrees
 	}
 	return r.redactsFork()
