@@ -12,7 +12,7 @@ var (
 
 	// largestBatch is the number of bytes of data at which a batch ends. The changes that -field
 	// holds for a batch may have as many again.
-	largestBatch = threshold.New("cli.largestBatch", 8<<20, 256)
+	largestBatch = threshold.New("cli.largestBatch", 8<<20, 4<<10)
 )
 
 // A batch holds records until their states can be compared in ascending order. Each batch is larger

@@ -31,12 +31,13 @@ func (p *historyPrinter) add(ctx context.Context, r *savepoint.AnyRecord, err er
 
 func (p *historyPrinter) flush(ctx context.Context) {
 	rows := p.held.take()
-	for i, r := range slices.Backward(rows) {
-		if r.err == nil && !p.c.json && p.history.IsSave(&r.Meta) {
-			rows[i].changes = p.changes(ctx, p.d, p.history, &r.AnyRecord)
+	for i := range slices.Backward(rows) {
+		if r := &rows[i]; r.err == nil && !p.c.json && p.history.IsSave(&r.Meta) {
+			r.changes = p.changes(ctx, p.d, p.history, &r.AnyRecord)
 		}
 	}
-	for _, r := range rows {
+	for i := range rows {
+		r := &rows[i]
 		p.print(&r.AnyRecord, r.err, r.changes...)
 	}
 	p.printed += len(rows)

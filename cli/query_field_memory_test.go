@@ -3,6 +3,7 @@
 package cli_test
 
 import (
+	"io"
 	"math/bits"
 	"path/filepath"
 	"runtime"
@@ -53,6 +54,26 @@ func reachableMiB() int {
 	runtime.GC() // The first one leaves the contents of each sync.Pool, which depend on scheduling.
 	runtime.ReadMemStats(&m)
 	return int(m.HeapAlloc >> 20)
+}
+
+// TestBatches_SmallRecords checks that a batch counts the memory of records that have little data.
+// It must not run in parallel with other tests.
+func TestBatches_SmallRecords(t *testing.T) {
+	if !long.Race() {
+		long.Sweep(t)
+	}
+	const moves = 50_000
+	path := filepath.Join(t.TempDir(), "s.db")
+	within(t, path, scores, func(s *savepoint.Store[score]) {
+		for range moves {
+			s.Go(t.Context(), "g", won{1})
+		}
+	})
+	var out heapWatcher
+	before := reachableMiB()
+	require.Zero(t, cli.Run(t.Context(), []string{"log", path, "g", "-field", "Points"}, nil, &out, io.Discard))
+	assert.Less(t, out.peak-before, 14)
+	assert.InDelta(t, moves, out.lines, 2)
 }
 
 // TestBatches_Memory runs the commands that hold records in batches on 25 MiB of saves, and on as

@@ -2,11 +2,10 @@ package display
 
 import "github.com/liap-tui/savepoint"
 
-// RecordSize estimates the bytes of data in a record whose event is a document. The result is at
-// least 64, so a limit on it also limits the number of records.
+// RecordSize estimates the bytes of memory that a record occupies, whose event is a document.
 func RecordSize(r *savepoint.AnyRecord) int {
-	size := sizeOf(r.Event) + len(r.Because) + len(r.Error) + len(r.Report)
-	return max(size, 64)
+	const fixed = 1024 // its Meta, and the map of its event
+	return fixed + sizeOf(r.Event) + len(r.Because) + len(r.Error) + len(r.Report)
 }
 
 // ChangesSize estimates the bytes of data in changes.
