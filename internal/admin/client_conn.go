@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bridge/admintime"
@@ -58,6 +59,17 @@ func (c *Client) release(r *clientConn, reusable bool) {
 	} else {
 		r.conn.Close()
 	}
+}
+
+// endWait is how long endsNext waits. Tests lengthen it.
+var endWait = 10 * time.Millisecond
+
+// endsNext reads one more frame of a response that the caller has left, and reports whether it is
+// the final one. That is common, because a caller that wants one state or one page stops at the last
+// item. It waits only briefly, since the server may be searching for a further item.
+func (r *clientConn) endsNext() bool {
+	var f frame
+	return r.conn.SetReadDeadline(time.Now().Add(endWait)) == nil && r.dec.Decode(&f) == nil && f.Last
 }
 
 // idleConns holds a client's connections between calls.

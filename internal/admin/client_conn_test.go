@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -16,6 +17,8 @@ import (
 // TestClient_Reuse checks that calls share a connection, except after an abandoned response or a
 // restart of the server.
 func TestClient_Reuse(t *testing.T) {
+	defer func(usual time.Duration) { endWait = usual }(endWait)
+	endWait = time.Minute
 	ctx := long.Context(t)
 	path := filepath.Join(t.TempDir(), "games.db")
 	s, _ := serve(t, path)
@@ -38,6 +41,10 @@ func TestClient_Reuse(t *testing.T) {
 	assert.True(t, first == load(), "the connection is reused")
 
 	require.NoError(t, c.Scan(ctx, "", "", 0, func(string, engine.Head) error { return engine.Stop }))
+	assert.True(t, first == load(), "a call that stops at its last item keeps the connection")
+
+	_, err = c.Feed(ctx, 0, 0, func(engine.Record) error { return engine.Stop })
+	require.NoError(t, err)
 	assert.False(t, first == load(), "a connection with unread frames is not reused")
 
 	require.NoError(t, s.Close())
