@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // Shape returns a string that describes how values of type t are encoded. It lists the field names
@@ -24,6 +25,25 @@ func Shape(t reflect.Type) string {
 	if t == nil {
 		return "nil"
 	}
+	table := registry.Load()
+	if known, ok := knownShapes.Load(t); ok && known.(knownShape).table == table {
+		return known.(knownShape).text
+	}
+	text := describe(t)
+	knownShapes.Store(t, knownShape{table, text})
+	return text
+}
+
+var knownShapes sync.Map // reflect.Type -> knownShape
+
+// A knownShape is a result of Shape. It is valid until another type is registered.
+type knownShape struct {
+	table *typeTable
+	text  string
+}
+
+// describe computes the Shape of t.
+func describe(t reflect.Type) string {
 	s := shaper{seen: map[reflect.Type]int{}}
 	base := t
 	for base.Kind() == reflect.Pointer && base.Name() == "" {
