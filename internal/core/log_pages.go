@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -39,7 +40,13 @@ type LogPages struct {
 	low, Top   uint64      // every seq in (low, Top] must exist
 	next       uint64      // the seq expected next, in the direction of reading
 	returned   int         // the number of records returned, not counting gaps
-	Previous   *LogEntry   // the record returned last; nil after a gap
+	Previous   RecordTime  // of the record returned last; zero after a gap
+}
+
+// A RecordTime is the seq and the time of a record.
+type RecordTime struct {
+	seq  uint64
+	time int64
 }
 
 // LogEntry is one item that LogPages returns: a record or, if Gap is not nil, a range of records
@@ -69,13 +76,14 @@ func (p *LogPages) KnownBase() uint64 {
 // that is later. It is valid once a page has been read.
 func (p *LogPages) Start() uint64 { return p.want.After }
 
-// Each calls fn for each entry, and returns the first error. fn may call the database.
+// Each calls fn for each entry, and returns the first error. fn may call the database. It may keep
+// a copy of the entry, but not the pointer.
 func (p *LogPages) Each(ctx context.Context, fn func(*LogEntry) error) error {
+	var page []LogEntry
 	for {
-		var page []LogEntry
 		var more bool
 		err := RetryRewritten(ctx, func() (err error) {
-			page, more, err = p.page(ctx)
+			page, more, err = p.page(ctx, page)
 			return err
 		})
 		if p.Check != nil {
@@ -95,8 +103,9 @@ func (p *LogPages) Each(ctx context.Context, fn func(*LogEntry) error) error {
 	}
 }
 
-// page returns the next entries. more reports whether there may be further ones.
-func (p *LogPages) page(ctx context.Context) (out []LogEntry, more bool, err error) {
+// page returns the next entries, in the array of buf if they fit. more reports whether there may be
+// further ones.
+func (p *LogPages) page(ctx context.Context, buf []LogEntry) (out []LogEntry, more bool, err error) {
 	if p.db.Closed.Load() {
 		return nil, false, savepoint.ErrClosed
 	}
@@ -115,8 +124,14 @@ func (p *LogPages) page(ctx context.Context) (out []LogEntry, more bool, err err
 	if !p.want.GivenUp {
 		want = want.Gaps(p.ParsedHead.Gaps)
 	}
+	most := eventsPage
+	if p.want.Limit > 0 {
+		most = min(most, p.want.Limit-p.returned)
+	}
+	clear(buf)
+	out = slices.Grow(buf[:0], int(min(uint64(most), p.Top-p.want.After)))
 	var n, size int // of the records on this page
-	predecessorUnread := p.Previous == nil
+	predecessorUnread := p.Previous.seq == 0
 	// The position is restored if the page has to be read again.
 	next, previous, returned := p.next, p.Previous, p.returned
 	rewind := func() error {
@@ -240,10 +255,10 @@ func (p *LogPages) add(out []LogEntry, it *machinelog.Entry) []LogEntry {
 				later.sincePrevious = MicrosBetween(e.Envelope.Time, later.Envelope.Time)
 			}
 		}
-	} else if p.Previous != nil && p.Previous.Seq+1 == it.Seq {
-		e.sincePrevious = MicrosBetween(p.Previous.Envelope.Time, e.Envelope.Time)
+	} else if p.Previous.seq != 0 && p.Previous.seq+1 == it.Seq {
+		e.sincePrevious = MicrosBetween(p.Previous.time, e.Envelope.Time)
 	}
-	p.Previous = &LogEntry{Seq: e.Seq, Envelope: record.Envelope{Time: e.Envelope.Time}}
+	p.Previous = RecordTime{e.Seq, e.Envelope.Time}
 	p.returned++
 	return append(out, e)
 }
@@ -251,7 +266,7 @@ func (p *LogPages) add(out []LogEntry, it *machinelog.Entry) []LogEntry {
 // addGap appends a gap, unless it is already present. Adjacent ranges of corrupt records are merged
 // into one gap. A nil why means that a recovery left the gap.
 func (p *LogPages) addGap(out []LogEntry, from, to uint64, why error) []LogEntry {
-	p.Previous = nil
+	p.Previous = RecordTime{}
 	from, to = max(from, p.want.After+1), min(to, p.Top)
 	if n := len(out); n > 0 && out[n-1].Gap != nil {
 		g := out[n-1].Gap

@@ -3,6 +3,7 @@ package pagecheck
 import (
 	"bytes"
 	"errors"
+	"slices"
 
 	"github.com/liap-tui/savepoint/internal/text/plural"
 )
@@ -273,9 +274,7 @@ func (p *Prover) Merges(root uint64, keys [][]byte) error {
 	if _, err := p.Find(root, keys[0]); err != nil {
 		return err
 	}
-	var seen bitmap
-	seen.grow(p.Pages)
-	seen.add(root)
+	seen := []uint64{root}
 	pages := []Leaf{{ID: root}}
 	for level := range p.depth {
 		var below []Leaf
@@ -284,14 +283,23 @@ func (p *Prover) Merges(root uint64, keys [][]byte) error {
 			if err := p.loadAt(&n, level); err != nil {
 				return err
 			}
+			seen = slices.Grow(seen, n.Count)
 			for i := range n.Count {
-				if id := n.childID(i); id >= p.Pages || !seen.add(id) {
-					return damaged(l.ID, "its child %d is in use twice, or outside the file", id)
+				id := n.childID(i)
+				if id >= p.Pages {
+					return damaged(l.ID, "its child %d is outside the file", id)
 				}
+				seen = append(seen, id)
 				if level+1 < p.depth {
 					below = append(below, Leaf{})
 					n.child(i, &below[len(below)-1])
 				}
+			}
+		}
+		slices.Sort(seen)
+		for i, id := range seen[1:] {
+			if id == seen[i] {
+				return damaged(id, "it is in use twice in the tree of page %d", root)
 			}
 		}
 		pages = below

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bolt/buckets"
@@ -60,6 +61,8 @@ type feedPage struct {
 	records []feedRecord
 	buf     []byte // events copied from the buckets
 	order   []int  // indexes of records, by machine number and seq
+
+	block []format.Entry // for a feedBlockReader
 }
 
 // feedRecord is one record in a feedPage: its index entry, and either its event or an error.
@@ -75,24 +78,41 @@ type feedRecord struct {
 // newFeed returns a cursor that reads up to limit records after a position. A limit of 0 means no
 // limit.
 func newFeed(reader *Reader, after uint64, limit int) *positionCursor {
-	return &positionCursor{
-		reader: reader,
-		at:     after,
-		end:    engine.All,
-		page:   feedPage{limit: pageLimit(maxFeedPage, limit)},
-		left:   resultsAllowed(limit),
+	pc := newCursor(reader, maxFeedPage, limit)
+	pc.at, pc.end = after, engine.All
+	return pc
+}
+
+// cursors holds the memory of finished cursors. A caller that reads in small pages would otherwise
+// allocate many times as much for the index as for its records.
+var cursors = sync.Pool{New: func() any { return new(positionCursor) }}
+
+// newCursor returns a cursor without a range, which reads up to limit records. Its first page has up
+// to first records.
+func newCursor(reader *Reader, first, limit int) *positionCursor {
+	pc := cursors.Get().(*positionCursor)
+	pc.reader = reader
+	pc.left = resultsAllowed(limit)
+	pc.page.limit = min(first, pc.left)
+	return pc
+}
+
+// release ends the use of pc, and of the records that it has delivered.
+func (pc *positionCursor) release() {
+	p := &pc.page
+	clear(p.records[:cap(p.records)])
+	clear(p.block[:cap(p.block)])
+	*pc = positionCursor{
+		index: indexWindow{entries: pc.index.entries[:0]},
+		page:  feedPage{records: p.records[:0], buf: p.buf[:0], order: p.order[:0], block: p.block[:0]},
 	}
+	cursors.Put(pc)
 }
 
 // newQuery returns a cursor that reads the records that q may match.
 func newQuery(reader *Reader, q engine.Query) *positionCursor {
-	t := &positionCursor{
-		reader: reader,
-		latest: q.Newest,
-		filter: filter.New(q),
-		page:   feedPage{limit: pageLimit(firstQueryPage, q.Limit)},
-		left:   resultsAllowed(q.Limit),
-	}
+	t := newCursor(reader, firstQueryPage, q.Limit)
+	t.latest, t.filter = q.Newest, filter.New(q)
 	before := q.Before
 	if before == 0 {
 		before = engine.All
@@ -120,12 +140,9 @@ func resultsAllowed(limit int) int {
 	return limit
 }
 
-// pageLimit returns the number of records to read for one feed page: most, or the caller's limit if
-// that is positive and lower.
-func pageLimit(most, limit int) int { return min(most, resultsAllowed(limit)) }
-
 // feed implements [Reader.Feed].
 func (pc *positionCursor) feed(ctx context.Context, fn func(engine.Record) error) (uint64, error) {
+	defer pc.release()
 	after := pc.at
 	for !pc.done {
 		if err := pc.next(ctx); err != nil {
@@ -157,6 +174,7 @@ func (pc *positionCursor) feed(ctx context.Context, fn func(engine.Record) error
 
 // query implements [Reader.Query].
 func (pc *positionCursor) query(ctx context.Context, fn func(engine.Record) error) error {
+	defer pc.release()
 	for !pc.done {
 		if err := pc.next(ctx); err != nil {
 			return err
@@ -428,7 +446,8 @@ func (pc *positionCursor) loadAll(tx *buckets.Tx) (fits bool, err error) {
 	page.buf = page.buf[:0]
 	var number uint64
 	var machine string
-	r := feedBlockReader{t: pc, tx: tx}
+	r := feedBlockReader{t: pc, tx: tx, entries: page.block[:0]}
+	defer func() { page.block = r.entries }()
 	for _, i := range page.order {
 		f := &page.records[i]
 		if f.entry.Number != number {

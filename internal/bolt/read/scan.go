@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"sync"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bolt/buckets"
@@ -33,7 +34,8 @@ type headScan struct {
 var scanBatch = threshold.New("bolt.scanBatch", 1000, 1)
 
 func newHeadScan(reader *Reader, prefix, after string) *headScan {
-	s := &headScan{reader: reader, prefix: prefix, from: []byte(prefix)}
+	s := scans.Get().(*headScan)
+	s.reader, s.prefix, s.from = reader, prefix, []byte(prefix)
 	if after != "" && after >= prefix {
 		s.from = append([]byte(after), 0)
 	}
@@ -41,8 +43,21 @@ func newHeadScan(reader *Reader, prefix, after string) *headScan {
 	return s
 }
 
+// scans holds finished scans, for their buffers.
+var scans = sync.Pool{New: func() any { return new(headScan) }}
+
+// free ends the use of s, and of the heads that it has delivered.
+func (s *headScan) free() {
+	if cap(s.file.buf) <= layout.MaxKept {
+		clear(s.file.heads[:cap(s.file.heads)])
+		*s = headScan{file: s.file}
+		scans.Put(s)
+	}
+}
+
 // run calls fn for each head. If limit is positive, it stops after that many heads.
 func (s *headScan) run(ctx context.Context, limit int, fn func(machine string, h engine.Head) error) error {
+	defer s.free()
 	for given := 0; limit <= 0 || given < limit; {
 		if err := ctx.Err(); err != nil {
 			return err

@@ -41,9 +41,9 @@ type watcher struct {
 	db       *core.DB
 	kind     *core.Kind
 	machine  *core.Machine
-	number   uint64         // the engine's number of the machine; 0 until it exists
-	after    uint64         // the next read starts after this seq
-	previous *core.LogEntry // the record returned last; nil after a gap
+	number   uint64          // the engine's number of the machine; 0 until it exists
+	after    uint64          // the next read starts after this seq
+	previous core.RecordTime // of the record returned last; zero after a gap
 	waited   bool
 }
 

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"math"
 	"math/bits"
+	"slices"
 
 	"github.com/liap-tui/savepoint/internal/storage/wire"
 	"github.com/liap-tui/savepoint/internal/text/plural"
@@ -147,6 +148,7 @@ func ParsePage(b []byte, first uint64, dst []IndexEntry) ([]IndexEntry, error) {
 	}
 	of, actors := r.Take(count*width), r.Take(count*2)
 	at := len(dst)
+	dst = slices.Grow(dst, int(count))
 	pos := first
 	time := int64(0)
 	for i := uint64(0); i < count && !r.Bad; i++ {
