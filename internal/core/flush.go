@@ -56,7 +56,7 @@ func (db *DB) goFlush(ctx context.Context, m *Machine) (*Ack, error) {
 	m.Unlock()
 	switch {
 	case unsaved:
-		return db.goSave(ctx, m.Kind, m.ID), nil
+		return db.goSave(ctx, m.Kind, m.ID, savepoint.DefaultWriteOptions), nil
 	case flushed:
 		return nil, nil
 	}
@@ -127,41 +127,39 @@ func (db *DB) WriteAll(ctx context.Context, machines []*Machine, optional bool, 
 // Under SnapshotOnly, Go applies a write immediately but stores nothing. The write is "unsaved"
 // until a stored state makes it durable, along with all other unsaved writes.
 
-// saveLater starts a timer that stores the unsaved writes of a locked machine at the end of the
-// snapshot interval, or after within if that is positive and earlier. A failed save is retried after
-// another interval.
+// saveLater arranges for the unsaved writes of a locked machine to be stored at the end of the
+// snapshot interval, or after within if that is positive and earlier.
 func (db *DB) saveLater(m *Machine, within time.Duration) {
-	u := m.unsaved
-	delay := m.Kind.policy.Every
-	if within > 0 && (delay <= 0 || within < delay) {
-		delay = within
-	} else if u.saver != nil || delay <= 0 {
-		return
-	}
-	switch due := time.Now().Add(delay); {
-	case u.saver == nil:
-		u.due = due
-		u.saver = time.AfterFunc(delay, func() { db.saveAtInterval(m) })
-	case due.Before(u.due):
-		u.due = due
-		u.saver.Reset(delay)
+	every := m.Kind.policy.Every
+	switch u := m.unsaved; {
+	case within > 0 && every > 0:
+		db.joinSaveGroup(m, min(within, every))
+	case within > 0:
+		db.joinSaveGroup(m, within)
+	case u.saver == nil && every > 0:
+		u.saver = time.AfterFunc(every, func() {
+			db.saveInBackground(m, func() error { return db.save(db.Background, m.Kind, m.ID, nil) })
+		})
 	}
 }
 
-// saveAtInterval runs when the timer of saveLater fires.
-func (db *DB) saveAtInterval(m *Machine) {
-	ctx := db.Background
-	err := parallel.Contain(func() error { return db.save(ctx, m.Kind, m.ID, nil) })
+// saveInBackground calls save, which stores the unsaved writes of m when they are due. A failed save
+// is retried after another interval.
+func (db *DB) saveInBackground(m *Machine, save func() error) {
+	err := parallel.Contain(save)
 	if err == nil || db.Closed.Load() { // Close stores the writes itself, and reports a failure.
 		return
 	}
 	db.Log.Warn("an interval snapshot failed: the machine's latest writes are only in memory, and are lost if the process ends before a retry succeeds",
 		"kind", m.Kind.Name, "id", m.ID, "error", err)
-	if err := m.Lock(ctx, callback.Library); err != nil {
+	if err := m.Lock(db.Background, callback.Library); err != nil {
 		return
 	}
-	if m.unsaved != nil {
-		m.unsaved.saver = nil
+	if u := m.unsaved; u != nil {
+		if u.saver != nil {
+			u.saver.Stop()
+		}
+		u.saver, u.due = nil, time.Time{}
 		db.saveLater(m, 0)
 	}
 	m.Unlock()
@@ -170,7 +168,7 @@ func (db *DB) saveAtInterval(m *Machine) {
 // save stores the unsaved writes of a machine and waits until they are durable. If last is not nil,
 // it is the Ack of one of those writes, and save also returns that write's error.
 func (db *DB) save(ctx context.Context, k *Kind, id string, last *Ack) error {
-	_, err := db.goSave(ctx, k, id).Wait(ctx)
+	_, err := db.goSave(ctx, k, id, savepoint.DefaultWriteOptions).Wait(ctx)
 	if errors.Is(err, savepoint.ErrStopped) { // No later save can store them either.
 		db.abandon(ctx, k, id, err)
 	}
@@ -181,8 +179,8 @@ func (db *DB) save(ctx context.Context, k *Kind, id string, last *Ack) error {
 }
 
 // goSave queues a step that stores the unsaved writes of a machine.
-func (db *DB) goSave(ctx context.Context, k *Kind, id string) *Ack {
-	return db.Write(ctx, k.At(id), OpFlush, savepoint.DefaultWriteOptions, func(d *Draft) error {
+func (db *DB) goSave(ctx context.Context, k *Kind, id string, opt *savepoint.WriteOptions) *Ack {
+	return db.Write(ctx, k.At(id), OpFlush, opt, func(d *Draft) error {
 		if d.Machine.unsaved == nil {
 			return nil
 		}

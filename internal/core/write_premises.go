@@ -3,6 +3,8 @@ package core
 import (
 	"cmp"
 	"context"
+
+	"github.com/liap-tui/savepoint/internal/savepoint"
 )
 
 // A premise is a write, possibly not stored yet, on which a refusal or a "not found" rests. On a
@@ -35,11 +37,12 @@ func (db *DB) awaitPremises(ctx context.Context, premises []premise) error {
 	return db.Timeout.limit(ctx, func(ctx context.Context) error {
 		for _, p := range premises {
 			if p.unsaved {
-				save := db.goSave(ctx, p.m.Kind, p.m.ID)
+				save := db.goSave(ctx, p.m.Kind, p.m.ID, savepoint.DefaultWriteOptions)
 				rejected := save.group == nil && save.err != nil
 				if rejected {
 					return save.err
 				}
+				save.outcomeHolder().group.Hurry() // Their saveGroup may just have queued them.
 			}
 			if err := p.ack.await(ctx); err != nil {
 				return err
