@@ -3,12 +3,11 @@ package registration
 import (
 	"context"
 	"iter"
-	"strings"
 
 	"github.com/liap-tui/savepoint/internal/core"
+	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
-	"github.com/liap-tui/savepoint/internal/storage/heads"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -28,12 +27,8 @@ func (c *checker) copiedIn(ctx context.Context, k *core.Kind, s *kindnote.Succes
 // failed reads, which say nothing about the program.
 func (c *checker) gamesInPlay(ctx context.Context, k *core.Kind) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		var ids []string
-		for h, err := range heads.Scan(ctx, c.db.Engine, k.KeyOf(""), "", 0) {
-			if err == nil && h.Err == nil && !h.Head.Deleted && !k.Final[h.Head.Phase] {
-				ids = append(ids, strings.Clone(h.ID))
-			}
-		}
+		k.Catalog = c.db.Catalog.Candidate(k.Schema(0), feed.Machines{DB: c.db, Kind: k})
+		ids, _ := c.db.InPlay(ctx, k, true)
 		for _, id := range ids {
 			q := k.At(id).Latest()
 			q.Mode = core.FileOnly
