@@ -10,6 +10,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/bolt/buckets"
 	"github.com/liap-tui/savepoint/internal/bolt/layout"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
@@ -21,7 +22,7 @@ import (
 //   - reading or writing a machine that has no head, because the head may have been lost;
 //   - reading or writing a machine that has events or snapshots beyond its head, because the head
 //     may be stale, and a write would overwrite them;
-//   - a Scan, which would omit a lost head;
+//   - a Scan, which would omit a lost head, unless it only takes a sample;
 //   - a vacuum, which cannot replace the file while the comparison reads it.
 //
 // If the heads differ from their checksum, those operations fail, writing stops, and the next Open
@@ -166,6 +167,15 @@ func (c *headComparison) await(ctx context.Context) error {
 // awaitFor is like await, but returns nil immediately if the machine's head is not in doubt.
 func (c *headComparison) awaitFor(ctx context.Context, machine string) error {
 	if c.trusted() || !c.inDoubt(machine) {
+		return nil
+	}
+	return c.await(ctx)
+}
+
+// awaitForScan is like await, but does not hold up a sample. Reading its machines still calls
+// awaitFor.
+func (c *headComparison) awaitForScan(ctx context.Context) error {
+	if contract.IsSampling(ctx) {
 		return nil
 	}
 	return c.await(ctx)

@@ -16,6 +16,8 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/bridge/boltbridge"
 	"github.com/liap-tui/savepoint/internal/storage/record"
+	"github.com/liap-tui/savepoint/tests/internal/dbtest"
+	"github.com/liap-tui/savepoint/tests/internal/tally"
 )
 
 type purse struct{ Coins int }
@@ -210,6 +212,33 @@ func TestHeadComparison_MovesContinue(t *testing.T) {
 					}
 				}
 			})
+		})
+	}
+}
+
+// Register compares a new program with samples of the games, for which it need not know them all.
+func TestHeadComparison_NewProgram(t *testing.T) {
+	for _, strategy := range []savepoint.Strategy{savepoint.Hybrid, savepoint.SnapshotOnly} {
+		synctest.Test(t, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "test.db")
+			k := tally.Kind("tally", strategy, savepoint.SnapshotPolicy{})
+			s := dbtest.OpenKind(t, path, savepoint.Options{}, k)
+			tally.Add(t, s, "a", 1)
+			tally.Add(t, s, "b", 1)
+			other, err := savepoint.Register(s.DB(), tally.Kind("other", savepoint.Hybrid, savepoint.SnapshotPolicy{}))
+			require.NoError(t, err)
+			for range 5000 { // The latest records do not lead to the games.
+				other.Go(t.Context(), "long", tally.Added{N: 1})
+			}
+			require.NoError(t, s.DB().Close())
+
+			e, _, err := boltbridge.OpenComparing(path)
+			require.NoError(t, err)
+			phase, sampled := k.Phase, false
+			k.Phase = func(s *tally.State) string { sampled = true; return phase(s) }
+			s = dbtest.OpenKind(t, path, savepoint.Options{Engine: e}, k)
+			require.True(t, sampled)
+			tally.Add(t, s, "a", 1)
 		})
 	}
 }

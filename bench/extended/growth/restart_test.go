@@ -25,6 +25,11 @@ func BenchmarkRestart(b *testing.B) {
 		path := agedFile(b, finished)
 		timeRestarts(b, func() string { return path }, finished, cardKind())
 	})
+	b.Run("new-program", func(b *testing.B) {
+		k := cardKind()
+		k.Labels = func(g *cardGame) []string { return g.Players } // Another function makes it another program.
+		timeRestarts(b, func() string { return agedFile(b, finished) }, finished, k)
+	})
 	b.Run("migration", func(b *testing.B) {
 		timeRestarts(b, func() string { return agedFile(b, finished) }, finished, migratedKind())
 	})

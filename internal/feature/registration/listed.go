@@ -137,7 +137,7 @@ func (c *checker) sample(ctx context.Context, k *core.Kind) (ids []string, lates
 		heads.Lookup(ctx, c.db.Engine, keys)(consider)
 	}
 	if len(seen) < wanted {
-		heads.Scan(ctx, c.db.Engine, k.KeyOf(""), "", limit)(consider)
+		heads.Sample(ctx, c.db.Engine, k.KeyOf(""), limit)(consider)
 	}
 	ids = slices.Concat(turns[:]...)
 	return ids[:min(len(ids), sampleSize)], latest

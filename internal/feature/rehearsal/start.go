@@ -83,7 +83,7 @@ func startSample(ctx context.Context, db *core.DB, k *core.Kind) (ids []string) 
 		})
 	}
 	if len(played) == 0 {
-		for h, err := range heads.Scan(ctx, db.SealedEngine(), prefix, "", startMachines) {
+		for h, err := range heads.Sample(ctx, db.SealedEngine(), prefix, startMachines) {
 			if err == nil {
 				ids = append(ids, strings.Clone(h.ID))
 			}

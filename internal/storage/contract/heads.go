@@ -28,3 +28,14 @@ func HeadsByLoad(ctx context.Context, e engine.Engine, machines []string, fn fun
 	}
 	return nil
 }
+
+type samplingKey struct{}
+
+// Sampling returns a context for a Scan whose caller needs only some machines, and draws no
+// conclusion from the absence of others.
+func Sampling(ctx context.Context) context.Context {
+	return context.WithValue(ctx, samplingKey{}, true)
+}
+
+// IsSampling reports whether ctx comes from [Sampling].
+func IsSampling(ctx context.Context) bool { return ctx.Value(samplingKey{}) != nil }

@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
@@ -46,6 +47,12 @@ func Scan(ctx context.Context, e engine.Engine, prefix, after string, limit int)
 		r := reader{yield: yield}
 		r.end(e.Scan(ctx, prefix, after, limit, r.pass))
 	}
+}
+
+// Sample is like [Scan], but may omit a head that the disk has lost, or return a stale one. It
+// therefore does not wait for the check of all heads that follows the start of a large file.
+func Sample(ctx context.Context, e engine.Engine, prefix string, limit int) iter.Seq2[*Stored, error] {
+	return Scan(contract.Sampling(ctx), e, prefix, "", limit)
 }
 
 // Lookup is like [Scan], but returns one Stored for each of keys, which must be sorted and unique.
