@@ -220,11 +220,12 @@ func (p *process) takeOver(ctx context.Context, old *peer, again bool) error {
 		}
 	}
 	p.step("has listener")
-	if _, err := old.await(ctx, msgReleased, 3*p.Timeout+closeTimeout); err != nil && !errors.Is(err, errGone) {
+	released, err := old.await(ctx, msgReleased, 3*p.Timeout+closeTimeout)
+	if err != nil && !errors.Is(err, errGone) {
 		return err
 	}
 	p.step("may open")
-	return p.arrive(ctx, old, warm)
+	return p.arrive(succession.WithComparedHeads(ctx, released.Heads), old, warm)
 }
 
 // arrive opens the file that old has released, and serves it. After an error the file is closed.

@@ -98,7 +98,8 @@ func (p *process) release(next successor) (closed <-chan struct{}, err error) {
 		Released: func() {
 			released = true
 			p.step("closed")
-			_ = next.send(message{Type: msgReleased}) // handOver notices if next is gone.
+			heads := bridge.Of(t.db).ComparedHeads()
+			_ = next.send(message{Type: msgReleased, Heads: heads}) // handOver notices if next is gone.
 			outcome <- nil
 			p.Logger.Debug("handover: step", "step", "released", "paused", time.Since(paused))
 		},

@@ -22,6 +22,15 @@ func (b DB) SetHandoverError(err error) {
 	b.core.Health.SetSocketError("handover", "no new release can take over", err)
 }
 
+// ComparedHeads is called after the file was closed, and returns the argument for
+// succession.WithComparedHeads.
+func (b DB) ComparedHeads() string {
+	if file := b.core.FileEngine(); file != nil {
+		return file.ComparedHeads()
+	}
+	return ""
+}
+
 // Extract writes a new database file with a copy of the machines in play. A new release can
 // call Rehearse on that file instead of on this database.
 func (b DB) Extract(ctx context.Context, path string) error {

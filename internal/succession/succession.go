@@ -42,6 +42,7 @@ type (
 	settledKey   struct{}
 	returningKey struct{}
 	warmKey      struct{}
+	headsKey     struct{}
 )
 
 // WithLeaving returns a context that carries l. Pass it to DB.Shutdown when another process is
@@ -94,11 +95,24 @@ func WithReturning(ctx context.Context) context.Context {
 // Returning reports whether ctx comes from [WithReturning].
 func Returning(ctx context.Context) bool { return ctx.Value(returningKey{}) != nil }
 
-// WithWarmStart returns a context that passes the states and indexes that a new process has
-// prepared to savepoint.OpenContext. warm is nil or a result of the bridge's WarmUp.
+// WithWarmStart returns a context that passes the states that a new process has prepared to
+// savepoint.OpenContext. warm is nil or a result of the bridge's WarmUp.
 func WithWarmStart(ctx context.Context, warm any) context.Context {
 	return context.WithValue(ctx, warmKey{}, warm)
 }
 
 // WarmStart returns the argument of [WithWarmStart], or nil.
 func WarmStart(ctx context.Context) any { return ctx.Value(warmKey{}) }
+
+// WithComparedHeads returns a context that tells savepoint.OpenContext with which checksum of the
+// heads the previous server has closed the file, after it had found that none is lost. sum is "" or
+// a result of the bridge's ComparedHeads.
+func WithComparedHeads(ctx context.Context, sum string) context.Context {
+	return context.WithValue(ctx, headsKey{}, sum)
+}
+
+// ComparedHeads returns the argument of [WithComparedHeads], or "".
+func ComparedHeads(ctx context.Context) string {
+	sum, _ := ctx.Value(headsKey{}).(string)
+	return sum
+}

@@ -242,3 +242,31 @@ func TestHeadComparison_NewProgram(t *testing.T) {
 		})
 	}
 }
+
+// A process vouches only for heads that it has compared, and only for the file as it has left it.
+func TestHeadComparison_Vouching(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := pursesInPlay(t)
+		closeAndVouch := func(s *savepoint.Store[purse]) string {
+			require.NoError(t, s.DB().Close())
+			return bridge.Of(s.DB()).ComparedHeads()
+		}
+		s, _ := comparing(t, path)
+		require.Empty(t, closeAndVouch(s))
+		sum := closeAndVouch(openPurses(t, path, savepoint.Options{}))
+
+		for _, waits := range []bool{false, true} { // The first round changes the heads.
+			e, proceed, err := boltbridge.OpenComparing(path)
+			require.NoError(t, err)
+			boltbridge.FileOf(e).TrustHeads(sum)
+			s := openPurses(t, path, savepoint.Options{Engine: e})
+			created := make(chan error, 1)
+			go func() { _, err := s.Append(t.Context(), fmt.Sprint(waits), paid{}); created <- err }()
+			synctest.Wait()
+			require.Equal(t, waits, len(created) == 0)
+			proceed()
+			require.NoError(t, <-created)
+			require.NoError(t, s.DB().Close())
+		}
+	})
+}

@@ -23,6 +23,12 @@ type File interface {
 	Stopped() error
 	// KeepSpace makes Close leave the journal and the file at their current sizes.
 	KeepSpace()
+	// ComparedHeads returns the checksum of the heads with which Close has left the file. It returns
+	// "" unless this process has found that the heads match their checksum.
+	ComparedHeads() string
+	// TrustHeads lets reads and writes of single machines proceed while the heads are compared with
+	// their checksum, if the file is as the process that reported sum has closed it.
+	TrustHeads(sum string)
 	// RunningCheckpoint returns a function that waits for the checkpoint in progress, or nil if
 	// there is none.
 	RunningCheckpoint() (await func())
