@@ -149,6 +149,9 @@ func (d *Decoder) Unmarshal(b []byte, v any) error {
 		return (&ShapeError{Why: err.Error()}).done(t)
 	}
 	r := reader{b: b, exts: exts, drop: d.Drop, typed: !d.plan.documentsOnly && registry.Load() != nil}
+	memory := readerMemories.Get().(*readerMemory)
+	defer readerMemories.Put(memory)
+	r.recent, r.open = &memory.recent, memory.open[:0]
 	if _, err := r.read(d.plan, 0, target(rv)); err != nil {
 		return err.done(t)
 	}

@@ -1,9 +1,6 @@
 package codec
 
-import (
-	"reflect"
-	"strings"
-)
+import "reflect"
 
 // A FlatCopier copies the values of a type that consists of numbers, bools and strings, in structs,
 // arrays and slices. The copy shares no memory with the original, not even the bytes of its strings.
@@ -62,13 +59,14 @@ func (c *FlatCopier) Append(dst []byte, v any) ([]byte, error) {
 // RecentStrings holds copies of short strings. Names and cards recur, and then need no new copy.
 type RecentStrings [256]string
 
-func (r *RecentStrings) clone(s string) string {
-	if len(s) == 0 || len(s) > 64 {
-		return strings.Clone(s)
+// clone returns a string with the given text, which shares no memory with it. r may be nil.
+func (r *RecentStrings) clone(text []byte) string {
+	if r == nil || len(text) == 0 || len(text) > 64 {
+		return string(text)
 	}
-	known := &r[s[0]*31+s[len(s)/2]*10+s[len(s)-1]]
-	if *known != s {
-		*known = strings.Clone(s)
+	known := &r[text[0]*31+text[len(text)/2]*10+text[len(text)-1]]
+	if *known != string(text) {
+		*known = string(text)
 	}
 	return *known
 }
@@ -80,7 +78,7 @@ func (r *RecentStrings) copy(p *plan, to, from slot) {
 			f := &p.fields[i]
 			switch to, from := to.field(f.at), from.field(f.at); f.plan.op {
 			case opText:
-				*at[string](to) = r.clone(*at[string](from))
+				*at[string](to) = r.clone(from.textBytes())
 			case opInt:
 				*at[int](to) = *at[int](from)
 			default:
@@ -109,7 +107,7 @@ func (r *RecentStrings) copy(p *plan, to, from slot) {
 			r.copy(p.elem, to.elements().element(i, p.elem.size), from.elements().element(i, p.elem.size))
 		}
 	case opText:
-		*at[string](to) = r.clone(*at[string](from))
+		*at[string](to) = r.clone(from.textBytes())
 	default:
 		to.assign(from, p.size)
 	}

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/liap-tui/savepoint/internal/text/plural"
@@ -41,7 +42,17 @@ type reader struct {
 	drop  func(path string) bool
 	typed bool        // an any may hold registered types
 	open  []openField // the fields being read, outermost first; tracked only if drop is set
+
+	recent *RecentStrings // or nil
 }
+
+// readerMemory is what one reader passes on to the next.
+type readerMemory struct {
+	recent RecentStrings
+	open   [16]openField
+}
+
+var readerMemories = sync.Pool{New: func() any { return new(readerMemory) }}
 
 type openField struct {
 	in   *plan
@@ -62,7 +73,7 @@ func (r *reader) read(p *plan, i int, x slot) (next int, err *ShapeError) {
 	case opText:
 		var text []byte
 		if text, next, ok = readText(b, i); ok {
-			*at[string](x) = string(text)
+			*at[string](x) = r.recent.clone(text)
 		}
 	case opFloat64:
 		*at[float64](x), next, ok = readFloat(b, i, 53)
@@ -89,7 +100,7 @@ func (r *reader) read(p *plan, i int, x slot) (next int, err *ShapeError) {
 	case opPointer:
 		if b[i] != 0xc0 {
 			elem := reflect.New(p.typ.Elem())
-			p.value(x).Set(elem)
+			x.point(target(elem))
 			return r.read(p.elem, i, target(elem))
 		}
 	case opSlice, opArray:
@@ -225,6 +236,11 @@ func (r *reader) list(p *plan, i int, x slot) (int, *ShapeError) {
 	}
 	i = next
 	for k := range n {
+		if p.elem.op == opInt && r.b[i] < 0x80 {
+			*at[int](x.element(k, p.elem.size)) = int(r.b[i])
+			i++
+			continue
+		}
 		next, err := r.read(p.elem, i, x.element(k, p.elem.size))
 		if err != nil {
 			if next, err = r.untagged(p.elem, i, x.element(k, p.elem.size), err); err != nil {
@@ -282,7 +298,7 @@ func (r *reader) mapping(p *plan, i int, x slot) (int, *ShapeError) {
 		var err *ShapeError
 		if p.textKey != nil {
 			i, err = r.textKey(p.textKey, i, pair.key)
-		} else if i, err = r.read(p.key, i, pair.keyAt); err == nil && !pair.key.Comparable() {
+		} else if i, err = r.read(p.key, i, pair.keyAt); err == nil && !p.key.flat && p.key.op != opText && !pair.key.Comparable() {
 			err = misfit(r.b, at, p.typ.Key())
 		}
 		if err == nil {
@@ -349,9 +365,19 @@ func (r *reader) structure(p *plan, i int, x slot) (int, *ShapeError) {
 		}
 		seen[f/64] |= 1 << (f % 64)
 		expected = f + 1
-		var err *ShapeError
-		if i, err = r.field(p, part, i, x); err != nil {
-			return i, err
+		switch c := r.b[i]; { // Most fields are small integers and short strings.
+		case part.plan.op == opInt && c < 0x80:
+			*at[int](x.field(part.at)) = int(c)
+			i++
+		case part.plan.op == opText && c&0xe0 == 0xa0:
+			text := r.b[i+1:][:c&0x1f]
+			*at[string](x.field(part.at)) = r.recent.clone(text)
+			i += 1 + len(text)
+		default:
+			var err *ShapeError
+			if i, err = r.field(p, part, i, x); err != nil {
+				return i, err
+			}
 		}
 	}
 	return i, nil
