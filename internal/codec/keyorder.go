@@ -11,22 +11,26 @@ import (
 	"github.com/liap-tui/savepoint/internal/threshold"
 )
 
-// A mapEntry locates one encoded map entry in the output b. The entry is b[from:to], and its value
-// is b[value:to]. Entries are sorted by number, and then by b[text:value], which is part of the
-// key.
+// A mapEntry locates one encoded map entry, b[from:to], in the output b. Integer keys are sorted by
+// value, and all others by their text: the content of a string, or else the entire encoding.
 type mapEntry struct {
-	number                uint64 // the sort key, if the key is an integer
-	from, text, value, to int
+	digits   uint64 // an integer key; or eight bytes of the text, at first its beginning
+	from, to int
 }
 
-// A rank stands for an entry while the entries are sorted.
-type rank struct {
-	digits uint64 // the entry's number, or eight bytes of its text
-	entry  int
+// digitsOf returns the first eight bytes of text, padded with zeros.
+func digitsOf(text []byte) (digits uint64) {
+	if len(text) >= 8 {
+		return binary.BigEndian.Uint64(text)
+	}
+	for i, c := range text {
+		digits |= uint64(c) << (56 - 8*i)
+	}
+	return digits
 }
 
-// fewRanks is the most entries that are sorted by comparing them.
-var fewRanks = threshold.New("codec.fewRanks", 12, 1)
+// fewEntries is the most entries that are sorted by comparing them.
+var fewEntries = threshold.New("codec.fewEntries", 12, 1)
 
 // maxDigits is how many bytes of a text are sorted as digits. It limits the recursion.
 const maxDigits = 64
@@ -34,88 +38,88 @@ const maxDigits = 64
 // A keySorter sorts the entries of one map.
 type keySorter struct {
 	b       []byte
-	entries []mapEntry
+	strings bool // the keys are sorted as strings
+}
+
+// text returns the text of the key that starts at s.b[from].
+func (s *keySorter) text(from int) []byte {
+	if s.strings {
+		text, _, _ := readText(s.b, from)
+		return text
+	}
+	return s.b[from:skip(s.b, from)]
 }
 
 // sort reorders the encoded entries of a map by key, in place. The entries must take up all of
-// b[start:].
-func (w *writer) sort(b []byte, start int, entries []mapEntry) {
+// s.b[start:].
+func (w *writer) sort(s keySorter, start int, entries []mapEntry) {
 	n := len(entries)
 	if w.err != nil || n < 2 {
 		return
 	}
-	s := keySorter{b, entries}
-	w.scratch.ranks = slices.Grow(w.scratch.ranks[:0], 2*n)
-	ranks, spare := w.scratch.ranks[:n], w.scratch.ranks[n:2*n]
-	for i := range entries {
-		ranks[i] = rank{entries[i].number, i}
-	}
-	s.sort(ranks, spare, 0)
+	w.scratch.spare = slices.Grow(w.scratch.spare[:0], n)
+	s.sort(entries, w.scratch.spare[:n], 8)
 	for i := 1; w.odd && i < n; i++ {
-		if s.compare(ranks[i-1], ranks[i]) == 0 {
+		if s.compare(entries[i-1], entries[i]) == 0 {
 			w.err = errors.New("two keys of a map have the same encoding: " + useDocumentKeys)
 		}
 	}
-	unsorted := append(w.scratch.copy[:0], b[start:]...)
+	unsorted := append(w.scratch.copy[:0], s.b[start:]...)
 	w.scratch.copy = unsorted
 	at := start
-	for _, r := range ranks {
-		e := &entries[r.entry]
-		at += copy(b[at:], unsorted[e.from-start:e.to-start])
+	for _, e := range entries {
+		at += copy(s.b[at:], unsorted[e.from-start:e.to-start])
 	}
 }
 
-// sort is a radix sort that begins with the most significant digit. The keys of ranks are equal up
-// to their digits, which are followed by the byte next of their texts. spare is as long as ranks.
-func (s *keySorter) sort(ranks, spare []rank, next int) {
+// sort is a radix sort that begins with the most significant digit. The keys of entries are equal up
+// to their digits, which are followed by the byte next of their texts. spare is as long as entries.
+func (s *keySorter) sort(entries, spare []mapEntry, next int) {
 	var differ uint64
-	for _, r := range ranks {
-		differ |= r.digits ^ ranks[0].digits
+	for _, e := range entries {
+		differ |= e.digits ^ entries[0].digits
 	}
 	switch {
 	case differ == 0 && next < maxDigits:
-		for i, r := range ranks {
-			e := &s.entries[r.entry]
-			var digits [8]byte
-			copy(digits[:], s.b[min(e.text+next, e.value):e.value])
-			ranks[i].digits = binary.BigEndian.Uint64(digits[:])
+		for i, e := range entries {
+			text := s.text(e.from)
+			entries[i].digits = digitsOf(text[min(next, len(text)):])
 		}
-		s.sort(ranks, spare, next+8)
+		s.sort(entries, spare, next+8)
 		return
-	case differ == 0 || len(ranks) <= fewRanks:
-		slices.SortFunc(ranks, s.compare)
+	case differ == 0 || len(entries) <= fewEntries:
+		slices.SortFunc(entries, s.compare)
 		return
 	}
 	shift := max(bits.Len64(differ)-8, 0) & 63
 	var ends [256]int32
-	for _, r := range ranks {
-		ends[byte(r.digits>>shift)]++
+	for _, e := range entries {
+		ends[byte(e.digits>>shift)]++
 	}
 	var sum int32
 	for digit, n := range &ends {
 		ends[digit] = sum
 		sum += n
 	}
-	for _, r := range ranks {
-		end := &ends[byte(r.digits>>shift)]
-		spare[*end] = r
+	for _, e := range entries {
+		end := &ends[byte(e.digits>>shift)]
+		spare[*end] = e
 		*end++
 	}
-	copy(ranks, spare)
+	copy(entries, spare)
 	var from int32
 	for _, end := range &ends {
 		if end-from > 1 {
-			s.sort(ranks[from:end], spare[from:end], next)
+			s.sort(entries[from:end], spare[from:end], next)
 		}
 		from = end
 	}
 }
 
 // compare compares two keys that are equal up to their digits.
-func (s *keySorter) compare(x, y rank) int {
+func (s *keySorter) compare(x, y mapEntry) int {
 	if x.digits != y.digits {
 		return cmp.Compare(x.digits, y.digits)
 	}
-	e, f := &s.entries[x.entry], &s.entries[y.entry]
-	return bytes.Compare(s.b[e.text:e.value], s.b[f.text:f.value])
+	return bytes.Compare(s.text(x.from), s.text(y.from))
 }
