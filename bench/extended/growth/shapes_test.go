@@ -19,8 +19,17 @@ import (
 type shape struct {
 	name   string
 	walked bool // the state is normalized after each event, unless Kind.Normalized is set
-	open   func(b *testing.B, normalized bool) *shapedStore
+	open   func(b *testing.B, m mode) *shapedStore
 }
+
+// A mode says what a kind does with its state after each event.
+type mode int
+
+const (
+	unrecorded mode = iota
+	normalized      // unrecorded, with Kind.Normalized
+	recorded
+)
 
 var shapes = []shape{
 	{"structs", false, typedShape(func(n int) []trooper { return filled(n/27, newTrooper) },
@@ -164,10 +173,10 @@ func (e arenaMove[T]) Apply(a *arena[T], _ savepoint.Meta) error {
 	return nil
 }
 
-func typedShape[T any](fill func(bytes int) T, one func(T, int), all func(T)) func(*testing.B, bool) *shapedStore {
-	return func(b *testing.B, normalized bool) *shapedStore {
+func typedShape[T any](fill func(bytes int) T, one func(T, int), all func(T)) func(*testing.B, mode) *shapedStore {
+	return func(b *testing.B, m mode) *shapedStore {
 		arenaRules = rules[T]{one, all}
-		k := savepoint.Kind[arena[T]]{Name: "arena", Events: savepoint.Events[arena[T]]{"move": arenaMove[T]{}}, Unrecorded: true, Normalized: normalized}
+		k := savepoint.Kind[arena[T]]{Name: "arena", Events: savepoint.Events[arena[T]]{"move": arenaMove[T]{}}, Unrecorded: m != recorded, Normalized: m == normalized}
 		return openShaped(b, k, func(bytes int) arena[T] { return arena[T]{fill(bytes)} },
 			func(a action, i int) savepoint.Event[arena[T]] { return arenaMove[T]{a, i} })
 	}
@@ -189,11 +198,11 @@ func (e documentMove) Apply(d *savepoint.Doc, _ savepoint.Meta) error {
 }
 
 // documentShape returns the shape of package document. With own, the moves are documentMove events.
-func documentShape(own bool) func(*testing.B, bool) *shapedStore {
-	return func(b *testing.B, normalized bool) *shapedStore {
+func documentShape(own bool) func(*testing.B, mode) *shapedStore {
+	return func(b *testing.B, m mode) *shapedStore {
 		k := document.Kind("arena")
-		k.Unrecorded = true
-		if k.Normalized = normalized; own {
+		k.Unrecorded = m != recorded
+		if k.Normalized = m == normalized; own {
 			k.Events["move"] = documentMove{}
 		}
 		return openShaped(b, k, func(bytes int) savepoint.Doc {

@@ -3,6 +3,7 @@ package growth
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"testing"
 	"time"
@@ -25,20 +26,20 @@ func stateSizes() (small, large, events int) {
 // walks reports whether each event walks through the state.
 func eachShape(b *testing.B, fn func(b *testing.B, s *shapedStore, walks bool)) {
 	for _, shape := range shapes {
-		run := func(name string, normalized bool) {
+		run := func(name string, m mode) {
 			b.Run(name, func(b *testing.B) {
 				for range b.N {
-					s := shape.open(b, normalized)
+					s := shape.open(b, m)
 					// The first calls of a kind get extra checks, once per process.
 					s.create("warm-up", 1000)
 					s.repeat(b, "warm-up", 1024, touchOne, failCheck)
-					fn(b, s, shape.walked && !normalized)
+					fn(b, s, shape.walked && m != normalized)
 				}
 				b.ReportMetric(0, "ns/op")
 			})
 		}
-		if run(shape.name, false); shape.walked {
-			run(shape.name+",Normalized", true)
+		if run(shape.name, unrecorded); shape.walked {
+			run(shape.name+",Normalized", normalized)
 		}
 	}
 }
@@ -80,6 +81,27 @@ func BenchmarkStateEvent(b *testing.B) {
 		b.ReportMetric(onLarge, "large-cpu-µs")
 		b.ReportMetric(onLarge/onSmall, "large/small")
 	})
+}
+
+// BenchmarkStateRecorded measures a recorded move that changes one element of a large state. At the
+// largest size, a map has 100,000 keys.
+func BenchmarkStateRecorded(b *testing.B) {
+	sizes := []int{100_000, 1_000_000, 3_100_000}
+	if testing.Short() {
+		sizes = sizes[:1]
+	}
+	for _, shape := range shapes {
+		for _, size := range sizes {
+			b.Run(fmt.Sprintf("%s/%dKB", shape.name, size/1000), func(b *testing.B) {
+				s := shape.open(b, recorded)
+				s.create("large", size)
+				s.repeat(b, "large", 2, touchOne) // The first record holds the entire state.
+				b.ReportAllocs()
+				b.ResetTimer()
+				b.ReportMetric(s.repeat(b, "large", b.N, touchOne), "cpu-µs/op")
+			})
+		}
+	}
 }
 
 // BenchmarkStateRejected compares moves that Check rejects with accepted ones, on a 1 MB state. The
