@@ -43,9 +43,8 @@ func sameEncoded(a, b []byte) bool {
 	if bytes.Equal(a, b) {
 		return true
 	}
-	x, errX := codec.ContentSum(a)
-	y, errY := codec.ContentSum(b)
-	return errX == nil && errY == nil && x == y
+	same, _ := codec.SameContent(a, b)
+	return same
 }
 
 // SameDecoded reports whether decode returns equal values for a and b.

@@ -85,12 +85,10 @@ func (d importer) contradicts(env *record.Envelope, enc []byte) bool {
 // kind's own encoding of it, which is used unless it has gained or lost a field. An export has no
 // shapes, so the shape is otherwise unknown.
 func (d importer) storedForm(enc []byte) (state []byte, shape uint32, err error) {
-	exported, errExported := codec.ContentSum(d.r.RecordedState)
-	own, errOwn := codec.ContentSum(enc)
-	switch err := errors.Join(errExported, errOwn); {
+	switch same, err := codec.SameContent(d.r.RecordedState, enc); {
 	case err != nil:
 		return nil, 0, err
-	case exported == own:
+	case same:
 		return enc, d.Machine.Kind.Shape, nil
 	case d.r.RecordedState[0] == codec.Nil:
 		return nil, 0, errors.New("the recorded state is null: restore it, or remove the field to apply the event")
