@@ -26,6 +26,5 @@ func transactionField(l *Line, v any) error {
 	if err != nil || t.ID == 0 || t.Machines < 2 || TransactionText(*t) != text {
 		return errors.New(`must be an ID and a number of machines, as export prints them, such as "5c1e09b2d47a3f68/2"`)
 	}
-	l.Joint = true
 	return nil
 }
