@@ -100,6 +100,9 @@ func newCursor(reader *Reader, first, limit int) *positionCursor {
 // release ends the use of pc, and of the records that it has delivered.
 func (pc *positionCursor) release() {
 	p := &pc.page
+	if cap(p.buf) > layout.MaxKept || cap(p.records) > 4*maxFeedPage { // Each later poll would keep and clear it.
+		return
+	}
 	clear(p.records[:cap(p.records)])
 	clear(p.block[:cap(p.block)])
 	*pc = positionCursor{
