@@ -116,6 +116,7 @@ func (w *world) do(o op) {
 	w.moveClock(1)
 	w.awaitBackground()
 	defer w.watchForDelay()()
+	w.maybeRest()
 	w.maybeTick(o.Game)
 	operation.run(w, o.Game)
 	w.collectAcks()

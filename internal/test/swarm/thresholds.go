@@ -53,7 +53,20 @@ func drawThresholds(seed uint64, on featureSet) threshold.Values {
 	if on["backupshare"] {
 		lowered["budget.largestShare"] = 64 << 10
 	}
+	lowered[restThreshold] = restMillis // No run pauses for long enough otherwise.
 	return lowered
+}
+
+const (
+	restThreshold = "savepoint.restMillis"
+	restMillis    = 2
+)
+
+// maybeRest sometimes waits before an operation, until the cached games rest.
+func (w *world) maybeRest() {
+	if isLowered(restThreshold) && sourceFor(w.opSeed, "maybe rest").IntN(3) == 0 {
+		time.Sleep(2 * restMillis * time.Millisecond)
+	}
 }
 
 // dropsDigests reports whether this process keeps so few digests of evicted games that it may drop

@@ -60,6 +60,21 @@ func (w *world) tick(n name) {
 		w.collectAcks()
 		w.nextStep()
 	}
+	if r.IntN(2) == 0 {
+		w.refuseTick(n, pick(r, delays))
+	}
+}
+
+// refuseTick makes a durable move, a tick at which the game may shed its encoded state, and a refused
+// tick, after which the game must read that state back.
+func (w *world) refuseTick(n name, within time.Duration) {
+	for i, mv := range []move{{Name: "add", N: 1}, {Name: "add", N: 1}, {Name: "fail"}} {
+		wr := w.newAppend(n, mv, i == 0)
+		wr.options.within = within
+		w.write(wr)
+		w.collectAcks()
+		w.nextStep()
+	}
 }
 
 // awaitShortDelays waits for the writes with a short delay, without hurrying them.
