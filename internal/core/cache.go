@@ -411,6 +411,9 @@ func (c *Cache) demote(m *Machine) bool {
 		return false
 	}
 	defer m.Unlock()
+	if m.encoded.shed.state > 0 { // It has no encoded state to fall back to.
+		return c.evictLocked(m)
+	}
 	if m.failed.Load() || m.encoded.state == nil {
 		return false
 	}

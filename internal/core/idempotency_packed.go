@@ -63,6 +63,7 @@ func (m *Machine) packKeys() {
 	m.packed.bytes += string(b)
 	k := m.keys[latest]
 	k.Name = strings.Clone(k.Name) // It may be a part of bytes that were unpacked.
+	k.acks = min(k.acks, 1)        // m.packed counts the others.
 	m.keys = append(make([]KnownKey, 0, 2), k)
 }
 

@@ -3,6 +3,9 @@ package core
 import (
 	"context"
 	"slices"
+
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/internal/storage/contract"
 )
 
 // A game with a fixed tick is always live, and needs its encoded state only if a tick is refused
@@ -12,13 +15,21 @@ import (
 // the work of readShed.
 const maxShed = 2 * ticksPerSnapshot
 
+// canShed reports whether what is durable can be read back at any time. A server that stalls writes
+// does not answer reads either, and another process may purge or rewrite a log.
+func (db *DB) canShed() bool {
+	_, remote := contract.As[engine.Server](db.Engine)
+	return !remote && !db.Options.Shared
+}
+
 // shed drops what is durable of the encoded state of a machine whose tick has just been published.
 // A machine that has needed those bytes keeps them, and so do those whose watchers read the tail.
 func (m *Machine) shed() {
 	k, e, durable := m.Kind, &m.encoded, m.durable.Load()
 	// The first write after a load stores whatever a replay from the engine could not reproduce.
 	stored := durable > m.LoadedAt && durable >= e.seq && m.Seq-m.Head.Snapshot <= maxShed
-	if stored && !m.keepsEncoded && k.ReplaysApply() && !k.bytesAreTruth() && k.viewed.Load() == 0 {
+	needed := m.keepsEncoded || k.readState == nil || k.viewed.Load() > 0
+	if stored && !needed && k.ReplaysApply() && !k.bytesAreTruth() {
 		e.shedUpTo(durable)
 	}
 }

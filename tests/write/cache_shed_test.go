@@ -3,6 +3,7 @@ package write_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
@@ -49,7 +51,11 @@ type ticker struct {
 
 func newTicker(t *testing.T, strategy savepoint.Strategy) *ticker {
 	e := faulty.New()
-	return &ticker{engine: e, Store: dbtest.OpenKind(t, "", savepoint.Options{Engine: e}, savepoint.Kind[field]{
+	return openTicker(t, e, savepoint.Options{Engine: e}, strategy)
+}
+
+func openTicker(t *testing.T, e *faulty.Engine, o savepoint.Options, strategy savepoint.Strategy) *ticker {
+	return &ticker{engine: e, Store: dbtest.OpenKind(t, "", o, savepoint.Kind[field]{
 		Name: "field", Events: savepoint.Events[field]{"stepped": stepped{}}, Unrecorded: true, Strategy: strategy,
 	})}
 }
@@ -124,5 +130,80 @@ func TestShed_RefusalAfterACompaction(t *testing.T) {
 		k.refuse(t)
 		k.play(t, 3)
 		k.check(t)
+	})
+}
+
+// A farEngine is an engine on another host, whose reads fail whenever its writes stall.
+type farEngine struct{ *faulty.Engine }
+
+func (farEngine) Witnessed() engine.History { return engine.History{} }
+func (farEngine) Timeout() time.Duration    { return 0 }
+
+func TestShed_RefusalWhileAServerIsUnreachable(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, _ context.Context) {
+		e := faulty.New()
+		k := openTicker(t, e, savepoint.Options{Engine: farEngine{e}}, savepoint.Hybrid)
+		k.play(t, 70)
+		func() {
+			defer suspendCommits(e)()
+			defer e.Inject(faulty.FailLoads(savepoint.ErrUnavailable))()
+			k.play(t, 5)
+			k.refuse(t)
+			k.play(t, 5)
+		}()
+		k.check(t)
+	})
+}
+
+func TestShed_AbandonedGameLeavesAFullCacheFirst(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		e := faulty.New()
+		cache := savepoint.CacheOptions{Bytes: 40 * terrainSize, TTL: time.Minute}
+		k := openTicker(t, e, savepoint.Options{Engine: e, Cache: cache}, savepoint.Hybrid)
+		k.play(t, 70)
+		require.False(t, k.holdsStateTwice())
+		for i := range 200 {
+			dbtest.Must(t)(k.Append(ctx, fmt.Sprint(i), stepped{}))
+			time.Sleep(time.Second)
+		}
+		misses := dbtest.CacheStats(k.DB()).Misses
+		k.check(t)
+		assert.Equal(t, misses+1, dbtest.CacheStats(k.DB()).Misses)
+	})
+}
+
+// A gauge cannot be decoded if it is negative.
+type gauge struct{ n int8 }
+
+func (g gauge) MarshalBinary() ([]byte, error) { return []byte{byte(g.n)}, nil }
+
+func (g *gauge) UnmarshalBinary(b []byte) error {
+	if g.n = int8(b[0]); g.n < 0 {
+		return errors.New("negative")
+	}
+	return nil
+}
+
+type (
+	boiler struct{ Gauge gauge }
+	heated struct{ To int8 }
+)
+
+func (e heated) Apply(b *boiler, _ savepoint.Meta) error { b.Gauge.n = e.To; return nil }
+
+func TestShed_FailedReadAdmitsNoUndecodableState(t *testing.T) {
+	dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+		e := faulty.New()
+		s := dbtest.OpenKind(t, "", savepoint.Options{Engine: e}, savepoint.Kind[boiler]{
+			Name: "boiler", Events: savepoint.Events[boiler]{"heated": heated{}}, Unrecorded: true,
+		})
+		for range 5 {
+			require.NoError(t, s.Go(ctx, "a", heated{1}, savepoint.Within(time.Millisecond)).Err())
+		}
+		heal := e.Inject(faulty.FailLoads(savepoint.ErrUnavailable))
+		_, err := s.Append(ctx, "a", heated{-1})
+		heal()
+		require.Error(t, err)
+		assert.EqualValues(t, 1, dbtest.Load(t, s, "a").Value.Gauge.n)
 	})
 }
