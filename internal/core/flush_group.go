@@ -107,11 +107,14 @@ func (db *DB) saveMember(m *Machine, g *saveGroup, opt *savepoint.WriteOptions) 
 // patience returns how long the next step of a locked machine may wait for others to share its sync.
 // The unsaved writes that it stores keep their deadline.
 func (m *Machine) patience(op Op, opt *savepoint.WriteOptions) time.Duration {
-	within := op.within(opt)
-	if m.unsaved == nil || op == OpFlush {
+	switch u, within := m.unsaved, op.within(opt); {
+	case u == nil || op == OpFlush:
 		return within
+	case u.saver != nil: // Their interval may end before their group is due.
+		return min(within, noDelay)
+	default:
+		return min(within, max(noDelay, time.Until(u.due)))
 	}
-	return min(within, max(noDelay, time.Until(m.unsaved.due)))
 }
 
 // hurry is called for a locked machine whose caller is going to wait for ack. If that is the Ack of

@@ -152,3 +152,29 @@ func TestWithinSnapshots_AStallTakesNoSlotsOrGoroutines(t *testing.T) {
 		assert.False(t, hasResolved(s.Go(ctx, "b", oneTick, savepoint.NoWait())), "the write is refused")
 	})
 }
+
+// A write that reaches the limit of events is queued together with the earlier ones, and its long
+// delay must not become theirs.
+func TestWithinSnapshots_EarlierWritesKeepTheirDeadline(t *testing.T) {
+	for name, c := range map[string]struct {
+		options  []savepoint.WriteOption
+		deadline time.Duration
+	}{
+		"a delay":      {[]savepoint.WriteOption{savepoint.Within(tickDelay)}, tickDelay},
+		"the interval": {nil, time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dbtest.Bubble(t, func(t *testing.T, ctx context.Context) {
+				k := tally.Kind("tally", savepoint.SnapshotOnly, savepoint.SnapshotPolicy{Events: 3, Every: time.Second})
+				s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{}, k)
+				first := s.Go(ctx, "a", oneTick, c.options...)
+				time.Sleep(c.deadline / 2)
+				for range 2 {
+					s.Go(ctx, "a", oneTick, savepoint.Within(time.Minute))
+				}
+				time.Sleep(c.deadline / 2)
+				assert.True(t, hasResolved(first))
+			})
+		})
+	}
+}
