@@ -4,8 +4,12 @@ package bolt
 
 import (
 	"bytes"
+	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
@@ -44,6 +48,21 @@ func roomy(t *testing.T) *Engine {
 		t.Skip("the disk has too little space for an automatic vacuum")
 	}
 	return e
+}
+
+func TestRest_NotWhileBusy(t *testing.T) {
+	for pause, checkpoints := range map[time.Duration]bool{900 * time.Millisecond: false, 4 * time.Second: true} {
+		synctest.Test(t, func(t *testing.T) {
+			e := openAt(t, filepath.Join(t.TempDir(), "test.db"), config{journalBytes: 1 << 20})
+			for start, n := time.Now(), 0; time.Since(start) < idleAfter; n++ {
+				commitBolt(t, e, writeOf(fmt.Sprint(n), 0, 1))
+				time.Sleep(pause)
+			}
+			require.Equal(t, checkpoints, e.memtable.Unstored().Bytes == 0, "a group every %v", pause)
+			time.Sleep(idleAfter)
+			require.Zero(t, e.memtable.Unstored().Bytes)
+		})
+	}
 }
 
 func TestRest_Shortens(t *testing.T) {

@@ -81,6 +81,7 @@ func (j *journalWriter) commit(steps []engine.Step, out []engine.Result) error {
 		return err
 	}
 	j.expose(place.LSN)
+	j.latestGroup.Store(time.Now().UnixNano())
 	j.updateClaim()
 	shouldGrow := j.trackFillRate(journal.Span(place.Length))
 	if shouldGrow || j.checkpointDue() {
