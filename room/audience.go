@@ -2,33 +2,37 @@ package room
 
 import (
 	"slices"
+	"strings"
 	"sync"
 )
 
 // A frame is the result of Game.Frame for one viewer.
 type frame struct {
-	viewer *viewer
-	data   []byte
-	err    error
+	data []byte
+	err  error
 }
 
-// A viewer is the connections that share their frames. Each has a channel that holds its latest one.
-type viewer struct {
-	name        string
-	index       int // in audience.viewers
-	connections []chan frame
+// A connection is one loop over Rooms.Frames.
+type connection struct {
+	viewer string
+	latest chan frame // holds the frame that the loop has not taken yet
+}
+
+// A delivery is a frame for a connection.
+type delivery struct {
+	connection
+	frame
 }
 
 // An audience is the connections of one room.
 type audience struct {
-	mu      sync.Mutex
-	viewers []*viewer
-	byName  map[string]*viewer
-	ended   bool
+	mu          sync.Mutex
+	connections []connection // sorted by viewer
+	ended       bool
 }
 
 // join returns the channel of a new connection, which is closed when the room has ended.
-func (a *audience) join(name string) chan frame {
+func (a *audience) join(viewer string) chan frame {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	latest := make(chan frame, 1)
@@ -36,62 +40,44 @@ func (a *audience) join(name string) chan frame {
 		close(latest)
 		return latest
 	}
-	v := a.byName[name]
-	if v == nil {
-		if a.byName == nil {
-			a.byName = map[string]*viewer{}
-		}
-		v = &viewer{name: name, index: len(a.viewers)}
-		a.byName[name] = v
-		a.viewers = append(a.viewers, v)
-	}
-	v.connections = append(v.connections, latest)
+	i, _ := slices.BinarySearchFunc(a.connections, viewer, func(c connection, viewer string) int {
+		return strings.Compare(c.viewer, viewer)
+	})
+	a.connections = slices.Insert(a.connections, i, connection{viewer, latest})
 	return latest
 }
 
-func (a *audience) leave(name string, latest chan frame) {
+func (a *audience) leave(latest chan frame) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.ended {
-		return
-	}
-	v := a.byName[name]
-	i := slices.Index(v.connections, latest)
-	if v.connections = slices.Delete(v.connections, i, i+1); len(v.connections) > 0 {
-		return
-	}
-	delete(a.byName, name)
-	last := len(a.viewers) - 1
-	a.viewers[last].index = v.index
-	a.viewers[v.index] = a.viewers[last]
-	a.viewers = slices.Delete(a.viewers, last, last+1)
+	a.connections = slices.DeleteFunc(a.connections, func(c connection) bool { return c.latest == latest })
 }
 
-// appendFrames appends an empty frame for each viewer.
-func (a *audience) appendFrames(frames []frame) []frame {
+// appendDeliveries appends an empty delivery for each connection, sorted by viewer.
+func (a *audience) appendDeliveries(list []delivery) []delivery {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, v := range a.viewers {
-		frames = append(frames, frame{viewer: v})
+	for _, c := range a.connections {
+		list = append(list, delivery{connection: c})
 	}
-	return frames
+	return list
 }
 
 // show passes frames to their connections, in place of any that they have not taken.
-func (a *audience) show(frames []frame) {
+func (a *audience) show(list []delivery) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.ended {
 		return
 	}
-	for _, f := range frames {
-		for _, latest := range f.viewer.connections {
+	for _, d := range list {
+		if len(d.latest) > 0 {
 			select {
-			case <-latest:
+			case <-d.latest:
 			default:
 			}
-			latest <- f
 		}
+		d.latest <- d.frame
 	}
 }
 
@@ -99,13 +85,9 @@ func (a *audience) show(frames []frame) {
 func (a *audience) end() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.ended {
-		return
-	}
 	a.ended = true
-	for _, v := range a.viewers {
-		for _, latest := range v.connections {
-			close(latest)
-		}
+	for _, c := range a.connections {
+		close(c.latest)
 	}
+	a.connections = nil
 }

@@ -31,7 +31,7 @@ type room[S, I any] struct {
 
 	// The frames of the latest tick. Once the audience has ended, they are those of the result,
 	// unless the match or the server has stopped, and connections may read them.
-	frames []frame
+	frames []delivery
 
 	// Only the room's goroutine uses these.
 	failing bool // a failure has been logged, and no tick has been stored since
@@ -173,10 +173,13 @@ func (r *room[S, I]) tick(ctx context.Context) (ack *savepoint.Ack, ended bool) 
 
 // draw builds a frame for each viewer.
 func (r *room[S, I]) draw(match *S, build func(*S, string) ([]byte, error)) {
-	r.frames = r.audience.appendFrames(r.frames[:0])
+	r.frames = r.audience.appendDeliveries(r.frames[:0])
 	for i := range r.frames {
-		f := &r.frames[i]
-		f.data, f.err = build(match, f.viewer.name)
+		if d := &r.frames[i]; i > 0 && d.viewer == r.frames[i-1].viewer {
+			d.frame = r.frames[i-1].frame
+		} else {
+			d.data, d.err = build(match, d.viewer)
+		}
 	}
 }
 
@@ -184,7 +187,7 @@ func (r *room[S, I]) draw(match *S, build func(*S, string) ([]byte, error)) {
 // for the viewer, which the caller must then provide.
 func (r *room[S, I]) follow(ctx context.Context, viewer string, yield func([]byte, error) bool) bool {
 	latest := r.audience.join(viewer)
-	defer r.audience.leave(viewer, latest)
+	defer r.audience.leave(latest)
 	for more := true; more; {
 		var f frame
 		select {
@@ -199,11 +202,11 @@ func (r *room[S, I]) follow(ctx context.Context, viewer string, yield func([]byt
 		case r.stopped.Load():
 			f.err = ErrStopped
 		default:
-			i := slices.IndexFunc(r.frames, func(f frame) bool { return f.viewer.name == viewer })
+			i := slices.IndexFunc(r.frames, func(d delivery) bool { return d.viewer == viewer })
 			if i < 0 {
 				return true
 			}
-			f = r.frames[i]
+			f = r.frames[i].frame
 		}
 		if f.err != nil {
 			yield(nil, f.err)

@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/storage/heads"
@@ -17,14 +18,19 @@ func (c *Catalog) Committed(steps []engine.Step, results []engine.Result, err er
 	if !c.indexed.Load() && !c.stale.Load() {
 		return
 	}
-	for i := range steps {
+	// Only a machine's last write matters, and a group may have several ticks of each.
+	followed := make(map[string]bool, len(steps))
+	for i := range slices.Backward(steps) {
 		refused := results[i].Err != nil && !errors.Is(results[i].Err, engine.ErrInDoubt)
 		doubt := cmp.Or(results[i].Err, err)
 		if refused || errors.Is(doubt, engine.ErrNothingStored) {
 			continue
 		}
 		for j := range steps[i].Writes {
-			c.followWrite(&steps[i].Writes[j], doubt)
+			if w := &steps[i].Writes[j]; !followed[w.Machine] {
+				followed[w.Machine] = true
+				c.followWrite(w, doubt)
+			}
 		}
 	}
 }

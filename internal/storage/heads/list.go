@@ -47,7 +47,8 @@ func (p *piece) include(s stamp) {
 func (p *piece) set(i int, s stamp) {
 	old := p.stamps[i]
 	p.stamps[i] = s
-	if (old.time == p.low && s.time > old.time) || old.phase != s.phase {
+	isLow := func(s stamp) bool { return s.time == p.low }
+	if (isLow(old) && !slices.ContainsFunc(p.stamps, isLow)) || old.phase != s.phase {
 		p.summarize()
 	} else {
 		p.include(s)
