@@ -105,6 +105,24 @@ func RetryRewritten(ctx context.Context, op func() error) error {
 	}
 }
 
+// RetryOvertaken is like RetryRewritten, for an operation that reads the entire log. A round does
+// not count if a compaction has advanced the base, because the next one has less to read. Retention
+// may remove any number of segments in a row.
+func (l StoredLog) RetryOvertaken(ctx context.Context, op func() error) error {
+	var base uint64
+	for n := 1; ; n++ {
+		err := op()
+		if errors.Is(err, engine.ErrChanged) {
+			if _, h, _ := l.ReadHead(ctx); h.Base > base {
+				base, n = h.Base, 1
+			}
+		}
+		if again, err := retryRewritten(ctx, n, err); !again {
+			return err
+		}
+	}
+}
+
 // retryRewritten waits and returns true if round n of an operation, which has ended with err, is to
 // be followed by another. Otherwise it returns the operation's error.
 func retryRewritten(ctx context.Context, n int, err error) (again bool, _ error) {
