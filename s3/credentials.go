@@ -121,8 +121,10 @@ func (ex *exchange) credentialsUnavailable(err error) error {
 		response  interface{ HTTPStatusCode() int }
 		coded     smithy.APIError
 		network   *url.Error
+		expired   *ssocreds.TokenExpiredError // also wraps any failure to refresh the token
 	)
 	metadata := errors.As(err, &operation) && operation.ServiceID == imds.ServiceID
+	sso := errors.As(err, &expired) || errors.As(err, new(*ssocreds.InvalidTokenError))
 	if errors.As(err, &response) {
 		status = response.HTTPStatusCode()
 	}
@@ -148,13 +150,15 @@ func (ex *exchange) credentialsUnavailable(err error) error {
 		}
 	case strings.Contains(reason, "unable to read file at"): // the SDK does not wrap this error
 		kind, reason = fs.ErrPermission, "the file in AWS_WEB_IDENTITY_TOKEN_FILE cannot be read"
-	case errors.As(err, new(*ssocreds.InvalidTokenError)):
+	case sso && (expired == nil || expired.Err == nil):
 		kind, reason = fs.ErrPermission, "the SSO session has expired"
 	}
-	advice := "set %s, or configure a profile or role"
+	advice := "set " + keyVariables(ex.bucket.variables) + ", or configure a profile or role"
+	if sso {
+		advice = `run "aws sso login"`
+	}
 	if kind == nil {
 		advice = "unless this is an outage, " + advice
 	}
-	return failf(kind, "no credentials for %s (%s): "+advice,
-		ex.bucket, redact(reason), keyVariables(ex.bucket.variables))
+	return failf(kind, "no credentials for %s (%s): %s", ex.bucket, redact(reason), advice)
 }

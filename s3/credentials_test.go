@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials/ssocreds"
 	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
 	awss3 "github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go"
@@ -90,9 +89,9 @@ func TestCredentials_AnExpiredRoleIsRenewed(t *testing.T) {
 }
 
 // If the SDK cannot renew a role's credentials, it goes on using the expired ones. A store that has
-// forgotten them does not say that they have expired.
+// forgotten them does not say that they have expired, and Ceph only denies access.
 func TestCredentials_ARoleExpiresDuringAnOutage(t *testing.T) {
-	for _, code := range []string{"ExpiredToken", "InvalidAccessKeyId", "InvalidToken", "InvalidTokenId"} {
+	for _, code := range []string{"ExpiredToken", "InvalidAccessKeyId", "InvalidToken", "InvalidTokenId", "AccessDenied", "SignatureDoesNotMatch", ""} {
 		t.Run(code, func(t *testing.T) {
 			var down atomic.Bool
 			to := withRole(t, func(w http.ResponseWriter, r *http.Request) {
@@ -110,9 +109,19 @@ func TestCredentials_ARoleExpiresDuringAnOutage(t *testing.T) {
 			})
 			require.NoError(t, to.Put(t.Context(), "a", nil))
 			down.Store(true)
+			assertFailure(t, to.Put(t.Context(), "a", nil), outage, "will be renewed")
 			assertAllFail(t, to, outage)
+			down.Store(false)
+			require.NoError(t, to.Put(t.Context(), "a", nil))
 		})
 	}
+}
+
+// Expiry explains neither a rejection of valid credentials, nor a wrong clock.
+func TestCredentials_ARoleIsRejectedForOtherReasons(t *testing.T) {
+	assertAllFail(t, withRole(t, respond(403, s3Error("AccessDenied", "")), issue("ROLE")), fs.ErrPermission, "access policy")
+	skewed := respond(403, s3Error("RequestTimeTooSkewed", ""), "Date", "Fri, 31 Dec 1999 23:00:00 GMT")
+	assertAllFail(t, withRole(t, skewed, issueUntil("ROLE", "2000")), fs.ErrInvalid, "clock")
 }
 
 func TestCredentials_RoleUnavailable(t *testing.T) {
@@ -169,7 +178,6 @@ func TestCredentials_ProviderErrors(t *testing.T) {
 		metadata(status(500)):                        outage,
 		metadata(context.DeadlineExceeded):           outage,
 		metadata(&url.Error{Err: net.ErrClosed}):     outage,
-		&ssocreds.InvalidTokenError{}:                fs.ErrPermission,
 		fmt.Errorf("open vault: %w", fs.ErrNotExist): outage,
 	} {
 		provider := aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) { return aws.Credentials{}, cause })

@@ -131,9 +131,11 @@ func (ex *exchange) wrongCredentials(r rejection) error {
 		return failf(fs.ErrPermission, "%s rejects the %s for %s: correct %s",
 			ex.host(), what, ex.bucket, ex.credentialSetting(suffix))
 	}
-	// The SDK keeps using a role's expired credentials while it cannot renew them, and a store may
-	// have forgotten them by then.
-	if unknown := r.Code == "InvalidAccessKeyId" || strings.HasPrefix(r.Code, "InvalidToken"); unknown && ex.credentials.Expired() {
+	// The SDK keeps using a role's expired credentials while it cannot renew them, and stores
+	// reject those with all sorts of codes. If the clock is wrong, they may only seem expired.
+	refused := r.StatusCode == http.StatusUnauthorized || r.StatusCode == http.StatusForbidden ||
+		r.Code == "InvalidAccessKeyId" || strings.HasPrefix(r.Code, "InvalidToken")
+	if refused && r.Code != "RequestTimeTooSkewed" && ex.credentials.Expired() {
 		r.Code = "ExpiredToken"
 	}
 	switch r.Code {
