@@ -3,6 +3,7 @@ package repo_test
 import (
 	"path"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -23,4 +24,23 @@ func TestHouse_Dependabot(t *testing.T) {
 		listed = append(listed, match[1])
 	}
 	assert.ElementsMatch(t, modules, listed, "update the directories in .github/dependabot.yml")
+}
+
+// TestHouse_DependabotGroups checks that each update of a dependency belongs to exactly one group.
+// Without a group, each module gets a pull request of its own, which cannot pass alone.
+func TestHouse_DependabotGroups(t *testing.T) {
+	inRoot(t)
+	groups := regexp.MustCompile(`(?m)^ {6}[a-z-]+:\n( {8}.*\n)+`).FindAllString(read(t, ".github/dependabot.yml"), -1)
+	lists := func(group, key, name string) bool {
+		return regexp.MustCompile(` ` + key + `: \[.*('\*'|` + regexp.QuoteMeta(name) + `)`).MatchString(group)
+	}
+	for _, name := range []string{"go.etcd.io/bbolt", "golang.org/x/sys"} {
+		matching := map[bool]int{} // by whether the group is for security updates
+		for _, group := range groups {
+			if lists(group, "patterns", name) && !lists(group, "exclude-patterns", name) {
+				matching[strings.Contains(group, "applies-to: security-updates")]++
+			}
+		}
+		assert.Equal(t, map[bool]int{false: 1, true: 1}, matching, name)
+	}
 }
