@@ -70,7 +70,7 @@ func TestImport_PGN(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "games.pgn")
 			require.NoError(t, os.WriteFile(file, []byte(c.text), 0o600))
 			m := filepath.Join(t.TempDir(), "map.json")
-			require.NoError(t, os.WriteFile(m, []byte(`{"form":"pgn","kind":"chess","id":"x","seq":"{record}","events":[{"event":"update","data":{"Set":{"n":"{record}"}}}]}`), 0o600))
+			require.NoError(t, os.WriteFile(m, []byte(`{"form":"pgn","kind":"chess","id":"x","seq":"{record}","events":[{"event":"update","data":{"Set":{"move":"{move}"}}}]}`), 0o600))
 			code, _, errs := run(t, "import", filepath.Join(t.TempDir(), "new.db"), file, "-map", m)
 			assert.Equal(t, 3, code)
 			assert.Contains(t, errs, c.want)

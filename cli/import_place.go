@@ -171,7 +171,7 @@ func (i *importer) again(ctx context.Context, m *importedMachine, l *jsonl.Line)
 	case err != nil:
 		return err
 	case !known:
-		return l.SeqConflict()
+		return l.SeqConflict("remove one of the lines")
 	case differs != "":
 		return fmt.Errorf("%w: record %d of %s/%s appears twice with different content: the earlier line %s: the input uses the same id for two different machines", savepoint.ErrConflict, l.Seq, l.Kind, l.ID, differs)
 	}

@@ -26,6 +26,7 @@ type Reader struct {
 	limit   int
 	rows    *splitter
 	header  []string       // without trailing unnamed columns
+	cells   []string       // of the latest row
 	width   int            // including trailing unnamed columns
 	columns map[string]int // by the names that the caller passed
 	padded  bool           // spaces around cells are not part of their values
@@ -70,6 +71,7 @@ func (r *Reader) Read() (map[string]string, error) {
 			return nil, fmt.Errorf("the row has %d cells, but the header has %d: put values that contain %q in quotes",
 				len(cells), len(r.header), r.Separator)
 		}
+		r.cells = cells
 		row := make(map[string]string, len(r.columns))
 		for name, i := range r.columns {
 			row[name] = cells[i]
@@ -78,6 +80,15 @@ func (r *Reader) Read() (map[string]string, error) {
 			}
 		}
 		return row, nil
+	}
+}
+
+// Cells yields all cells of the latest row, each with the name of its column as the file spells it.
+func (r *Reader) Cells(yield func(column, cell string) bool) {
+	for i, name := range r.header {
+		if !yield(name, r.cells[i]) {
+			return
+		}
 	}
 }
 

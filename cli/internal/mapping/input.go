@@ -12,6 +12,7 @@ import (
 
 	"github.com/liap-tui/savepoint/cli/internal/csvfile"
 	"github.com/liap-tui/savepoint/cli/internal/jsonl"
+	"github.com/liap-tui/savepoint/cli/internal/pgn"
 	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/text/textfile"
 )
@@ -23,6 +24,8 @@ import (
 type object struct {
 	number int // of the line
 	fields map[string]any
+	former *pgn.FormerName
+	cells  iter.Seq2[string, string] // of a CSV row, including those that fields omits
 }
 
 // objects parses the input in the format that the mapping specifies. If the mapping specifies none,
@@ -83,7 +86,7 @@ func (m *Mapper) csvObjects(in io.Reader) iter.Seq2[object, error] {
 			if errors.Is(err, io.EOF) {
 				return
 			}
-			o := object{table.Line, make(map[string]any, len(row))}
+			o := object{number: table.Line, fields: make(map[string]any, len(row)), cells: table.Cells}
 			for name, text := range row {
 				o.fields[name] = cell(text)
 				if slices.Contains(m.Null, strings.TrimSpace(text)) {

@@ -1,15 +1,17 @@
 package mapping
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 
 	"github.com/liap-tui/savepoint/cli/internal/jsonl"
 )
 
-// An orderChecker rejects logs whose lines are not in the order in which they happened.
+// An orderChecker rejects logs whose lines are not in the order in which they happened. It
+// marks the lines that repeat earlier ones.
 type orderChecker struct {
+	kind      string
+	pgn       bool
 	tolerance *time.Duration // nil if the mapping does not specify one
 	games     map[string]*gameOrder
 	late      tally // lines that were accepted although their time went backwards
@@ -17,7 +19,11 @@ type orderChecker struct {
 
 // gameOrder records the seqs and times that an orderChecker has seen so far for one machine.
 type gameOrder struct {
-	firstSeq, seq uint64
+	history
+	start       history  // after the first line
+	startFields []uint32 // see fieldSum
+	repeat      *repeat  // nil unless one is in progress
+
 	seqLine       int
 	first, latest int64 // times, in microseconds
 	latestLine    int   // 0 until a line has a time
@@ -29,8 +35,9 @@ const jitter = time.Second
 
 const toleranceHelp = `if the lines are in the right order, set "time_tolerance" in the mapping file, for example to "5s"`
 
-// check returns an error if l belongs before an earlier line of its machine.
-func (c *orderChecker) check(l *jsonl.Line) error {
+// check returns an error if l belongs before an earlier line of its machine, unless it repeats one.
+// l was mapped from o.
+func (c *orderChecker) check(l *jsonl.Line, o object) error {
 	g := c.games[l.ID]
 	if g == nil {
 		g = &gameOrder{}
@@ -38,14 +45,20 @@ func (c *orderChecker) check(l *jsonl.Line) error {
 	}
 	switch {
 	case l.Seq == 0:
-	case l.Seq == g.seq, l.Seq == g.firstSeq:
-		return l.SeqConflict()
+	case g.repeat != nil, l.Seq == g.seq, l.Seq == g.start.seq:
+		return c.checkRepeat(g, l, o)
 	case l.Seq < g.seq:
 		return fmt.Errorf("seq %d of %s/%s follows seq %d on line %d: sort the lines by seq, lowest first, or add a field to the mapping's id if they belong to different machines",
 			l.Seq, l.Kind, l.ID, g.seq, g.seqLine)
+	default:
+		g.history, g.seqLine = g.with(l.Seq, recordSum(l)), l.Number
+		if g.start.seq == 0 {
+			g.start = g.history
+			for name, v := range o.plainFields {
+				g.startFields = append(g.startFields, fieldSum(name, v))
+			}
+		}
 	}
-	g.firstSeq = cmp.Or(g.firstSeq, l.Seq)
-	g.seq, g.seqLine = l.Seq, l.Number
 	if !l.Timed {
 		return nil
 	}

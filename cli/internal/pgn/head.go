@@ -30,24 +30,43 @@ func or(tags map[string]any, name string) string {
 // If the round is unknown it uses the time of day, because online games have no rounds and the same
 // players meet often. If the header names no players, as in a chapter of an online study, the Event
 // tag is used instead. The name is "" if the header has neither players nor an event.
-func nameOf(tags map[string]any) string {
+//
+// former is nil unless earlier releases gave the game another name.
+func nameOf(tags map[string]any) (name string, former *FormerName) {
 	_, white := tags["White"]
 	_, black := tags["Black"]
 	who := or(tags, "White") + " - " + or(tags, "Black")
 	if !white && !black {
 		who = known(tags, "Event")
 		if who == "" {
-			return ""
+			return "", nil
 		}
 	}
 	day := known(tags, "Date", "UTCDate")
 	if day == "" {
 		day = "????.??.??"
 	}
-	if at := known(tags, "UTCTime", "Time"); at != "" && known(tags, "Round") == "" {
-		return day + " " + who + ", " + at
+	meeting := day + " " + who + ", "
+	byRound := meeting + "round " + or(tags, "Round")
+	if known(tags, "Round") != "" {
+		return byRound, nil
 	}
-	return day + " " + who + ", round " + or(tags, "Round")
+	if at := known(tags, "UTCTime", "Time"); at != "" {
+		return meeting + at, nil
+	}
+	for _, tag := range []string{"StartTime", "EndTime"} {
+		if at := known(tags, tag); at != "" {
+			return meeting + at, &FormerName{Name: byRound, Tag: tag, Value: at}
+		}
+	}
+	return byRound, nil
+}
+
+// A FormerName is the name under which an earlier release may have imported a game. It lacks the
+// time of day, so several games can have the same one.
+type FormerName struct {
+	Name       string
+	Tag, Value string // the tag with that time
 }
 
 // halfDate matches a partially known date. Programs write question marks or zeros for the unknown
