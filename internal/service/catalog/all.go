@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"context"
-	"strings"
 	"sync/atomic"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -80,8 +79,7 @@ func (a *allOwner) get(ctx context.Context, k *Kind) (*index, error) {
 
 // getTracked implements get if other processes write.
 func (a *allOwner) getTracked(ctx context.Context, k *Kind) (*index, error) {
-	tracker, ok := contract.As[engine.ChangeTracker](k.catalog.Engine)
-	if !ok {
+	if _, ok := contract.As[engine.ChangeTracker](k.catalog.Engine); !ok {
 		return nil, nil
 	}
 	a.needed.Store(true) // This spares each List the round trips that a playSet takes.
@@ -92,7 +90,7 @@ func (a *allOwner) getTracked(ctx context.Context, k *Kind) (*index, error) {
 	defer a.reading.Release()
 	if a.finished <= before { // Concurrent calls share an update that started after them.
 		n := a.started.Add(1)
-		if err := a.applyChanges(ctx, k, tracker); err != nil {
+		if err := a.applyChanges(ctx, k); err != nil {
 			return nil, err
 		}
 		a.finished = n
@@ -102,9 +100,8 @@ func (a *allOwner) getTracked(ctx context.Context, k *Kind) (*index, error) {
 
 // applyChanges brings the index up to date with the changes that the engine reports, and builds it
 // if necessary. If the engine cannot tell what has changed, it discards the index.
-func (a *allOwner) applyChanges(ctx context.Context, k *Kind, tracker engine.ChangeTracker) error {
-	prefix := k.keyOf("")
-	changes, err := tracker.Changes(ctx, prefix, a.bookmark)
+func (a *allOwner) applyChanges(ctx context.Context, k *Kind) error {
+	changes, err := k.changedSince(ctx, a.bookmark)
 	if err != nil {
 		return err
 	}
@@ -122,11 +119,7 @@ func (a *allOwner) applyChanges(ctx context.Context, k *Kind, tracker engine.Cha
 		// the memory that purged machines occupy.
 		a.current.Store(nil)
 	default:
-		ids := make([]string, len(changes.Machines))
-		for i, key := range changes.Machines {
-			ids[i] = strings.TrimPrefix(key, prefix)
-		}
-		if _, err := x.reread(ctx, ids); err != nil {
+		if _, err := x.reread(ctx, changes.Machines); err != nil {
 			return err
 		}
 	}
