@@ -2,11 +2,13 @@ package registration
 
 import (
 	"context"
+	"errors"
 	"iter"
 
 	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/feature/feed"
 	"github.com/liap-tui/savepoint/internal/run/parallel"
+	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
@@ -16,19 +18,24 @@ import (
 // copiedIn returns the new external values of which the previous release may have stored copies,
 // unless a migration decides what its games have. A shape that cannot be read is left for the other
 // checks to report.
-func (c *checker) copiedIn(ctx context.Context, k *core.Kind, s *kindnote.Succession) (names []string) {
+func (c *checker) copiedIn(ctx context.Context, k *core.Kind, s *kindnote.Succession) (names []string, err error) {
 	if s.Now.Event == record.GraphShape && !k.Upcasts(s.Previous.Versions[0]) {
-		names, _ = k.Patched.Codec.CopiedExternals(s.Previous.Text, c.gamesInPlay(ctx, k))
+		names, _ = k.Patched.Codec.CopiedExternals(s.Previous.Text, c.gamesInPlay(ctx, k, &err))
 	}
-	return names
+	return names, err
 }
 
-// gamesInPlay yields the documents of the games that are neither finished nor deleted. It ignores
-// failed reads, which say nothing about the program.
-func (c *checker) gamesInPlay(ctx context.Context, k *core.Kind) iter.Seq[[]byte] {
+// gamesInPlay yields the documents of the games that are neither finished nor deleted. It skips a
+// game that cannot be read, so that one game does not prevent a start. If the database itself
+// fails, it stops and sets *failed, because no later start repeats the check.
+func (c *checker) gamesInPlay(ctx context.Context, k *core.Kind, failed *error) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		k.Catalog = c.db.Catalog.Candidate(k.Schema(0), feed.Machines{DB: c.db, Kind: k})
-		ids, _ := c.db.InPlay(ctx, k, true)
+		ids, err := c.db.InPlay(ctx, k, true)
+		if err != nil && !errors.Is(err, savepoint.ErrCorrupt) {
+			*failed = err
+			return
+		}
 		for _, id := range ids {
 			q := k.At(id).Latest()
 			q.Mode = core.FileOnly
@@ -42,6 +49,10 @@ func (c *checker) gamesInPlay(ctx context.Context, k *core.Kind) iter.Seq[[]byte
 					return err
 				})
 			})
+			if errors.Is(err, savepoint.ErrUnavailable) || (err != nil && ctx.Err() != nil) {
+				*failed = err
+				return
+			}
 			if err == nil && !yield(k.WithoutOrigin(doc)) {
 				return
 			}
