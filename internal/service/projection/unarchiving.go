@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -30,22 +31,27 @@ type cutsCache struct {
 	read    atomic.Pointer[readCuts]
 }
 
-// readCuts is the value of the note after a number of updates.
+// sharedCutsLife is how long the cached note is used if other processes may update it.
+const sharedCutsLife = time.Second
+
+// readCuts is the value of the note after a number of updates by this process.
 type readCuts struct {
 	updates uint64
+	at      time.Time
 	all     []Cut
 }
 
 // Cuts returns the stored cuts, which the caller must not modify. The log of a cut may start
 // elsewhere by now.
 func (r *Registry) Cuts(ctx context.Context) ([]Cut, error) {
-	updates := r.cuts.updates.Load()
-	if read := r.cuts.read.Load(); read != nil && read.updates == updates {
+	updates, now := r.cuts.updates.Load(), time.Now()
+	read := r.cuts.read.Load()
+	if read != nil && read.updates == updates && (!r.env.Shared || now.Sub(read.at) < sharedCutsLife) {
 		return read.all, nil
 	}
 	all, err := cutsNote.Read(ctx, r.env.Notes)
 	if err == nil {
-		r.cuts.read.Store(&readCuts{updates, all})
+		r.cuts.read.Store(&readCuts{updates, now, all})
 	}
 	return all, err
 }
