@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge/exchange"
 	"github.com/liap-tui/savepoint/internal/service/projection"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/project"
@@ -76,12 +77,25 @@ func (b *Board) handle(ctx context.Context, records []savepoint.AnyRecord) error
 	if err != nil && isFaultOfGame(ctx, err) { // It has been reported.
 		return nil
 	}
-	if err == nil && slices.ContainsFunc(records, func(r savepoint.AnyRecord) bool { return games[r.ID].Seq < r.Seq }) {
+	if err == nil && slices.ContainsFunc(records, func(r savepoint.AnyRecord) bool { return b.wasPurged(ctx, &r.Meta, games[r.ID]) }) {
 		b.log.Warn("a game was purged while a leaderboard read it: its win is lost, unless the purging process has the leaderboard too",
 			"name", b.names.Projection, "kind", b.games.Kind())
 		b.report(func(s *projection.Status) { s.Losses++ })
 	}
 	return err
+}
+
+// wasPurged reports whether the game that had a record is gone. now is the game that has its ID.
+func (b *Board) wasPurged(ctx context.Context, r *savepoint.Meta, now exchange.Tip) bool {
+	if now.Seq < r.Seq {
+		return true
+	}
+	if now.Created.After(r.Time) { // The ID was reused, or the clock was set back.
+		for stored := range b.db.Events(ctx, b.games.Kind(), r.ID, savepoint.EventRange{After: r.Seq - 1, To: r.Seq}) {
+			return stored.Pos > r.Pos
+		}
+	}
+	return false
 }
 
 // mayChangeResult reports whether a record may finish a game, or change a finished one.
