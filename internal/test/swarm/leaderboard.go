@@ -70,9 +70,9 @@ func (w *world) checkLeaderboards(ops []op) {
 	if w.mayBeUnreadable() {
 		warnings = append(warnings, "cannot count a game")
 	}
-	// The command can also fork a game.
-	forked := w.on("fork") || slices.ContainsFunc(w.Model.names(), func(n name) bool { return w.Model[n].First > 0 })
-	if w.Imported > 0 || forked || w.on("restrategy") { // The index keeps no marker for the first record of such a log.
+	// The index keeps no marker for the first record of such a log. Only an archive can return it.
+	forked := slices.ContainsFunc(w.Model.names(), func(n name) bool { return w.Model[n].First > 0 })
+	if w.archives() && (w.Imported > 0 || forked || w.on("restrategy")) {
 		warnings = append(warnings, warnPassed)
 	}
 	w.open(warnings...)

@@ -309,6 +309,14 @@ const warnPassed = "has passed these archived records"
 // and then has to report a possible loss. An external engine marks only the last of them in its feed.
 func (w *world) mayPassArchived() bool { return w.env.engine != nil && w.archives() }
 
+// mayMeetWithdrawn reports whether a projection may have read a record of a release that is newer
+// than the running one. The model forgets the records of a purged game.
+func (w *world) mayMeetWithdrawn() bool {
+	newer := func(r record) bool { return r.Version > w.Version || (r.ByUpdate && !w.Updated) }
+	hasNewer := func(n name) bool { return slices.ContainsFunc(w.Model[n].Records, newer) }
+	return w.RolledBackAt > 0 && (len(w.Purged) > 0 || slices.ContainsFunc(w.Model.names(), hasNewer))
+}
+
 // provoked reports whether the projections of the run explain a reason of DB.Health.
 func (w *world) provoked(r report.HealthReason) bool {
 	switch r.What {
@@ -317,7 +325,7 @@ func (w *world) provoked(r report.HealthReason) bool {
 	case "projection_stuck":
 		// Before it skips a record of a release that was rolled back, a projection pauses once. A server
 		// of that release may still be there to deliver the record.
-		yields := w.on("shared") && w.RolledBackAt > 0 && strings.Contains(r.Text, outdated.Err.Error())
+		yields := w.on("shared") && w.mayMeetWithdrawn() && strings.Contains(r.Text, outdated.Err.Error())
 		return yields || strings.Contains(r.Text, errOutage.Error())
 	case "projection_lag": // on a very slow host
 		return w.HeldAt > 0

@@ -167,9 +167,14 @@ func (s *setup) mayRefuseAt(m *machine, seq uint64) bool {
 	if m == nil || m.allRecorded() {
 		return false
 	}
+	later := m.Records[min(max(seq, m.First), m.seq())-m.First+1:]
+	// A stored state confirms the moves before it, whatever follows.
+	stored := slices.IndexFunc(later, func(r record) bool { return r.hasState() && !r.WentBack })
+	if seq > 0 && stored >= 0 {
+		later = later[:stored+1]
+	}
 	// The release lacks a newer version's Down, so it cannot tell what that has dropped from the
 	// result of a changed rule.
-	later := m.Records[min(max(seq, m.First), m.seq())-m.First+1:]
 	dropped := slices.ContainsFunc(later, func(r record) bool { return r.Lossy && r.NamedBy > s.Version })
 	// An export does not say which types a redacting release lacked; see docs/CAVEATS.md.
 	stripped := slices.ContainsFunc(later, func(r record) bool { return r.Stripped })

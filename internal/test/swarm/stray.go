@@ -61,7 +61,7 @@ func (w *world) opStray(n name) {
 		reported++
 	case 1:
 		w.log("a View changes the state") // The game may be evicted before the change is found.
-		w.must("View", w.stores[n.Kind].(eventStore).strayInView(n.ID))
+		w.must("View", w.stores[n.Kind].(eventStore).strayInView(n.ID, &w.strayViews))
 	case 2:
 		steps := []step{{what: "move", move: mv}}
 		wr = w.newUpdate(n, slices.Insert(steps, w.rng.IntN(2), step{what: "stray"}), true)
@@ -87,8 +87,9 @@ func (w *world) opStray(n name) {
 	w.use("stray")
 }
 
-func (t typedStore[S]) strayInView(id string) error {
+func (t typedStore[S]) strayInView(id string, seqs *sync.Map) error {
 	return t.Store.View(ctx, id, func(st *sp.State[S]) error {
+		seqs.Store(st.Seq, true)
 		coreOf(&st.Value).stray()
 		return nil
 	})
@@ -98,7 +99,8 @@ func (t typedStore[S]) strayInView(id string) error {
 // move. Only a concurrent Verify can find it there.
 func (w *world) showsStray(d report.Divergence) bool {
 	onlyPadding := strings.Count(d.What, " != ") == 1 && strings.HasSuffix(d.What, `Padding: "" != "stray"`)
-	return w.on("stray") && strings.Contains(d.What, "the live state") && onlyPadding
+	_, changed := w.strayViews.Load(d.At)
+	return changed && strings.Contains(d.What, "the live state") && onlyPadding
 }
 
 // strayed reports whether the feature "stray" explains a reason of DB.Health.
