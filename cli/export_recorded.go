@@ -85,7 +85,7 @@ func (p *printer) otherRecorded(h *savepoint.Head, s *record.Snapshot) (doc any,
 	if len(s.Delta) == 0 {
 		return nil, nil
 	}
-	if s, err = p.logOf(h).Snapshot(p.ctx, s.Seq); s == nil {
+	if s, err = p.listedSnapshot(h, s); s == nil {
 		return nil, err
 	}
 	state, _ := s.RecordedState() // If it is corrupt, the next recorded event reports that.
