@@ -162,7 +162,7 @@ func (p *LogPages) page(ctx context.Context, buf []LogEntry) (out []LogEntry, mo
 	case h.Parse(head.Bytes, p.Key) == nil:
 		p.Version = LogVersionOf(&head, &h)
 		p.ParsedHead.Base = max(p.ParsedHead.Base, h.Base)
-		out, err = cutCompacted(out, h.Base)
+		out, err = p.cutCompacted(out, h.Base)
 		if err != nil && !p.started { // The reading can still begin at the new base.
 			p.boundsSet = false
 			return nil, false, rewind()
@@ -286,9 +286,13 @@ func (p *LogPages) addGap(out []LogEntry, from, to uint64, why error) []LogEntry
 
 // cutCompacted ends a page at the first record that a compaction has removed since the reading
 // began, which looks as if it were missing. base is the base of the log when the page was read.
-func cutCompacted(page []LogEntry, base uint64) ([]LogEntry, error) {
+func (p *LogPages) cutCompacted(page []LogEntry, base uint64) ([]LogEntry, error) {
 	for i, e := range page {
 		if e.Gap != nil && e.Gap.Why != nil && e.Gap.From <= base {
+			if p.want.Newest && e.Gap.To > base { // Its later part is corrupt.
+				page[i].Seq, e.Gap.From = base+1, base+1
+				i++
+			}
 			return page[:i], fmt.Errorf("%w: the records up to %d were removed while the log was being read",
 				savepoint.ErrCompacted, base)
 		}

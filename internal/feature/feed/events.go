@@ -48,7 +48,8 @@ func readEvents(
 	if err == nil && r.Newest && !log.Full() {
 		err = checkStart()
 	}
-	if err != nil && !errors.Is(err, engine.Stop) {
+	deliveredRest := r.Newest && r.InFile && errors.Is(err, savepoint.ErrCompacted)
+	if err != nil && !deliveredRest && !errors.Is(err, engine.Stop) {
 		yield(savepoint.AnyRecord{}, savepoint.Outwardf("events of %s %.60q: %w", log.Kind.Name, log.ID, err))
 	}
 }

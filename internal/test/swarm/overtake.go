@@ -91,7 +91,9 @@ func (w *world) opOvertake(n name) {
 			w.use("overtake")
 		}
 	}
-	if left > 0 {
+	now := w.Model[n]
+	gotRest := r.newest && now != nil && next <= now.Base
+	if left > 0 && !gotRest {
 		w.fail(r.what+", disturbed: it ends early without an error", "%v: before record %d", n, next)
 	}
 }
@@ -109,7 +111,7 @@ func (w *world) endsStates(m *machine, seq uint64, err error) bool {
 func (w *world) checkOvertaken(n name, old *machine, r logReader, next uint64, err error) {
 	switch m := w.Model[n]; {
 	case m == nil && errors.Is(err, sp.ErrNotFound):
-	case m != nil && next <= m.Base && errors.Is(err, sp.ErrCompacted):
+	case m != nil && !r.newest && next <= m.Base && errors.Is(err, sp.ErrCompacted):
 	case m != nil && !w.hasLog(n) && errors.Is(err, sp.ErrUnsupported): // A write has dropped an earlier strategy's records.
 	case r.what == "States" && next <= old.seq() && w.endsStates(old, next, err):
 	default:
