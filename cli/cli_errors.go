@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/cli/internal/jsonl"
 	"github.com/liap-tui/savepoint/cli/internal/term"
 )
 
@@ -43,6 +45,27 @@ const libraryPrefix = "savepoint: "
 // sentinel error begins with that name, so wrapping can put it anywhere in the message.
 func withoutPrefix(message string) string { return strings.ReplaceAll(message, libraryPrefix, "") }
 
+// joinQuoted replaces the line breaks in those parts of message that come from the application or
+// the input, and so may be a player's text. message is the text of err, without the library's prefix.
+func joinQuoted(message string, err error) string {
+	switch err.(type) {
+	case *savepoint.RefusedError, *savepoint.ProgramError, *savepoint.MigrationError, *savepoint.PanicError, *jsonl.LineError:
+		if _, lists := errors.AsType[*savepoint.KindError](err); !lists { // It has a line for each problem.
+			part := withoutPrefix(err.Error())
+			return strings.ReplaceAll(message, part, term.Printable(part))
+		}
+	}
+	switch err := err.(type) {
+	case interface{ Unwrap() error }:
+		return joinQuoted(message, err.Unwrap())
+	case interface{ Unwrap() []error }:
+		for _, err := range err.Unwrap() {
+			message = joinQuoted(message, err)
+		}
+	}
+	return message
+}
+
 // maxErrorLines is the maximum number of lines printed for an error.
 const maxErrorLines = 10
 
@@ -58,13 +81,14 @@ func (c *call) end(ctx context.Context, err error) int {
 		fmt.Fprintf(c.stderr, "%s: interrupted\n", c.name)
 		return exitFailed
 	}
-	lines, prefix := strings.Split(strings.TrimRight(withoutSecrets(err.Error()), "\n"), "\n"), term.PainterFor(c.stderr).Paint(term.Red, c.name+":")
+	message := withoutSecrets(joinQuoted(withoutPrefix(err.Error()), err))
+	lines, prefix := strings.Split(strings.TrimRight(message, "\n"), "\n"), term.PainterFor(c.stderr).Paint(term.Red, c.name+":")
 	for i, line := range lines {
 		if i == maxErrorLines {
 			fmt.Fprintf(c.stderr, "%s and %d more\n", prefix, len(lines)-maxErrorLines)
 			break
 		}
-		fmt.Fprintf(c.stderr, "%s %s\n", prefix, c.folded(term.Printable(withoutPrefix(line))))
+		fmt.Fprintf(c.stderr, "%s %s\n", prefix, c.folded(term.Printable(line)))
 	}
 	code := exitFailed
 	if e, ok := errors.AsType[*exitError](err); ok {
