@@ -160,5 +160,15 @@ func writeError(w http.ResponseWriter, err error) {
 	_ = writeJSON(w, answer)
 }
 
-// plain returns the message of an error without the "savepoint: " prefix.
-func plain(err error) string { return strings.TrimPrefix(err.Error(), "savepoint: ") }
+// maxMessage is the most characters that a response repeats of an error, which may quote the request.
+const maxMessage = 2000
+
+// plain returns the message of an error without the "savepoint: " prefix. A message that is too
+// long loses its middle, because its end says what to do.
+func plain(err error) string {
+	text := []rune(strings.TrimPrefix(err.Error(), "savepoint: "))
+	if len(text) > maxMessage {
+		return string(text[:maxMessage/2]) + "…" + string(text[len(text)-maxMessage/2+1:])
+	}
+	return string(text)
+}

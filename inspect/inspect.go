@@ -119,7 +119,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if !isView {
-		http.Error(w, "there is no page "+strconv.Quote(name)+": use one of "+strings.Join(slices.Sorted(maps.Keys(h.views))[1:], ", "), http.StatusNotFound)
+		http.Error(w, "there is no page "+strconv.Quote(shorten(name, 60))+": use one of "+strings.Join(slices.Sorted(maps.Keys(h.views))[1:], ", "), http.StatusNotFound)
 		return
 	}
 	w.Header().Set("Cache-Control", "no-store")
