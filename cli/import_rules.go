@@ -79,10 +79,17 @@ func (i *importer) compareSnapshot(ctx context.Context, m *importedMachine, l *j
 }
 
 // checkLatestStates returns an error if the application cannot load a machine whose latest state was
-// stored without a call of Validate. Earlier states may be invalid, as in the original database.
+// stored without a call of Validate, or if that state's phase would keep it from starting. Earlier
+// states may be invalid, as in the original database.
 func (i *importer) checkLatestStates(ctx context.Context) error {
 	for _, m := range slices.SortedFunc(maps.Values(i.seen), func(a, b *importedMachine) int { return a.last - b.last }) {
-		if !m.unverified || !m.typed || m.deleted {
+		if !m.typed || m.deleted || m.latest == 0 {
+			continue
+		}
+		if err := bridge.Of(i.db).CheckImportedPhase(ctx, m.named(), m.id); err != nil {
+			return fmt.Errorf("line %d: %s/%s: %w", m.last, m.named(), m.id, err)
+		}
+		if !m.unverified {
 			continue
 		}
 		_, _, err := storedAt(ctx, i.db, m.named(), m.id, savepoint.Latest())

@@ -7,6 +7,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/savepoint"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
+	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // PhaseOf returns the phase of value, a *S. It returns a panic in Phase as an error.
@@ -47,7 +48,7 @@ func (k *Kind) firstPhase() (phase string, err error) {
 
 // AllowsTransition reports whether Legal allows a phase transition.
 func (k *Kind) AllowsTransition(from, to string) bool {
-	return from == to || k.Legal == nil || k.Legal[from][to] || k.leavesNewerPhase(from, to)
+	return from == to || k.Legal == nil || k.Importing || k.Legal[from][to] || k.leavesNewerPhase(from, to)
 }
 
 // leavesNewerPhase reports whether a transition leads from a phase of a release that was rolled
@@ -62,9 +63,9 @@ func (k *Kind) KnowsPhase(phase string) bool {
 	return known
 }
 
-// AcceptsLossOfPhase reports whether Options.AcceptLossOf lets machines be in a phase that Legal
+// acceptsLossOfPhase reports whether Options.AcceptLossOf lets machines be in a phase that Legal
 // does not list.
-func (k *Kind) AcceptsLossOfPhase(phase string) bool {
+func (k *Kind) acceptsLossOfPhase(phase string) bool {
 	return k.Fields.Accepted.Covers(k.Name, kindnote.PhaseName(phase))
 }
 
@@ -74,45 +75,43 @@ func (k *Kind) orAcceptPhase(phase string) string {
 		k.Fields.Accepted.Advice(k.Name, kindnote.PhaseName(phase))
 }
 
-// mayStorePhase reports whether Register would accept the kind again with a machine in a phase.
-// It must accept no more than checkPhases in package registration.
-func (k *Kind) mayStorePhase(phase string) bool {
-	return k.Legal == nil || k.KnowsPhase(phase) || k.RolledBack ||
-		k.AcceptsLossOfPhase(phase) || k.Fields.Waiver.LacksPhase(phase)
+// A PhaseStanding says whether a machine may be stored in a phase, and why.
+type PhaseStanding uint8
+
+// The results of [Kind.StandingOf].
+const (
+	PhasePermitted PhaseStanding = iota // by Legal or a rollback, or a migration can rename it
+	PhaseAccepted                       // only by Options.AcceptLossOf
+	PhaseRefused                        // the machine would keep Register from accepting the kind
+)
+
+// StandingOf decides whether a machine of a version may be stored in a phase. Register and all
+// writes ask it, so that no write can keep its own release from starting again.
+//
+// After a rollback to this version, the machines of this and older versions may still have the
+// newer version's names for their phases.
+func (k *Kind) StandingOf(phase string, version uint64) PhaseStanding {
+	switch {
+	case k.Legal == nil, k.KnowsPhase(phase), k.Upcasts(version):
+		return PhasePermitted
+	case k.RolledBack && version <= k.PackedVersion, k.Fields.Waiver.LacksPhase(phase):
+		return PhasePermitted
+	case k.acceptsLossOfPhase(phase):
+		return PhaseAccepted
+	}
+	return PhaseRefused
 }
 
-// checkResultPhase refuses a write that leads into a phase that would keep this release from
-// starting again. That is possible with records to which Legal does not apply, such as an undo.
-func (d *Draft) checkResultPhase() error {
-	m := d.Machine
-	stays := m.Exists() && d.Head.Phase == m.Head.Phase && d.Head.Version == m.Head.Version
-	if stays || d.Seq == m.Seq || d.Head.Deleted {
+// CheckPhase returns a *RefusedError if a write of a version must not leave the machine id in a
+// phase. was is the machine's head before the write. Only the end of a write counts.
+func (k *Kind) CheckPhase(id string, was *record.Head, phase string, version uint64) error {
+	stays := !was.Deleted && was.Phase == phase && was.Version == version
+	if stays || k.StandingOf(phase, version) != PhaseRefused {
 		return nil
 	}
-	forOlderRelease := d.Head.Version != m.Kind.PackedVersion || d.olderPhase != ""
-	if forOlderRelease || m.Kind.mayStorePhase(d.Head.Phase) {
-		return nil
-	}
-	return m.unlistedPhase(d.Head.Phase)
-}
-
-// CheckPhaseOf is like checkResultPhase, for a state that is not in a draft yet, as in a dry run.
-func (m *Machine) CheckPhaseOf(db *DB, st *any) error {
-	if m.Kind.Legal == nil {
-		return nil
-	}
-	phase, err := db.PhaseOfLoaded(m.Kind, st)
-	if err != nil || m.Kind.mayStorePhase(phase) {
-		return err
-	}
-	return m.unlistedPhase(phase)
-}
-
-// unlistedPhase returns the *RefusedError for a write that would end in a phase that Legal lacks.
-func (m *Machine) unlistedPhase(phase string) error {
 	illegal := fmt.Errorf("%w: the machine would end in phase %q, which Legal does not list: list the phase, choose another point, or correct the code that leads there%s",
-		savepoint.ErrIllegal, phase, m.Kind.orAcceptPhase(phase))
-	return m.refusal("", errors.New(savepoint.NotPossible), illegal)
+		savepoint.ErrIllegal, phase, k.orAcceptPhase(phase))
+	return savepoint.Refusal(k.Name, id, "", errors.New(savepoint.NotPossible), illegal)
 }
 
 // setUpcastPhase updates the phase in the head of an upcast state, because migrations may rename
@@ -126,7 +125,7 @@ func (k *Kind) setUpcastPhase(h *savepoint.Head, value any) {
 // checkUpcastPhase returns an error if migrations have left a value in a phase that Legal does
 // not know.
 func (k *Kind) checkUpcastPhase(value any) error {
-	if k.Legal == nil {
+	if k.Legal == nil || k.Importing {
 		return nil
 	}
 	phase, err := k.PhaseOf(value)
@@ -136,7 +135,7 @@ func (k *Kind) checkUpcastPhase(value any) error {
 	if k.KnowsPhase(phase) {
 		return nil
 	}
-	if k.AcceptsLossOfPhase(phase) {
+	if k.acceptsLossOfPhase(phase) {
 		_, logged := k.inPhases.LoadOrStore(phase, true)
 		if !logged {
 			k.Fields.Log.Warn("migrations leave machines in a phase that the application does not know, so those machines are stuck in that phase: list the phase in Kind.Legal, or rename it in the state migration",

@@ -140,7 +140,7 @@ func (db *DB) acquireIfSaved(ctx context.Context, k *Kind, id string) (*Machine,
 
 // PushDraft queues the write of a draft for a locked machine and returns its Ack.
 func (db *DB) PushDraft(ctx context.Context, d *Draft, ack *Ack) (*Ack, error) {
-	if err := d.checkResultPhase(); err != nil {
+	if err := d.auditResult(); err != nil {
 		return nil, err
 	}
 	var w engine.Write

@@ -117,13 +117,3 @@ func TestPrevious_ImportKeepsThePermissionForALatePhase(t *testing.T) {
 		})
 	}
 }
-
-// An import does not apply Legal, even if it is repeated after it has stored an unlisted phase.
-func TestImport_IgnoresLegal(t *testing.T) {
-	without, with := overtimeKinds()
-	path, other := shortPath(t), shortPath(t)
-	require.NoError(t, saveStages(t, other, with, "g", "open", "overtime").Close())
-	importGame(t, other, path, without)
-	importGame(t, other, path, without)
-	assert.Equal(t, "overtime", must(must(keep.Register(openServed(t, path), with)).Load(t.Context(), "g")).Phase)
-}

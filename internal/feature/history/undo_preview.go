@@ -78,6 +78,9 @@ func preview(
 		move(rec, later == &now)
 		*later--
 	}
+	if err := CheckReturn(ctx, d, &d.Machine.Head, s); err != nil {
+		return h, nil, err
+	}
 	h = core.PublicHead(k, d.Machine.ID, s.Seq, &s.Head)
 	d.DB.RecomputePhase(k, &h, &s.State)
 	return h, s.State, nil

@@ -18,13 +18,15 @@ import (
 
 // search finds the state to restore and fills in the report. It tries To, then each point in Else,
 // and then, if allowed, the longest valid prefix. If all of them fail, it returns the error for To.
-func (r *recoverer) search(ctx context.Context) (*core.LoadedState, error) {
+func (r *recoverer) search(ctx context.Context, m *core.Machine) (*core.LoadedState, error) {
 	var first error
 	var best *core.LoadedState
 	for _, p := range append([]history.Point{r.opt.To}, r.opt.Else...) {
 		state, prefix, err := r.readAt(ctx, p)
 		if err == nil {
-			return state, nil
+			if err = r.prepare(ctx, m, state); !errors.Is(err, savepoint.ErrIllegal) {
+				return state, err
+			}
 		}
 		if core.IsOutage(err) { // It does not show that the point is out of reach.
 			return nil, err
@@ -61,7 +63,31 @@ func (r *recoverer) search(ctx context.Context) (*core.LoadedState, error) {
 		return nil, first
 	}
 	r.report(report.Partial, best)
-	return best, r.partial(ctx, best, first)
+	if err := r.partial(ctx, best, first); err != nil {
+		return nil, err
+	}
+	return best, r.prepare(ctx, m, best)
+}
+
+// prepare corrects s, the state that the report describes, and checks that it may be restored.
+func (r *recoverer) prepare(ctx context.Context, m *core.Machine, s *core.LoadedState) error {
+	healthy := r.rep.Status == report.Healthy
+	if !healthy && r.rep.LostTo == 0 {
+		// With Partial, the only valid state may be the empty one before the first save.
+		if err := r.kind.CheckSaved(s.State); err != nil {
+			return err
+		}
+	}
+	if want, have := r.opt.IfSeq, s.Stored.Seq; want != 0 && want != have {
+		return &savepoint.ConflictError{Kind: r.kind.Name, ID: r.id, Want: want, Have: have}
+	}
+	if r.rep.Status == report.Partial || len(r.rep.Tried) > 0 || r.unloadable {
+		history.LogUnconfirmed(ctx, r.db, r.kind, r.id, s)
+	}
+	if err := history.CorrectIfPossible(ctx, r.db, r.kind, r.id, s); err != nil || healthy {
+		return err
+	}
+	return history.CheckReturn(ctx, newDraft(r.db, m, r.opt.Actor, r.opt.Reason), &s.Latest, s)
 }
 
 // query returns the query for the machine's state after record seq.

@@ -115,6 +115,10 @@ func (w *world) checkPreview(n name, steps []step) {
 		}
 		w.fail("Preview without the records: got "+class(err), "want %v, got %v", lost, err)
 	}
+	if w.mayRefusePhase(d.record(source)) && w.refusesPhase(n, source) {
+		w.expect("Preview", sp.ErrIllegal, err)
+		return
+	}
 	w.must("Preview", err)
 	w.sameMoves("Preview: Undone", d, undone, got.undone)
 	w.sameMoves("Preview: Redone", d, redone, got.redone)
