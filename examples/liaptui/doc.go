@@ -3,9 +3,10 @@
 // last acknowledged move. With -http, people can play too.
 //
 // A cookie ties a seat to the browser that took it; the file contains only a hash of the cookie.
-// When a person runs out of time (-turn), a bot makes the move, and the person gets half as much
-// time for the next one. With -db :memory:, nothing is stored. -verify does not modify the file,
-// and exits with status 1 if any game differs from its replay.
+// When a person runs out of time (-turn), a bot makes the move. While other people are waiting, that
+// person then gets half the time, and after a second miss a quarter, until they move again. With
+// -db :memory:, nothing is stored. -verify does not modify the file, and exits with status 1 if any
+// game differs from its replay.
 //
 // # What it shows
 //

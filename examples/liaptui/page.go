@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -69,17 +70,30 @@ func pageURL(c *config) string {
 func printURLs(w io.Writer, c *config) {
 	fmt.Fprintf(w, "play at %s\n", inspect.URL(pageURL(c)))
 	fmt.Fprintf(w, "replay any game in the inspector at %s\n", inspect.URL(pageURL(c)+inspector[1:]))
-	host, port, _ := net.SplitHostPort(c.http)
+	if network := networkURL(c.http, net.InterfaceAddrs); network != "" {
+		fmt.Fprintf(w, "others in your network play at %s\n", network)
+	}
+}
+
+// networkURL returns the URL at which other hosts reach a server that listens on all interfaces. It
+// prefers a private address. It returns "" for any other server, which has only one URL.
+func networkURL(listening string, interfaces func() ([]net.Addr, error)) (found string) {
+	host, port, _ := net.SplitHostPort(listening)
 	if !isUnspecified(host) {
-		return
+		return ""
 	}
-	addresses, _ := net.InterfaceAddrs() // On error, no addresses are printed.
+	addresses, _ := interfaces() // On error, there are none.
 	for _, a := range addresses {
-		if in, ok := a.(*net.IPNet); ok && in.IP.IsPrivate() && in.IP.To4() != nil {
-			fmt.Fprintf(w, "others in your network play at %s\n", urlOf(in.IP.String(), port))
-			return
+		in, ok := a.(*net.IPNet)
+		if !ok || !in.IP.IsGlobalUnicast() || in.IP.To4() == nil {
+			continue
 		}
+		if in.IP.IsPrivate() {
+			return urlOf(in.IP.String(), port)
+		}
+		found = cmp.Or(found, urlOf(in.IP.String(), port))
 	}
+	return found
 }
 
 func isUnspecified(host string) bool {
@@ -90,8 +104,8 @@ func isUnspecified(host string) bool {
 func urlOf(host, port string) string { return "http://" + net.JoinHostPort(host, port) + "/" }
 
 // routes serves the tables to everyone, and the inspector to whoever has its token.
-func routes(store *savepoint.Store[game.Game], clock web.Clock) http.Handler {
-	tables := web.Handler(store, clock)
+func routes(store *savepoint.Store[game.Game], c *config) http.Handler {
+	tables := web.Handler(store, c.clock, networkURL(c.http, net.InterfaceAddrs))
 	mux := http.NewServeMux()
 	mux.Handle(inspector, inspect.Handler(store.DB(), inspect.Options{
 		Actions: func(*http.Request) (string, bool) { return "operator", true },

@@ -51,7 +51,7 @@ func tablesUntil(t *testing.T, clock web.Clock, stop func(*game.Game) bool) (add
 	require.NoError(t, err)
 	ended := make(chan error)
 	go func() { ended <- games.RunTimers(t.Context()) }()
-	server := httptest.NewServer(web.Handler(games, clock))
+	server := httptest.NewServer(web.Handler(games, clock, ""))
 	t.Cleanup(func() {
 		server.CloseClientConnections()
 		server.Close()

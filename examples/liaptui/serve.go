@@ -105,7 +105,7 @@ func (s *server) withoutHandover(ctx context.Context) error {
 // again if another process fails to take over after the file was closed for it.
 func (s *server) start(ctx context.Context, store *savepoint.Store[game.Game]) http.Handler {
 	s.db = store.DB()
-	h := &running{Handler: routes(store, s.c.clock)}
+	h := &running{Handler: routes(store, s.c)}
 	h.work.Go(func() {
 		if err := store.RunTimers(ctx); ctx.Err() == nil {
 			log.Print("liaptui: the turn timers have stopped: ", err)

@@ -47,8 +47,7 @@ func (c Clock) next(db *savepoint.DB, s *savepoint.State[game.Game]) (time.Time,
 }
 
 // wait returns how long a table waits for its next move, and from when, or zero if there is no
-// limit. A player's clock is paused while the server is down. Each missed turn halves the time until
-// that player moves again, so that the others do not wait long for someone who has left.
+// limit. A player's clock is paused while the server is down.
 func (c Clock) wait(db *savepoint.DB, lastMove time.Time, t *Table) (from time.Time, wait time.Duration) {
 	bot := max(3*c.Pace, time.Millisecond)
 	switch {
@@ -59,7 +58,18 @@ func (c Clock) wait(db *savepoint.DB, lastMove time.Time, t *Table) (from time.T
 	case mayReadRules(t):
 		return lastMove, 0
 	}
-	return lastMove.Add(db.Downtime(lastMove)), max(c.Turn>>t.Seats[t.ToMove].Missed, bot)
+	return lastMove.Add(db.Downtime(lastMove)), max(c.turn(t), bot)
+}
+
+// turn returns the time of the person to move. While another person is waiting, it is half after a
+// missed move and a quarter after more: short for someone who has left, but enough to come back.
+func (c Clock) turn(t *Table) time.Duration {
+	for seat, s := range t.Seats {
+		if seat != t.ToMove && !s.Bot && s.Missed == 0 {
+			return c.Turn >> min(t.Seats[t.ToMove].Missed, 2)
+		}
+	}
+	return c.Turn
 }
 
 // mayReadRules reports whether the person to move has yet to make their first declaration, and keeps

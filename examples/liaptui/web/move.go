@@ -1,11 +1,11 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
 	"net/http"
-	"strings"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/examples/liaptui/game"
@@ -18,7 +18,7 @@ type request struct {
 	Name   string
 	Bots   bool         // play against three bots
 	Step   string       // the table's Step when the player chose the move
-	Nonce  string       // random; reused only when the page retries a move
+	Nonce  string       // random; reused only when the page repeats a request
 	Redeal bool         // ask for a redeal, or keep the weak hand
 	Piles  int          // to declare
 	Pieces []game.Piece // to play
@@ -41,9 +41,10 @@ func (h *handler) post(do func(ctx context.Context, me string, q *request) error
 }
 
 // open creates a table with the player in the first seat. Anyone who knows the table's ID may join,
-// so the ID is unguessable.
+// so the ID is unguessable. It follows from the Nonce, so that a double click or a retry opens only
+// one table.
 func (h *handler) open(ctx context.Context, me string, q *request) error {
-	q.ID = strings.ToLower(rand.Text()[:16])
+	q.ID = hash(me + cmp.Or(q.Nonce, rand.Text()))[:16]
 	name, err := checkName(q.Name)
 	if err != nil {
 		return err
@@ -53,7 +54,7 @@ func (h *handler) open(ctx context.Context, me string, q *request) error {
 			return err
 		}
 		return fill(m)
-	}, savepoint.By(name), savepoint.IfSeq(0))
+	}, savepoint.By(name), savepoint.IfSeq(0), savepoint.Key("open"))
 	return err
 }
 

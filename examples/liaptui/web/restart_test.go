@@ -26,7 +26,7 @@ func TestResumed(t *testing.T) {
 	}
 	join("old", 0)
 	join("old", 1)
-	h := Handler(games, Clock{})
+	h := Handler(games, Clock{}, "")
 	join("old", 2)
 	join("new", 0)
 	get := func(path string) *httptest.ResponseRecorder {

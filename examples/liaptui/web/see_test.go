@@ -154,13 +154,6 @@ func TestClock_Timer(t *testing.T) {
 		}
 	}
 	assert.Equal(t, 40*time.Second, after())
-	g.Moved(0, true)
-	assert.Equal(t, 20*time.Second, after(), "Ann has gone")
-	for range 80 {
-		g.Moved(0, true)
-	}
-	assert.Equal(t, 3*time.Second, after())
-	g.Moved(0, false)
 	s.Updated = started.Add(-time.Hour - 10*time.Second)
 	assert.Equal(t, time.Hour+40*time.Second, after(), "the hour without a server does not count")
 	g.People = nil

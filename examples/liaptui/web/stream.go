@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/examples/liaptui/game"
 	"github.com/liap-tui/savepoint/examples/liaptui/stored"
 )
 
@@ -18,6 +19,8 @@ type message struct {
 	Move    uint64 // the seq of the latest move
 	Process string // changes when the server restarts
 	Durable bool   // the game survives a restart
+
+	Network string `json:",omitempty"` // while the viewer can invite friends: the lobby's URL for other hosts
 }
 
 // watch streams a table as server-sent events.
@@ -41,6 +44,9 @@ func (h *handler) look(w http.ResponseWriter, r *http.Request) {
 // when, which is no secret in this game: every move shows on the table.
 func (h *handler) message(s savepoint.State[Table]) any {
 	m := message{Table: s.Value, Move: s.Seq, Process: process, Durable: h.durable}
+	if m.Phase == game.Waiting && m.You != game.NoSeat {
+		m.Network = h.network
+	}
 	if slices.ContainsFunc(m.Seats[:], func(s Seat) bool { return s.Name != "" && !s.Bot }) {
 		from, wait := h.clock.wait(h.games.DB(), s.Updated, &m.Table)
 		m.Time, m.Left = wait.Milliseconds(), max(0, time.Until(from.Add(wait))).Milliseconds()

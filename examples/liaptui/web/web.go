@@ -4,7 +4,7 @@
 //	kind := stored.Kind()
 //	kind.Timer = clock.Timer(db) // moves for the server, for bots and for players who ran out of time
 //	games, err := savepoint.Register(db, kind)
-//	http.Handle("/", web.Handler(games, clock))
+//	http.Handle("/", web.Handler(games, clock, ""))
 //	go games.RunTimers(ctx)
 //
 // A table has no game loop, and there is nothing to resume after a crash: a game continues because
@@ -45,21 +45,28 @@ type handler struct {
 	clock  Clock
 	start  start
 
-	durable bool // the games survive a restart
+	durable bool   // the games survive a restart
+	network string // see Handler
 }
 
 // Handler returns the handler for the players' pages, to be mounted at "/". The games' kind must
 // use the Timer of the same clock. Call Handler before anything moves, because it records where the
 // games resume.
-func Handler(games *savepoint.Store[game.Game], clock Clock) http.Handler {
-	h := &handler{games: games, tables: view.New(games, see), clock: clock, start: startOf(games.DB())}
+//
+// network is the URL at which other hosts reach the handler, or "" if they cannot. A player who has
+// opened the page as localhost invites friends to it.
+func Handler(games *savepoint.Store[game.Game], clock Clock, network string) http.Handler {
+	h := &handler{games: games, tables: view.New(games, see), clock: clock, start: startOf(games.DB()), network: network}
 	h.durable = games.DB().Path() != savepoint.Memory
 	files, err := fs.Sub(page, "page")
 	if err != nil {
 		panic(err) // The files are embedded in the binary.
 	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, files, "lobby.html") })
+	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
+		keyOf(w, r) // Otherwise the two requests of a double click would come from two players.
+		http.ServeFileFS(w, r, files, "lobby.html")
+	})
 	mux.HandleFunc("GET /table", func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, files, "table.html") })
 	mux.Handle("GET /page/", http.FileServerFS(page))
 	mux.HandleFunc("GET /tables", h.list)

@@ -18,7 +18,7 @@ import (
 
 // tables returns the pages for players. No timer runs: the clock is only shown.
 func (c *club) tables() http.Handler {
-	return web.Handler(c.games, web.Clock{Turn: 45 * time.Second, Pace: time.Second})
+	return web.Handler(c.games, web.Clock{Turn: 45 * time.Second, Pace: time.Second}, "")
 }
 
 // host opens a table with a button in the lobby, and returns its ID.

@@ -2,7 +2,7 @@
 import { el, put, at, count } from './dom.js';
 import { disc, nameOf, wordsOf } from './pieces.js';
 import { act, isLocal } from './server.js';
-import { setName } from './words.js';
+import { forbidden, setName } from './words.js';
 
 const chosen = new Set(); // indexes into the hand
 let table, id, held = '';
@@ -21,6 +21,11 @@ export function hand(of, t) {
 	draw();
 }
 
+// focusHand takes the focus from the header, so that Enter makes the move.
+export function focusHand() {
+	if (!at('mine').contains(document.activeElement)) at('mine').focus({ preventScroll: true });
+}
+
 // own returns the element for a piece in the player's hand.
 function own(p, place) {
 	return el('button', { type: 'button', class: 'own', id: 'piece-' + place, 'data-piece': p, 'aria-pressed': 'false', 'aria-label': wordsOf(p) + ', ' + p, onclick: () => choose(place) },
@@ -29,6 +34,7 @@ function own(p, place) {
 
 function choose(place) {
 	if (!chosen.delete(place)) chosen.add(place);
+	focusHand();
 	draw();
 }
 
@@ -40,7 +46,7 @@ function draw() {
 	const next = el('div', {}, actions());
 	if (at('name') && next.querySelector('#name')) return; // The user may be typing.
 	put(at('actions'), [...next.children]);
-	if (focus) at(focus)?.focus();
+	if (focus) at(focus)?.focus({ preventScroll: true });
 }
 
 const button = (name, text, does, properties) => el('button', { type: 'button', id: 'do-' + name, onclick: does, ...properties }, text);
@@ -50,14 +56,17 @@ function actions() {
 	if (t.Phase === 'waiting') return waiting(t);
 	if (t.Phase === 'game_over') return null;
 	if (t.You < 0) return el('p', { class: 'hint' }, 'You are watching.');
-	if (t.ToMove !== t.You) return el('p', { class: 'hint' }, t.Seats[t.You].Missed > 0 && 'Your time was up, and a bot has moved for you. You have less time until you move yourself.');
+	if (t.ToMove !== t.You) return el('p', { class: 'hint' }, t.Seats[t.You].Missed > 0 && 'Your time was up, and a bot has moved for you.');
 	switch (t.Phase) {
 	case 'preparation': return [
 		el('p', { class: 'hint' }, 'You have no piece above 9 points. After a new deal you start, and the round counts more.'),
 		button('redeal', 'New deal', () => move('redeal', { Redeal: true }), { class: 'main' }), button('keep', 'Keep this hand', () => move('redeal', { Redeal: false })),
 	];
-	case 'declaration': return el('div', { class: 'numbers', role: 'group', 'aria-label': 'Piles to take' }, Array.from({ length: 9 }, (_, n) =>
-		button('declare-' + n, n, () => move('declare', { Piles: n }), { disabled: !t.Allowed.includes(n), title: t.Allowed.includes(n) ? null : n ? 'The total must not be 8' : 'Not 0 again: the third time in a row, or the total would be 8' })));
+	case 'declaration': return [
+		el('div', { class: 'numbers', role: 'group', 'aria-label': 'Piles to take' }, Array.from({ length: 9 }, (_, n) =>
+			button('declare-' + n, n, () => move('declare', { Piles: n }), { disabled: !t.Allowed.includes(n) }))),
+		t.Allowed.length < 9 && el('p', { id: 'forbidden', class: 'hint' }, forbidden(t)),
+	];
 	case 'turn': {
 		const pieces = pick(), [text, ready] = plan(t, pieces);
 		return button('play', text, () => move('play', { Pieces: pieces }), { class: 'main', disabled: !ready });
@@ -105,13 +114,15 @@ function waiting(t) {
 		return el('form', { class: 'sit', onsubmit: e => { e.preventDefault(); localStorage.setItem('name', name.value); send('sit', { Name: name.value }); } },
 			name, el('button', { id: 'do-sit', class: 'main' }, 'Sit down'));
 	}
-	const link = el('input', { id: 'link', readonly: true, value: location.href, 'aria-label': 'The link for your friends', onfocus: e => e.target.select() });
+	const isHereOnly = isLocal || ['0.0.0.0', '[::]'].includes(location.hostname); // To a friend, this page's address means their own computer.
+	const address = isHereOnly && t.Network ? t.Network + 'table' + location.search : location.href;
+	const link = el('input', { id: 'link', readonly: true, value: address, 'aria-label': 'The link for your friends', onfocus: e => e.target.select() });
 	const copy = async e => {
 		link.select();
 		try { await navigator.clipboard.writeText(link.value); e.target.textContent = 'Copied'; } catch { document.execCommand('copy'); }
 	};
 	return [el('p', { class: 'hint' }, 'Send this link to your friends. ' + count(free, 'seat is', 'seats are') + ' free.',
-		isLocal && el('small', {}, 'It works on this computer only. For others, run the server with ', el('code', {}, '-http 0.0.0.0:8080'), ' and open the second address that it prints.')),
+		isHereOnly && !t.Network && el('small', {}, 'It works on this computer only. For others, stop the server and start it with ', el('code', {}, '-http 0.0.0.0:' + (location.port || 80)), '.')),
 		el('div', { class: 'sit' }, link, button('copy', 'Copy', copy)), button('bots', 'Start with bots on the free seats', () => send('bots', {}), { class: 'main' })];
 }
 

@@ -18,10 +18,16 @@ name.value = localStorage.getItem('name') || names[Math.floor(Math.random() * na
 put(at('pieces'), [14, 11, 10, 7, 2].map(disc));
 at('history').hidden = !isLocal;
 
+// The server opens one table for each Nonce, however often a button is clicked. A page that the Back
+// button restores needs a new one.
+let Nonce = String(Math.random());
+addEventListener('pagehide', () => { Nonce = String(Math.random()); });
+
+/** @param {boolean} Bots whether bots take the other seats */
 async function open(Bots) {
 	localStorage.setItem('name', name.value);
 	try {
-		const { ID } = await act('new', { Name: name.value, Bots });
+		const { ID } = await act('new', { Name: name.value, Bots, Nonce });
 		location.href = address(ID);
 	} catch (e) {
 		at('refusal').textContent = e.message;

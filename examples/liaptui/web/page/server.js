@@ -16,6 +16,9 @@ let tell = () => {};
 /** @param {typeof tell} fn is called when the server becomes unreachable, and when it answers again */
 export function onAway(fn) { tell = fn; }
 
+// isAway reports whether the server is unreachable.
+export const isAway = () => !notice.hidden;
+
 function away(is) {
 	if (notice.hidden === !is) return;
 	notice.hidden = !is;
@@ -33,7 +36,7 @@ export async function ask(path, options) {
 			text = await r.text();
 		} catch { /* the server is unreachable */ }
 		away(text === undefined || r.status >= 502 && r.status <= 504); // it is stopping, or a proxy cannot reach it
-		if (!notice.hidden) continue;
+		if (isAway()) continue;
 		if (!r.ok) throw new Error(text.trim() || r.statusText);
 		return JSON.parse(text);
 	}

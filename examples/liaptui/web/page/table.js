@@ -1,9 +1,9 @@
 // The table: the seats, the pieces played and the status. The player's actions are in hand.js.
 import { el, put, at, count } from './dom.js';
 import { piece } from './pieces.js';
-import { watch, isLocal } from './server.js';
+import { watch, isAway, isLocal } from './server.js';
 import { status, news, nameAt, setName } from './words.js';
-import { hand } from './hand.js';
+import { hand, focusHand } from './hand.js';
 import { noteRestart } from './restart.js';
 
 const id = new URLSearchParams(location.search).get('id') || '';
@@ -53,7 +53,7 @@ function place(t, s, seat, old) {
 			s.Missed > 0 && el('small', {}, 'away'),
 			t.Round > 0 && el('span', { class: 'score', title: 'Points' }, s.Score, el('span', { class: 'unseen' }, ' points')),
 			piles(s),
-			moves && !s.Bot && t.Time > 0 && [el('small', { id: 'seconds', role: 'timer' }), el('i', { class: 'time', style: { '--left': t.Left + 'ms', '--from': t.Left / t.Time } })]),
+			moves && !s.Bot && t.Time > 0 && [el('small', { id: 'seconds', role: 'timer' }), el('i', { id: 'time' })]),
 		seat !== t.You && el('div', { class: 'backs', role: 'img', 'aria-label': count(s.Pieces, 'piece') + ' in the hand' }, Array.from({ length: s.Pieces }, () => el('i'))),
 		el('div', { class: 'play' + (fresh ? ' fresh' : '') + (t.Taker === seat ? ' best' : ''), 'data-n': play?.Pieces.length },
 			play?.Pieces.map(p => piece(p))));
@@ -87,10 +87,17 @@ function last(t) {
 		t.Last.map(p => el('span', { class: 'group' + (p.Seat === t.LastTaker ? ' best' : ''), title: nameAt(t, p.Seat) }, p.Pieces.map(x => piece(x))))];
 }
 
+// tick shows how much time is left for the move.
 function tick() {
-	const left = at('seconds');
-	if (left) left.textContent = Math.max(0, Math.ceil((until - Date.now()) / 1000)) + ' s';
+	if (!at('seconds')) return;
+	const left = Math.max(0, until - Date.now());
+	put(at('seconds'), Math.ceil(left / 1000) + ' s');
+	at('time').style.scale = left / shown.Time + ' 1';
 }
 
-setInterval(tick, 250);
-at('help').addEventListener('click', () => at('rules').showModal());
+setInterval(() => isAway() || tick(), 250); // A player's clock is paused while the server is down.
+
+at('help').addEventListener('click', () => {
+	focusHand(); // The dialog returns the focus to where it was.
+	at('rules').showModal();
+});

@@ -13,6 +13,19 @@ export const nameAt = (t, seat) => (seat === t.You ? 'You' : t.Seats[seat].Name)
 
 const verb = (t, seat, you, other) => nameAt(t, seat) + ' ' + (seat === t.You ? you : other);
 
+/**
+ * forbidden explains each number of piles that the viewer may not declare now.
+ * @param {{Allowed: number[], Seats: {Declared: number}[]}} t
+ */
+export function forbidden(t) {
+	const declared = t.Seats.map(s => s.Declared).filter(n => n >= 0);
+	const makesEight = declared.length === t.Seats.length - 1 ? declared.reduce((left, n) => left - n, 8) : -1;
+	return [
+		makesEight !== 0 && !t.Allowed.includes(0) && 'Not 0: that would be your third 0 in a row.',
+		makesEight >= 0 && `Not ${makesEight}: the total must not be 8.`,
+	].filter(Boolean).join(' ');
+}
+
 // status describes what the table is waiting for.
 export function status(t) {
 	const mine = t.ToMove >= 0 && t.ToMove === t.You;
