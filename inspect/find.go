@@ -19,11 +19,12 @@ const findTime = 250 * time.Millisecond
 
 // A finding is one page of the results of a search for moves.
 type finding struct {
-	Runs    runs     `json:"runs"`    // the records that match
-	To      uint64   `json:"to"`      // the last record that was searched
-	More    bool     `json:"more"`    // more records follow To
-	Unread  uint64   `json:"unread"`  // records that could not be compared
-	Unknown []string `json:"unknown"` // field names that occurred in no state
+	Runs     runs     `json:"runs"`     // the records that match
+	To       uint64   `json:"to"`       // the last record that was searched
+	More     bool     `json:"more"`     // more records follow To
+	Unread   uint64   `json:"unread"`   // records that could not be compared
+	Unknown  []string `json:"unknown"`  // field names that occurred in no state
+	Textless []string `json:"textless"` // fields that are compared with text, but held none
 
 	query url.Values
 	head  savepoint.Head
@@ -68,7 +69,7 @@ func (h *handler) find(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	f.More, f.Unknown = f.To < f.head.Seq, conditions.unknown()
+	f.More, f.Unknown, f.Textless = f.To < f.head.Seq, conditions.unknown(), conditions.textless()
 	return writeJSON(w, &f)
 }
 

@@ -83,6 +83,9 @@ func (h *handler) records(w http.ResponseWriter, r *http.Request) error {
 	list, texts := make([]json.RawMessage, len(page.Records)), display.NewReader(h.db)
 	bridge.Of(h.db).NoticeCorrupt(r.Context(), page.Damaged...)
 	response := map[string]any{"records": list, "damaged": appendTexts([]any{}, page.Damaged)}
+	if query.Actor != "" && len(list) == 0 && page.Next == "" {
+		response["similar_actor"] = h.similarActor(r.Context(), query)
+	}
 	if q.Has("changes") {
 		response["changes"] = summaries(r.Context(), texts, page.Records)
 	}
@@ -101,6 +104,25 @@ func (h *handler) records(w http.ResponseWriter, r *http.Request) error {
 	}
 	response["next"] = page.Next
 	return writeJSON(w, response)
+}
+
+// similarActor returns an actor that differs from q.Actor only in case, and has a record that
+// satisfies the rest of q. It searches the latest records for findTime, and returns "" if it finds
+// none.
+func (h *handler) similarActor(ctx context.Context, q savepoint.Query) string {
+	typed := q.Actor
+	q.Actor, q.Cursor, q.Limit, q.InFile = "", "", mostListed, true
+	for start := time.Now(); ; {
+		page, err := h.db.Query(ctx, q)
+		for i := range page.Records {
+			if actor := page.Records[i].Actor; actor != typed && strings.EqualFold(actor, typed) {
+				return actor
+			}
+		}
+		if q.Cursor = page.Next; err != nil || q.Cursor == "" || time.Since(start) > findTime {
+			return ""
+		}
+	}
 }
 
 // queryFile returns a page of the records in the file. If the page lacks records that a compaction

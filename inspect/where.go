@@ -39,6 +39,7 @@ type condition struct {
 	number any    // text parsed as a number, or nil
 
 	known  bool           // some state had the field
+	onText bool           // in some state, the field held text
 	before map[string]any // for changed: the values in the previous state, by path
 }
 
@@ -114,9 +115,21 @@ func (w where) holds(state map[string]any) bool {
 
 // unknown returns the field names that have not occurred in any state so far.
 func (w where) unknown() []string {
+	return w.names(func(c *condition) bool { return !c.known })
+}
+
+// textless returns the names of the fields that are compared with text, as in Round=abc, but have
+// held none in any state so far.
+func (w where) textless() []string {
+	return w.names(func(c *condition) bool {
+		return c.op != changed && c.number == nil && c.text != "null" && !c.onText
+	})
+}
+
+func (w where) names(of func(*condition) bool) []string {
 	names := []string{}
 	for _, c := range w {
-		if !c.known {
+		if of(c) {
 			names = append(names, c.name)
 		}
 	}
@@ -232,7 +245,7 @@ func (c *condition) matches(v any) bool {
 		}
 		order = have.Cmp(want)
 	case string:
-		v = strings.ToLower(v)
+		v, c.onText = strings.ToLower(v), true
 		if c.op == "~" {
 			return strings.Contains(v, c.text)
 		}

@@ -80,6 +80,23 @@ export function soon(fn) {
 	return () => { waits ||= requestAnimationFrame(() => { waits = 0; fn(); }); };
 }
 
+/**
+ * throttled returns a function that calls fn at once, but at most once in each interval. A call that
+ * comes too early is made at the end of the interval.
+ * @param {() => void} fn
+ * @param {number} interval in milliseconds
+ */
+export function throttled(fn, interval) {
+	let resting = false, wanted = false;
+	return function call() {
+		wanted = resting;
+		if (resting) return;
+		resting = true;
+		setTimeout(() => { resting = false; if (wanted) call(); }, interval);
+		fn();
+	};
+}
+
 // eventName returns the name of a record's event. The library's own events are in parentheses, as
 // in the timeline.
 export function eventName(r) {

@@ -1,5 +1,6 @@
 // Searches a game's moves by the values of fields.
 import { el, put, number, count } from './dom.js';
+import { Mistakes } from './mistakes.js';
 import { ask } from './server.js';
 
 // whereField returns the search input, with examples below it. send is called on Enter, and when
@@ -14,18 +15,22 @@ export function whereField(value, label, send) {
 	const explain = (field, ...more) => put(hint, [[field + '=3', 'a field has the value; also != < > <= >='], ...more, ['Name~"bot 1"', 'a field contains the text'], ['Enter', 'searches']]
 		.map(([example, what]) => [el('dt', {}, example), el('dd', {}, what)]));
 	explain('Round');
-	return { element, input, explain, text: () => text };
+	return { element, input, explain, text: () => text, clear() { input.value = ''; submit(); } };
 }
-
-export const noField = names => names?.length > 0 && `No state has a field “${names[0]}”.`;
 
 // Finder searches a game incrementally. runs holds the first and last record of each run of
 // matching moves, and is null if there is no search.
 export class Finder {
 	runs = null;
 
-	constructor({ kind, id, where }, filters, go, changed) {
-		Object.assign(this, { kind, id, filters, go, changed });
+	/**
+	 * @param {Record<string, string>} query the parameters of the page's URL
+	 * @param {import('./moves.js').Moves} moves the list whose filters also apply
+	 * @param {(seq: number) => void} go shows a move
+	 * @param {() => void} changed is called when the results change
+	 */
+	constructor({ kind, id, where }, moves, go, changed) {
+		Object.assign(this, { kind, id, moves, go, changed });
 		this.field = whereField(where, 'Find moves', () => this.start(true));
 		this.input = this.field.input;
 		this.said = el('span', { role: 'status' });
@@ -49,8 +54,8 @@ export class Finder {
 	// start begins a search. If jump is set, it shows the first match.
 	start(jump) {
 		this.end();
-		const query = { where: this.where, ...this.filters() };
-		Object.assign(this, { query, jump, runs: Object.values(query).some(Boolean) ? [] : null, to: 0, unread: 0, unknown: null });
+		const query = { where: this.where, ...this.moves.filters() };
+		Object.assign(this, { query, jump, runs: Object.values(query).some(Boolean) ? [] : null, to: 0, unread: 0, mistakes: new Mistakes(this.where) });
 		this.say(this.runs && 'Searching …');
 		this.more();
 	}
@@ -77,11 +82,18 @@ export class Finder {
 		this.runs = this.runs.concat(part.runs);
 		this.to = part.to;
 		this.unread += part.unread;
-		this.unknown = part.unknown.filter(n => !this.unknown || this.unknown.includes(n));
+		this.mistakes.add(part);
 		this.wanted ||= part.more;
 		const n = this.runs.reduce((n, [from, to]) => n + to - from + 1, 0);
-		this.say(part.more ? `${count(n, 'move')} up to ${number(this.to)} …` : n ? count(n, 'move') : noField(this.unknown) || 'No move matches.', this.unread > 0 && ` (${number(this.unread)} cannot be searched)`);
+		this.say(part.more ? `${count(n, 'move')} up to ${number(this.to)} …` : n ? count(n, 'move') : this.noMatch(), this.unread > 0 && ` (${number(this.unread)} cannot be searched)`);
 		if (n && this.jump) { this.jump = false; this.go(this.runs[0][0]); }
+	}
+
+	// noMatch explains why nothing was found. If the search is a player's name, it offers their moves.
+	noMatch() {
+		const actor = this.moves.actorNamed(this.where);
+		if (!actor) return this.mistakes.advice || 'No move matches.';
+		return el('button', { onclick: () => { actor.selected = true; this.field.clear(); } }, `Show the moves of “${actor.text}”`);
 	}
 
 	say(...what) {

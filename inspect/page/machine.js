@@ -1,7 +1,7 @@
 // The view of one game: its timeline, the state after any move, what that move changed, and its
 // event.
-import { el, put, number, count, span, clock, date, dot, colour, eventName, isNewGame } from './dom.js';
-import { ask, address, listen, recordAt } from './server.js';
+import { el, put, number, count, span, clock, date, dot, colour, eventName, isNewGame, throttled } from './dom.js';
+import { ask, address, isAway, listen, recordAt } from './server.js';
 import { Timeline } from './timeline.js';
 import { Game } from './game.js';
 import { Moves } from './moves.js';
@@ -34,8 +34,8 @@ export function machine(main, query, { name, about, visit }) {
 	const of = el('span', { class: 'of' }), compared = el('button', { onclick: () => compare() }, 'Compare from here');
 	const pace = el('select', { 'aria-label': 'Speed', onchange: () => { speed = +pace.value; if (stopPlaying) { toggle(); toggle(); } } }, speeds.map(s => el('option', { value: s, selected: s === speed }, s + ' / s')));
 	const live = el('button', { class: 'live', onclick: () => (follow ? halt() : newest()) }, el('i', {}), 'Follow');
-	const timeline = new Timeline(i => seek(i)), records = new Moves(i => seek(i), () => finder.start());
-	const finder = new Finder(query, () => records.filters(), go, () => { if (game) { finder.mark(game); show(); } });
+	const timeline = new Timeline(i => seek(i)), records = new Moves(query, i => seek(i), () => finder.start());
+	const finder = new Finder(query, records, go, () => { if (game) { finder.mark(game); show(); } });
 	const outline = el('input', { type: 'range', class: 'outline', oninput: () => go(+outline.value) }), whole = el('label', { class: 'whole', hidden: true }, 'All', el('span', { class: 'unseen' }, ' moves'), outline);
 	const viewer = el('select', { name: 'as', 'aria-label': 'Seen by', hidden: true, onchange: () => { as = viewer.value; states = new Map(); load(); show(); } }, el('option', { value: '' }, 'Whole state'));
 	const actions = el('button', { name: 'actions', hidden: true, title: 'Snapshot, fork, take back, mark, rebuild (A)', onclick: () => offer() }, 'Actions …');
@@ -206,7 +206,7 @@ export function machine(main, query, { name, about, visit }) {
 	function toggle() {
 		if (stopPlaying) { stopPlaying(); stopPlaying = undefined; } else {
 			if (game.seq[at] >= game.head.seq) go(0);
-			stopPlaying = playback(speed, () => asked > 0 || !!reading, n => { if (!by(n)) toggle(); });
+			stopPlaying = playback(speed, () => asked > 0 || !!reading, isAway, n => { if (!by(n)) toggle(); });
 		}
 		put(play, icon(stopPlaying ? 'stop' : 'play'));
 		play.ariaLabel = stopPlaying ? 'Stop' : 'Play';
@@ -327,7 +327,11 @@ export function machine(main, query, { name, about, visit }) {
 			.filter(([, v]) => v).map(([name, v, more]) => [el('dt', {}, name), el('dd', {}, text(v), more && el('small', {}, more))]);
 	}
 
-	let address_ = 0;
+	// Safari allows 100 changes of the URL in ten seconds.
+	const updateAddress = throttled(() => {
+		if (!ended && at >= 0) history.replaceState(null, '', address('machine', { kind, id, at: follow ? '' : game.seq[at], from: base || '', where: finder.where, ...records.filters(), as }));
+	}, 125);
+
 	function show() {
 		if (at < 0) return;
 		timeline.set(game, at, base ? game.placeOf(base) : -1);
@@ -337,8 +341,7 @@ export function machine(main, query, { name, about, visit }) {
 		live.setAttribute('aria-pressed', follow);
 		put(compared, base ? ['Compared with ' + number(base), el('span', {}, '×')] : 'Compare from here');
 		Object.assign(compared, { className: base ? 'on' : '', title: base ? 'Compare with the previous move again (C)' : 'Then go to another move (C)' });
-		clearTimeout(address_); // browsers limit how often the URL may change
-		address_ = setTimeout(() => { if (!ended) history.replaceState(null, '', address('machine', { kind, id, at: follow ? '' : game.seq[at], from: base || '', where: finder.where, as })); }, 200);
+		updateAddress();
 	}
 
 	Promise.all([resolve('at'), resolve('from')]).then(async moments => {

@@ -1,7 +1,8 @@
 // The list of machines: those with the latest records, or those whose IDs have a given prefix.
 import { el, put, number, ago, date, clock, dot, count, options, walkLinks } from './dom.js';
 import { ask, address, listen } from './server.js';
-import { whereField, noField } from './finder.js';
+import { whereField } from './finder.js';
+import { Mistakes } from './mistakes.js';
 
 export function row(m, phases, kinds) {
 	const to = address('machine', { kind: m.kind, id: m.id });
@@ -26,7 +27,7 @@ export function machines(main, query, { name, condition, about }) {
 	put(main, el('h1', { class: 'unseen' }, 'Machines'), el('div', { class: 'filters' }, id, where.element, kind, phase, age),
 		el('table', { class: 'machines' }, head(), body), foot);
 
-	let kinds = [], next = '', asking = null, seen = new Set(), total = 0, unread, unknown;
+	let kinds = [], next = '', asking = null, seen = new Set(), total = 0, unread, mistakes;
 	const phasesOf = name => kinds.find(k => k.name === name)?.phases.map(p => p.name) || [];
 	const choose = () => {
 		options(phase, 'All phases', [...new Set(kinds.filter(k => !kind.value || k.name === kind.value).flatMap(k => k.phases.map(p => p.name)))], phase.value || query.phase);
@@ -39,7 +40,7 @@ export function machines(main, query, { name, condition, about }) {
 		const [by, value] = age.value.split('=');
 		const q = { id: id.value, kind: kind.value, phase: phase.value, where: where.text(), [by || 'within']: value };
 		if (first) {
-			next = ''; seen = new Set(); unread = 0; unknown = null;
+			next = ''; seen = new Set(); unread = 0; mistakes = new Mistakes(q.where);
 			history.replaceState(null, '', address('machines', q));
 		}
 		try {
@@ -50,12 +51,12 @@ export function machines(main, query, { name, condition, about }) {
 				const rows = fresh.map(m => row(m, phasesOf(m.kind), kinds.length > 1));
 				first && rounds === 0 ? put(body, rows) : body.append(...rows);
 				unread += a.unread;
-				unknown = a.unknown.filter(n => !unknown || unknown.includes(n));
+				mistakes.add(a);
 				found += fresh.length;
 				if (!(next = a.next)) break;
 				put(foot, 'Searching …');
 			}
-			put(foot, next ? el('button', { onclick: () => more() }, 'More') : seen.size ? number(seen.size) + (id.value || phase.value || age.value || q.where ? ' found' : ' machines') : noField(unknown) || 'No machine matches.',
+			put(foot, next ? el('button', { onclick: () => more() }, 'More') : seen.size ? number(seen.size) + (id.value || phase.value || age.value || q.where ? ' found' : ' machines') : mistakes.advice || 'No machine matches.',
 				unread > 0 && el('small', {}, count(unread, 'machine'), ' omitted: the latest state cannot be rebuilt here.'));
 			asking = null;
 		} catch (e) {

@@ -7,12 +7,24 @@ import { outageSummary } from './timers.js';
 const height = 26;
 const maxSaves = 100; // records in one request
 
+/**
+ * Returns the option for an event or an actor.
+ * @param {string} name
+ * @param {boolean} [selected]
+ */
+const option = (name, selected) => el('option', { value: '=' + name, selected }, name || 'nobody');
+
 export class Moves {
-	constructor(seek, filter) {
+	/**
+	 * @param {{event?: string, actor?: string}} query the filters in the page's URL
+	 * @param {(i: number) => void} seek is called with the index of a record that was clicked
+	 * @param {() => void} filter is called when a filter changes
+	 */
+	constructor({ event, actor }, seek, filter) {
 		this.ended = new AbortController();
 		this.draw = soon(() => this.paint());
-		this.events = el('select', { 'aria-label': 'Event', onchange: filter }, el('option', { value: '' }, 'All events'));
-		this.actors = el('select', { 'aria-label': 'Actor', onchange: filter }, el('option', { value: '' }, 'All actors'));
+		this.events = el('select', { 'aria-label': 'Event', onchange: filter }, el('option', { value: '' }, 'All events'), event !== undefined && option(event, true));
+		this.actors = el('select', { 'aria-label': 'Actor', onchange: filter }, el('option', { value: '' }, 'All actors'), actor !== undefined && option(actor, true));
 		this.rows = el('div', { class: 'rows' });
 		this.scroll = el('div', { class: 'scroll', tabIndex: 0, onscroll: () => this.draw() }, this.rows);
 		this.element = el('section', { class: 'records', 'aria-label': 'Moves' }, el('div', { class: 'filters' }, this.events, this.actors), this.scroll);
@@ -27,12 +39,21 @@ export class Moves {
 	// empty.
 	filters() { return { event: this.events.value && [this.events.value.slice(1)], actor: this.actors.value && [this.actors.value.slice(1)] }; }
 
+	/**
+	 * Returns the option of the actor with a name, which may be quoted or in another letter case.
+	 * @param {string} name
+	 * @returns {HTMLOptionElement | undefined}
+	 */
+	actorNamed(name) {
+		return [...this.actors.options].find(o => o.value && [o.text, `"${o.text}"`].some(text => text.toLowerCase() === name.toLowerCase()));
+	}
+
 	// set shows the matching records, and scrolls the one at index at to the middle if it is out of
 	// view. With discreet, as in a player's view, saves do not tell what they changed.
 	set(game, at, discreet) {
 		for (const [select, names] of [[this.events, game.events], [this.actors, game.actors]]) {
 			const there = new Set([...select.options].map(o => o.value));
-			select.append(...names.filter(n => !there.has('=' + n)).map(n => el('option', { value: '=' + n }, n || 'nobody')));
+			select.append(...names.filter(n => !there.has('=' + n)).map(n => option(n)));
 			select.hidden = !!game.states;
 		}
 		if (game.names !== this.names) for (const o of [...this.actors.options].slice(1)) o.textContent = game.nameOf(o.value.slice(1)) || 'nobody';

@@ -9,8 +9,8 @@ export function records(main, query, { name, condition, about }) {
 	const select = (name, label) => el('select', { name, 'aria-label': label });
 	const input = (name, label, example) => el('input', { type: 'search', name, value: query[name] || '', 'aria-label': label, placeholder: label + (example ? ': ' + example : ''),
 		title: example && 'How long ago, such as 10m or 2d, or a date or time in UTC', autocomplete: 'off', spellcheck: false });
-	const kind = select('kind', 'Kind'), event = select('event', 'Event'), from = select('from', 'Phase before'), to = select('to', 'Phase after'), id = input('id', 'Machine');
-	const fields = [kind, id, event, input('actor', 'Actor'), from, to, options(select('origin', 'Origin'), 'Any origin', ['user', 'system', 'timeout', 'recovery', 'admin'], query.origin),
+	const kind = select('kind', 'Kind'), event = select('event', 'Event'), from = select('from', 'Phase before'), to = select('to', 'Phase after'), id = input('id', 'Machine'), actor = input('actor', 'Actor');
+	const fields = [kind, id, event, actor, from, to, options(select('origin', 'Origin'), 'Any origin', ['user', 'system', 'timeout', 'recovery', 'admin'], query.origin),
 		input('tag', 'Tag'), input('correlation', 'Correlation'), input('since', 'Since', '2h'), input('until', 'Until', '10m')];
 	const body = el('tbody', {}), foot = el('span', { role: 'status' }), button = el('button', { hidden: true, onclick: () => more() }, 'More');
 	let kinds = [], next = '', asking, typing, damaged;
@@ -36,6 +36,15 @@ export function records(main, query, { name, condition, about }) {
 			el('td', { title: data }, data), el('td', { class: 'n' }, date(r.time) !== date(Date.now()) && el('small', {}, date(r.time)), clock(r.time)));
 	}
 
+	/**
+	 * Says that nothing was found, and what may be wrong with the actor.
+	 * @param {string} [similar] an actor that differs only in case
+	 */
+	function noMatch(similar) {
+		if (!similar) return 'No record matches.' + (actor.value && ' An actor must be written in full, in the same letter case.');
+		return ['No record matches. ', el('button', { onclick: () => { actor.value = similar; actor.focus(); more(true); } }, `Show the records of “${similar}”`)];
+	}
+
 	async function more(first) {
 		asking?.abort();
 		const { signal } = (asking = new AbortController());
@@ -52,7 +61,7 @@ export function records(main, query, { name, condition, about }) {
 			if (!first) rows[0]?.querySelector('a').focus({ preventScroll: true });
 			damaged.push(...a.damaged);
 			button.hidden = !(next = a.next);
-			put(foot, !next && (body.rows.length ? count(body.rows.length, 'record') : 'No record matches.'), damaged.length > 0 && el('small', { class: 'bad' }, 'Records are missing: ', damaged[0], damaged.length > 1 && ` (and ${damaged.length - 1} more)`));
+			put(foot, !next && (body.rows.length ? count(body.rows.length, 'record') : noMatch(a.similar_actor)), damaged.length > 0 && el('small', { class: 'bad' }, 'Records are missing: ', damaged[0], damaged.length > 1 && ` (and ${damaged.length - 1} more)`));
 		} catch (e) {
 			if (!signal.aborted) put(foot, el('span', { class: 'bad' }, e.message));
 		}

@@ -6,6 +6,16 @@ const pause = (ms = 1000) => new Promise(done => setTimeout(done, ms));
 const patience = 5000; // milliseconds after which an unanswered poll is reported
 
 let silent = 0, tell = () => {};
+let retrying = 0; // the number of requests that wait for their next attempt
+
+// isAway reports whether the server has stopped answering.
+export const isAway = () => silent > 0 || retrying > 0;
+
+async function beforeRetry() {
+	retrying++;
+	await pause();
+	retrying--;
+}
 
 // onSilence sets the callback for outages. When the server stops sending updates, fn is called with
 // the time when that began and a reason, which may be ''. When updates resume, it is called without
@@ -35,7 +45,7 @@ export function address(view, query = {}) {
 // ask fetches the JSON of one of the inspector's URLs. It retries while the server is unreachable
 // or refuses access, which ends when another window is given the token.
 export async function ask(view, query = {}, signal) {
-	for (let refused = false; ; await pause()) {
+	for (let refused = false; ; await beforeRetry()) {
 		let r, text;
 		try {
 			r = await send(address(view, query), { headers: { Accept: 'application/json' }, signal });

@@ -1,8 +1,8 @@
 // simulatePlayback plays the game on a simulated clock, so that a test of the timing does not depend
 // on the load of the host. It returns the moves that the page has drawn, with their times in
 // milliseconds. The server takes latency(i) milliseconds for request number i for states, and every
-// timer fires up to jitter milliseconds late.
-window.simulatePlayback = async (latency, jitter) => {
+// timer fires up to jitter milliseconds late. Requests fail at the times for which isDown holds.
+window.simulatePlayback = async (latency, jitter, isDown = () => false) => {
 	const real = { fetch: window.fetch.bind(window), setTimeout: window.setTimeout.bind(window) };
 	const timers = new Map(), requests = [], drawn = [];
 	let now = 0, lastTimer = 1e6, asked = 0;
@@ -14,6 +14,7 @@ window.simulatePlayback = async (latency, jitter) => {
 		return lastTimer;
 	};
 	window.fetch = (to, options) => {
+		if (isDown(now)) return Promise.reject(new TypeError('the server is down'));
 		const response = real.fetch(to, options).then(async r => {
 			const text = await r.text();
 			return { ok: r.ok, status: r.status, text: () => text };
