@@ -99,9 +99,9 @@ func (w *Write) Items() int {
 }
 
 // Check returns an error if the step exceeds the limits. The error matches ErrUnsupported if the
-// step writes to several machines and AtomicAcross is false. It matches ErrTooLarge if a key is too
-// long, if there are too many items (see [Write.Items]), or if the events, snapshots and heads are
-// too large in total.
+// step writes to several machines and AtomicAcross is false, or if it needs InPlace. It matches
+// ErrTooLarge if a key is too long, if there are too many items (see [Write.Items]), or if the
+// events, snapshots and heads are too large in total.
 func (l Limits) Check(s *Step) error {
 	if len(s.Writes) > 1 && !l.AtomicAcross {
 		return fmt.Errorf("this engine cannot write to %d machines in one atomic step: %w", len(s.Writes), ErrUnsupported)
@@ -114,6 +114,9 @@ func (l Limits) Check(s *Step) error {
 		}
 		if w.Purge {
 			continue
+		}
+		if w.InPlace && !l.InPlace {
+			return fmt.Errorf("this engine cannot replace events of machine %q in place: %w", w.Machine, ErrUnsupported)
 		}
 		items += w.Items()
 		size += w.size()

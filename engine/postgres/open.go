@@ -40,7 +40,7 @@ func Open(ctx context.Context, url string, o Options) (engine.Engine, error) {
 	}
 	e := &shardEngine{
 		reader: &reader{shard: s, pool: joinPool(url, s), slots: make(semaphore, s.reads), timeout: o.Timeout, closed: make(chan struct{})},
-		limits: engine.Limits{AtomicAcross: true, MaxStep: o.MaxStep, MaxKey: maxKey},
+		limits: engine.Limits{AtomicAcross: true, MaxStep: o.MaxStep, MaxKey: maxKey, InPlace: true},
 	}
 	e.reading, e.endReads = context.WithCancel(context.Background())
 	if err := e.open(ctx, &o); err != nil {

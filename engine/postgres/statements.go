@@ -199,28 +199,34 @@ func (s *shard) queueEvents(b *pgx.Batch, p *plan, stage []*change) {
 }
 
 // queueTrims adds to b the statement that deletes trimmed events, and records their seqs and
-// positions in the table trimmed. For a write with Restore, it deletes the events up to the last
-// restored seq, which queueRestored then replaces.
+// positions in the table trimmed. For a write with Restore, it deletes the events that
+// queueRestored then replaces.
 func (s *shard) queueTrims(b *pgx.Batch, stage []*change) {
 	var keys column
-	var upTo []int64
+	var first, upTo []int64
 	for _, c := range stage {
-		to := c.trimTo
-		if c.restore != nil {
-			to = c.restore.Restore[len(c.restore.Restore)-1].Seq
+		remove := func(from, to uint64) {
+			keys, first, upTo = append(keys, []byte(c.machine)), append(first, int64(from)), append(upTo, int64(to))
 		}
-		if to > 0 {
-			keys, upTo = append(keys, []byte(c.machine)), append(upTo, int64(to))
+		switch w := c.restore; {
+		case w != nil && w.InPlace:
+			for i := range w.Restore {
+				remove(w.Restore[i].Seq, w.Restore[i].Seq)
+			}
+		case w != nil:
+			remove(0, w.Restore[len(w.Restore)-1].Seq)
+		case c.trimTo > 0:
+			remove(0, c.trimTo)
 		}
 	}
 	if keys == nil {
 		return
 	}
 	b.Queue(s.sql(`WITH gone AS (
-			DELETE FROM @.events e USING unnest($1::bytea[], $2::bigint[]) AS t(key, upto), LATERAL (SELECT number, t.upto `+byKey+`) m
-			WHERE e.number = ANY (ARRAY[m.number]) AND e.seq <= m.upto RETURNING e.number, e.seq, e.pos
+			DELETE FROM @.events e USING unnest($1::bytea[], $2::bigint[], $3::bigint[]) AS t(key, first, upto), LATERAL (SELECT number, t.first, t.upto `+byKey+`) m
+			WHERE e.number = ANY (ARRAY[m.number]) AND e.seq BETWEEN m.first AND m.upto RETURNING e.number, e.seq, e.pos
 		)
-		INSERT INTO @.trimmed SELECT number, max(seq), max(pos), array_agg(seq ORDER BY seq), array_agg(pos ORDER BY seq) FROM gone GROUP BY number`), keys, upTo)
+		INSERT INTO @.trimmed SELECT number, max(seq), max(pos), array_agg(seq ORDER BY seq), array_agg(pos ORDER BY seq) FROM gone GROUP BY number`), keys, first, upTo)
 }
 
 // queueRestored adds to b the statements that insert restored events, and remove their entries from

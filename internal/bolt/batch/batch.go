@@ -134,6 +134,7 @@ func (b *Batch) Store() error {
 		if err := b.planTrim(m); err != nil {
 			return err
 		}
+		b.planReplacements(m)
 	}
 	for _, m := range b.Ledger.touched {
 		if err := b.storeRemovals(m); err != nil {
@@ -221,10 +222,16 @@ func (b *Batch) storeAgain(m *machineState, block *layout.StoredBlock) {
 	}
 }
 
-// storeRemovals removes the stored data of a purged machine, or the blocks that planTrim found.
+// storeRemovals removes the stored data of a purged machine, or the blocks that planTrim and
+// planReplacements found.
 func (b *Batch) storeRemovals(m *machineState) error {
 	if m.before.Number != 0 && m.before.Number != m.head.Number {
 		return b.writer.RemoveMachine(m.before.Number)
+	}
+	for _, first := range m.outdated {
+		if _, err := b.writer.Remove(&b.writer.Tx.Events, m.head.Number, first, first); err != nil {
+			return err
+		}
 	}
 	if !m.trimBlocks {
 		return nil

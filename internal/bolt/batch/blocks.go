@@ -200,7 +200,7 @@ func (w *blockWriter) putBlock(like *pendingEvent, entries []format.Entry) (n in
 func (w *blockWriter) loadExtendableBlock(first *pendingEvent) {
 	m := first.m
 	seq := first.entry.Seq
-	if first.number != m.before.Number || m.trimBlocks || seq != m.before.Seq+1 {
+	if first.number != m.before.Number || m.trimBlocks || len(m.outdated) > 0 || seq != m.before.Seq+1 {
 		return
 	}
 	b := w.writer

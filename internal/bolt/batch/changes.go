@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -55,13 +56,19 @@ func (c *changes) add(w *engine.Write, m *machineState) {
 	h := &m.head
 	c.trim(m, w.TrimTo)
 	if n := len(w.Restore); n > 0 {
-		c.trim(m, w.Restore[n-1].Seq)
+		if !w.InPlace {
+			c.trim(m, w.Restore[n-1].Seq)
+		}
 		h.Trims++ // a load in progress has not seen these events
 	}
 	for i := range w.Restore {
 		o := &w.Restore[i]
-		c.events = append(c.events, pendingEvent{m, h.Number, w.Kind, w.Schema,
-			format.Entry{Seq: o.Seq, Pos: o.Pos, Time: o.Terms.Time, Bytes: o.Bytes}})
+		ev := pendingEvent{m, h.Number, w.Kind, w.Schema, format.Entry{Seq: o.Seq, Pos: o.Pos, Time: o.Terms.Time, Bytes: o.Bytes}}
+		if w.InPlace {
+			m.replace(ev)
+		} else {
+			c.events = append(c.events, ev)
+		}
 		c.index.Restored = append(c.index.Restored, format.IndexEntry{Pos: o.Pos, Number: h.Number, Seq: o.Seq, Time: o.Terms.Time, Terms: feedindex.HashesOf(w.Kind, o.Bytes)})
 	}
 	for i := range w.Events {
@@ -93,6 +100,7 @@ func (c *changes) trim(m *machineState, to uint64) {
 		return
 	}
 	m.trimTo = max(m.trimTo, to)
+	maps.DeleteFunc(m.replaced, func(seq uint64, _ pendingEvent) bool { return seq <= to })
 	c.events = slices.DeleteFunc(c.events, func(ev pendingEvent) bool { return ev.m == m && ev.entry.Seq <= to })
 }
 

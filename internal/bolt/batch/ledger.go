@@ -56,7 +56,9 @@ type machineState struct {
 	trimTo       uint64 // events up to this seq are removed; 0 = none
 	trimBlocks   bool   // blocks of the file up to trimThrough are removed
 	trimThrough  uint64
-	events, next int // the number of its events in the group, and the index of the next one in blockWriter.order
+	replaced     map[uint64]pendingEvent // the events that replace others in place, by seq
+	outdated     []uint64                // the first seqs of the file's blocks with those others
+	events, next int                     // the number of its events in the group, and the index of the next one in blockWriter.order
 
 	mem *memtableMachine // used only by a Group: the machine in the memtable
 }
@@ -188,7 +190,7 @@ func (l *Ledger) check(s *engine.Step, prepared []*machineState) error {
 // checkSizes runs the checks that do not depend on a machine's head: the step must be within the
 // engine's size limits, and must not overflow the position counter.
 func (l *Ledger) checkSizes(s *engine.Step) error {
-	if err := layout.StepLimits.Check(s); err != nil {
+	if err := Limits(l.opt.Records).Check(s); err != nil {
 		return err
 	}
 	left := engine.MaxSeq - min(l.Counters.Pos, engine.MaxSeq)
@@ -303,6 +305,7 @@ func (l *Ledger) purge(m *machineState) {
 	m.exists = false
 	m.changed = true
 	m.trimTo = 0
+	m.replaced = nil
 	m.lost = false
 }
 

@@ -16,7 +16,7 @@ func TestLedger_RefusedStepChangesNothing(t *testing.T) {
 	write := func(machine string, expect uint64, events int) engine.Write {
 		return engine.Write{Machine: machine, Expect: expect, Seq: expect + uint64(events), Events: slices.Repeat([]engine.Event{{Bytes: []byte("e")}}, events)}
 	}
-	var l Ledger
+	l := Ledger{opt: &Options{}}
 	l.begin(layout.Counters{Number: 7, Pos: 40, Machines: 2})
 	for _, key := range []string{"a", "b"} {
 		m := l.newMachine(key)

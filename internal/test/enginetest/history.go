@@ -3,6 +3,7 @@ package enginetest
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -63,7 +64,8 @@ type randomHistory struct {
 	largest  int // maximum size of a value, in bytes
 	ops      int
 	did      map[string]int
-	memos    [2][]engine.Memo // indexed like machines
+	memos    [2][]engine.Memo  // indexed like machines
+	cut      map[string]uint64 // by machine, the seq up to which the current group may remove events
 }
 
 func newRandomHistory(s *subject, seed uint64) *randomHistory {
@@ -100,6 +102,7 @@ type end struct {
 // even if an earlier step of the group writes to the same machine.
 func (h *randomHistory) group() {
 	ahead := make(map[string]end)
+	h.cut = map[string]uint64{}
 	endOf := func(machine string) end {
 		if at, ok := ahead[machine]; ok {
 			return at
@@ -120,7 +123,9 @@ func (h *randomHistory) group() {
 				machine = h.machine(false)
 			}
 			taken = append(taken, machine)
-			steps[i].Writes = append(steps[i].Writes, h.write(machine, endOf(machine)))
+			w := h.write(machine, endOf(machine))
+			h.noteCut(&w)
+			steps[i].Writes = append(steps[i].Writes, w)
 		}
 		if h.one(12) {
 			h.poison(&steps[i])
@@ -243,8 +248,38 @@ func (h *randomHistory) write(machine string, at end) engine.Write {
 		w.TrimTo = min(w.Seq, h.near(machine, w.Seq))
 	} else if h.one(20) {
 		w.Restore = h.removed(machine, expect)
+	} else if h.s.e.Limits().InPlace && h.one(10) {
+		w.Restore, w.InPlace = h.replacements(machine), true
 	}
 	return w
+}
+
+// noteCut updates h.cut for a write of the current group.
+func (h *randomHistory) noteCut(w *engine.Write) {
+	to := w.TrimTo
+	if n := len(w.Restore); n > 0 && !w.InPlace {
+		to = w.Restore[n-1].Seq
+	} else if w.Purge {
+		to = engine.All
+	}
+	h.cut[w.Machine] = max(h.cut[w.Machine], to)
+}
+
+// replacements returns new contents for a few of the events that the machine is sure to have.
+func (h *randomHistory) replacements(machine string) (events []engine.StoredEvent) {
+	mm := h.model.machines[machine]
+	if mm == nil {
+		return nil
+	}
+	for _, seq := range slices.Sorted(maps.Keys(mm.events)) {
+		if seq > h.cut[machine] && h.one(1+len(mm.events)/3) {
+			pos := mm.events[seq].pos
+			ev := engine.Event{Bytes: h.bytes(8), Terms: terms(h.rng.Uint64())}
+			ev.Terms.Time = h.model.about[pos].Time
+			events = append(events, engine.StoredEvent{Event: h.s.event(ev), Seq: seq, Pos: pos})
+		}
+	}
+	return events
 }
 
 // removed returns events for Write.Restore: all of the machine's trimmed events up to the seq

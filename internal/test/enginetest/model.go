@@ -155,7 +155,7 @@ func (m *model) write(w engine.Write, pos uint64) error {
 		m.about[pos-back] = about{w.Kind, ev.Terms}
 	}
 	mm.trim(w.TrimTo)
-	if n := len(w.Restore); n > 0 {
+	if n := len(w.Restore); n > 0 && !w.InPlace {
 		mm.trim(w.Restore[n-1].Seq)
 	}
 	for _, o := range w.Restore {
