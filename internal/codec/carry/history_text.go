@@ -9,12 +9,17 @@ import (
 	"unicode/utf8"
 )
 
-// Stays notes the text that a record has after the redaction: that of its payload, which may be
-// nil, and some more. Call it for all records first.
-func (h *History) Stays(payload []byte, more ...string) {
-	for _, text := range append(sorted(stringsOf(decoded(payload))), more...) {
-		add(&h.stays, text)
+// staying returns the text that the log still has.
+func (h *History) staying() map[string]bool {
+	if h.stays == nil && h.Staying != nil {
+		h.stays = map[string]bool{}
+		h.Staying(func(payload []byte, more ...string) {
+			for _, text := range append(sorted(stringsOf(decoded(payload))), more...) {
+				add(&h.stays, text)
+			}
+		})
 	}
+	return h.stays
 }
 
 // Next advances to a record with the given payload, which is zero if the record is not edited.
@@ -123,7 +128,7 @@ func (h *History) replace(text string) string {
 // withoutStaying returns text without its mentions of what the log still has.
 func (h *History) withoutStaying(text string) string {
 	table := map[string]string{}
-	for name := range h.stays {
+	for name := range h.staying() {
 		if strings.Contains(text, name) {
 			table[name] = " "
 		}
@@ -170,7 +175,7 @@ func (w *walk) search(text string, field path) {
 	if w.Everywhere {
 		text = w.replace(text)
 	}
-	if _, removed := w.removed[text]; w.stays[text] && !removed {
+	if _, removed := w.removed[text]; w.staying()[text] && !removed {
 		return
 	}
 	rest := w.withoutStaying(text)

@@ -35,6 +35,7 @@ func (r *redactor) editBaseEarly(ctx context.Context) (err error) {
 	if err != nil { // The read under the lock decides.
 		return nil
 	}
+	early.stored.head.Seq = early.head.Base // It has no records to edit.
 	return early.edit()
 }
 

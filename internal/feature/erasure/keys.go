@@ -35,8 +35,8 @@ func (r *redactor) clearKeys() {
 
 // continuesWrite reports whether record seq has the same use of a key as the record before it.
 func (r *redactor) continuesWrite(seq uint64) bool {
-	before, e := r.at(seq-1), r.at(seq)
-	return before != nil && e != nil && before.was.Key == e.was.Key && !isKeyedDelete(&before.was)
+	before, env := r.original(seq-1), r.original(seq)
+	return before != nil && env != nil && before.Key == env.Key && !isKeyedDelete(before)
 }
 
 // isKeyedDelete reports whether env ends a Store.Delete with a key, which the next write may reuse.
@@ -57,7 +57,11 @@ func (r *redactor) redactKeys(s *record.Snapshot) bool {
 	var keys []record.Key
 	for i, k := range s.Keys {
 		life := core.LifeAfter(&k)
-		e := r.at(k.Seq)
+		var e *redactedRecord
+		// Any other key stays as it is, so its record need not be read.
+		if r.isRewritten(k.Seq) || r.isRewritten(k.Seq-1) || r.ofClearedActor(k.Name, k.Actor) {
+			e = r.at(k.Seq)
+		}
 		if e != nil && core.EndsWrite(&e.was) {
 			r.release(e)
 			e = r.at(k.Seq - 1)

@@ -2,81 +2,72 @@ package erasure
 
 import (
 	"bytes"
-	"fmt"
 	"iter"
 
 	"github.com/liap-tui/savepoint/archive"
 	"github.com/liap-tui/savepoint/internal/codec/carry"
+	"github.com/liap-tui/savepoint/internal/core"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 )
 
-// This file holds the records of a redactor. A parsed record takes ten times the memory of a stored
-// one, so a record stays parsed only while it is in use, or if the redaction has changed it.
+// This file holds the records of a redactor. A record stays in memory only while it is in use, or
+// if the redaction has changed it. The others are read again when they are needed; see pages.go.
 
 // A redactedRecord is a record before and after a redaction.
 type redactedRecord struct {
 	archive.Record
-	*parsedRecord // nil until redactor.at is called, and after redactor.release
+	was, now record.Envelope
+	edit     carry.Pair // the payload that the callback got and left, if it was called
 
 	withdrawn bool // a newer version has written it, with an event or a field that this release lacks
-	agrees    bool // the redaction leaves the stored state after it as it is; see unaffected.go
 	rewritten bool // Bytes differs from what is stored
 }
 
-// parsedRecord is the large part of a redactedRecord.
-type parsedRecord struct {
-	was, now record.Envelope
-	edit     carry.Pair // the payload that the callback got and left, if it was called
-	recorded []byte     // the redacted state, if this is the last of consecutive recorded events
-}
-
 // top returns the seq of the latest record.
-func (r *redactor) top() uint64 { return r.head.Base + uint64(len(r.records)) }
+func (r *redactor) top() uint64 { return r.stored.head.Seq }
 
-// entry is like at, but the record need not be parsed.
-func (r *redactor) entry(seq uint64) *redactedRecord {
-	if seq <= r.head.Base || seq > r.top() {
-		return nil
-	}
-	return &r.records[seq-r.head.Base-1]
-}
+// inLog reports whether the log has record seq after its base.
+func (r *redactor) inLog(seq uint64) bool { return seq > r.head.Base && seq <= r.top() }
 
-// at returns record seq, or nil if it is not in the log. It stays parsed until it is released.
+// at returns record seq, or nil if it is not in the log. It stays in memory until it is released.
 func (r *redactor) at(seq uint64) *redactedRecord {
-	e := r.entry(seq)
-	if e == nil || e.parsedRecord != nil {
+	e := r.records[seq]
+	if e != nil || !r.inLog(seq) {
 		return e
 	}
-	p := r.spare
-	if p == nil {
-		p = new(parsedRecord)
+	if e, r.spare = r.spare, nil; e == nil {
+		e = new(redactedRecord)
 	}
-	p.was = record.Envelope{}
-	if err := p.was.Parse(e.Bytes, &p.now); err != nil {
-		panic(fmt.Sprintf("record %d can no longer be parsed: %v", seq, err)) // readRecords has done so.
+	e.Record = r.storedRecord(seq)
+	e.was = record.Envelope{}
+	if err := e.was.Parse(e.Bytes, &e.now); err != nil {
+		r.failRead(core.Corrupt(r.Kind, r.ID, "event", seq, err))
 	}
-	p.now = p.was
-	e.parsedRecord, r.spare = p, nil
+	e.now = e.was
+	e.withdrawn = isWithdrawn(r.Kind, &e.was)
+	r.records[seq] = e
 	return e
 }
 
-// release frees the parsed form of e, unless that holds more than the stored one. e may be nil. No
-// pointer to its envelopes may be in use.
+// release frees e, unless it holds more than the stored record. e may be nil. No pointer to it or
+// to its envelopes may be in use.
 func (r *redactor) release(e *redactedRecord) {
-	if e == nil || e.rewritten || e.edit.Before != nil || e.edit.After != nil || e.recorded != nil || e.changed() {
+	if e == nil || e.rewritten || e.edit.Before != nil || e.edit.After != nil || e.changed() {
 		return
 	}
-	r.spare, e.parsedRecord = e.parsedRecord, nil
+	delete(r.records, e.Seq)
+	r.spare = e
 }
 
 // span yields the records with seqs in [from, to], or none if the log lacks the first. It releases
-// each one that it had to parse.
+// each one that was not in memory.
 func (r *redactor) span(from, to uint64) iter.Seq[*redactedRecord] {
 	return func(yield func(*redactedRecord) bool) {
-		for e := r.entry(from); e != nil && e.Seq <= to; e = r.entry(e.Seq + 1) {
-			parsed := e.parsedRecord != nil
-			more := yield(r.at(e.Seq))
-			if !parsed {
+		for seq := from; seq <= to && r.inLog(seq); seq++ {
+			held := r.records[seq] != nil
+			e := r.at(seq)
+			more := yield(e)
+			if !held {
 				r.release(e)
 			}
 			if !more {
@@ -84,6 +75,14 @@ func (r *redactor) span(from, to uint64) iter.Seq[*redactedRecord] {
 			}
 		}
 	}
+}
+
+// original returns a copy of record seq as it is stored, or nil if it is not in the log.
+func (r *redactor) original(seq uint64) *record.Envelope {
+	for e := range r.span(seq, seq) {
+		return new(e.was)
+	}
+	return nil
 }
 
 // all is the span of all records.

@@ -18,7 +18,11 @@ func PreviewRedaction(ctx context.Context, db *core.DB, k *core.Kind, id string,
 		r := redactor{db: db, Upcaster: core.Upcaster{Kind: k, ID: id}, Redaction: what, previews: true}
 		r.answers = &answers{bySeq: map[uint64]answer{}}
 		r.first = what.Seqs[0]
-		if result, err = r.preview(ctx); !core.ReadAgain(ctx, n, err) {
+		err = r.whileReading(ctx, func() (err error) {
+			result, err = r.preview(ctx)
+			return err
+		})
+		if !core.ReadAgain(ctx, n, err) {
 			break
 		}
 	}
@@ -36,8 +40,8 @@ func (r *redactor) preview(ctx context.Context) (result repair.Result, _ error) 
 	if err := r.log().RetryPruned(ctx, func() error { return r.readHeadAndSnapshots(ctx) }); err != nil {
 		return result, err
 	}
-	if err := r.readRecords(ctx); err != nil {
-		return result, r.log().Explain(ctx, r.stored.version(), err)
+	if err := r.checkRecords(ctx); err != nil {
+		return result, err
 	}
 	replay, err := r.editAndReplay(ctx)
 	if err != nil {

@@ -1,6 +1,7 @@
 package erasure
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,6 +18,9 @@ type storedMachine struct {
 	head    engine.Head
 	parsed  record.Head
 	corrupt []uint64 // the seqs of the snapshots that cannot be read
+	tails   []uint64 // the tailStarts of the snapshots in redactor.earlier
+
+	firstLeftover, lastLeftover uint64 // the records up to the base; 0 if there are none
 }
 
 func (s *storedMachine) version() core.LogVersion { return core.LogVersionOf(&s.head, &s.parsed) }
@@ -26,11 +30,17 @@ func (s *storedMachine) version() core.LogVersion { return core.LogVersionOf(&s.
 func (r *redactor) readHeadAndSnapshots(ctx context.Context) (err error) {
 	r.stored = storedMachine{}
 	r.snaps = map[uint64]*record.Snapshot{}
+	r.earlier = nil
 	r.amended = map[uint64]bool{}
+	r.records = map[uint64]*redactedRecord{}
 	keep := func(e *machinelog.Entry) error {
-		if e.Err != nil {
+		switch {
+		case e.Err != nil:
 			r.stored.corrupt = append(r.stored.corrupt, e.Seq)
-		} else {
+		case e.Seq < r.first && r.Game == nil:
+			r.earlier = append(r.earlier, e.Seq)
+			r.stored.tails = append(r.stored.tails, tailStarts(e.Snapshot.State)...)
+		default:
 			r.snaps[e.Seq] = e.KeepSnapshot()
 		}
 		return nil
@@ -41,6 +51,7 @@ func (r *redactor) readHeadAndSnapshots(ctx context.Context) (err error) {
 	}
 	h := r.stored.parsed
 	r.head = &h
+	r.holdSnapshots(h.Base, h.Base)
 	base := r.snaps[h.Base]
 	switch {
 	case r.db.Options.Archive != nil && h.Base > r.floor && r.first <= h.Base:
@@ -71,40 +82,48 @@ func (r *redactor) readHeadAndSnapshots(ctx context.Context) (err error) {
 	return new(r.Kind.NewReplay(r.ID)).Start(base)
 }
 
-// readRecords reads the records up to the head in r.stored.
-func (r *redactor) readRecords(ctx context.Context) error {
-	k := r.Kind
+// checkRecords reads the records up to the head in r.stored, and returns an error if one of them
+// rules out the redaction.
+func (r *redactor) checkRecords(ctx context.Context) error {
+	s := &r.stored
 	log := r.log()
-	top := r.stored.head.Seq
-	copied, err := log.Copy(ctx, machinelog.Records(0, top))
-	if err != nil {
-		return core.WrapEngineError(k, r.ID, err)
-	}
-	rest := copied.Records
-	for len(rest) > 0 && rest[0].Seq <= r.head.Base {
-		r.leftovers = append(r.leftovers, rest[0])
-		rest = rest[1:]
-	}
-	r.records = make([]redactedRecord, 0, len(rest))
-	return new(core.Replay).Run(ctx, log.In(copied), machinelog.Records(r.head.Base, top), func(e *machinelog.Entry) error {
-		r.records = append(r.records, redactedRecord{Record: rest[len(r.records)]})
-		return r.checkRecord(&r.records[len(r.records)-1], e.Record)
+	_, _, err := log.Read(ctx, machinelog.Records(0, r.head.Base).Raw(), func(e *machinelog.Entry) error {
+		s.firstLeftover, s.lastLeftover = cmp.Or(s.firstLeftover, e.Seq), e.Seq
+		return e.Err
 	})
+	if err == nil {
+		err = new(core.Replay).Run(ctx, log, machinelog.Records(r.head.Base, r.top()), func(e *machinelog.Entry) error {
+			return r.checkRecord(e.Seq, e.Record)
+		})
+	}
+	return r.explainRead(ctx, err)
 }
 
-// checkRecord sets e.withdrawn, and returns an error if e rules out any redaction. env is its
-// envelope.
-func (r *redactor) checkRecord(e *redactedRecord, env *record.Envelope) error {
+// explainRead returns the error for a read of the log that has ended with err, which may be nil.
+func (r *redactor) explainRead(ctx context.Context, err error) error {
+	if r.previews {
+		return r.log().Explain(ctx, r.stored.version(), err)
+	}
+	return r.log().ExplainHeld(ctx, r.stored.version(), err)
+}
+
+// checkRecord returns an error if env, which is record seq, rules out any redaction.
+func (r *redactor) checkRecord(seq uint64, env *record.Envelope) error {
 	k := r.Kind
-	e.withdrawn = env.Version > k.PackedVersion && !knowsAllOf(k, env)
 	switch {
-	case e.withdrawn && (k.Patched != nil || needsApply(env) || r.named(e.Seq)):
-		return r.at(e.Seq).errWithdrawn()
+	case isWithdrawn(k, env) && (k.Patched != nil || needsApply(env) || r.named(seq)):
+		return errWithdrawn(seq, env)
 	case k.Patched != nil && r.Game == nil && k.Upcasts(env.Version):
 		return fmt.Errorf("%w: record %d was saved by version %s, and converting it needs the entire game: call Store.Redact of package keep",
-			savepoint.ErrUnsupported, e.Seq, savepoint.UnpackVersion(env.Version))
+			savepoint.ErrUnsupported, seq, savepoint.UnpackVersion(env.Version))
 	}
 	return nil
+}
+
+// isWithdrawn reports whether a newer version has written env with an event or a field that the
+// kind lacks.
+func isWithdrawn(k *core.Kind, env *record.Envelope) bool {
+	return env.Version > k.PackedVersion && !knowsAllOf(k, env)
 }
 
 // knowsAllOf reports whether the kind has the event and all fields of env, a newer version's
@@ -117,7 +136,7 @@ func knowsAllOf(k *core.Kind, env *record.Envelope) bool {
 }
 
 // errWithdrawn returns the error for a withdrawn record that the redaction may have to change.
-func (e *redactedRecord) errWithdrawn() error {
+func errWithdrawn(seq uint64, env *record.Envelope) error {
 	return fmt.Errorf("%w: record %d was written by the newer version %s, and may hold the data: redact with that release, or Purge the machine",
-		savepoint.ErrUnsupported, e.Seq, savepoint.UnpackVersion(e.was.Version))
+		savepoint.ErrUnsupported, seq, savepoint.UnpackVersion(env.Version))
 }

@@ -48,17 +48,17 @@ func (r *redactedReplay) latestStart() *record.Snapshot {
 			break
 		}
 	}
-	for seq := limit; r.entry(seq) != nil; seq-- {
-		s := r.snaps[seq]
+	for seq := limit; r.inLog(seq); seq-- {
+		s := r.snapshot(seq)
 		if s == nil {
 			continue
 		}
-		e := r.at(seq)
-		if s.Version != e.was.Version || e.was.KeepsState() {
+		env := r.original(seq)
+		if s.Version != env.Version || env.KeepsState() {
 			continue
 		}
 		replay := r.Kind.NewReplay(r.ID)
-		if replay.Start(s) == nil && (replay.Recorded() != nil) == e.was.Recorded() {
+		if replay.Start(s) == nil && (replay.Recorded() != nil) == env.Recorded() {
 			return s
 		}
 	}
@@ -66,8 +66,9 @@ func (r *redactedReplay) latestStart() *record.Snapshot {
 }
 
 // skip passes over e, the next record, if the redaction cannot affect it, and reports whether it has.
-func (r *redactedReplay) skip(e *redactedRecord) bool {
-	if !r.hasUnchangedOrigin(e) {
+// s is its snapshot, or nil.
+func (r *redactedReplay) skip(e *redactedRecord, s *record.Snapshot) bool {
+	if !r.hasUnchangedOrigin(e, s) {
 		return false
 	}
 	chain, err := e.was.RecordedAfter(r.chain)
@@ -80,16 +81,15 @@ func (r *redactedReplay) skip(e *redactedRecord) bool {
 	} else if e.was.Name == record.Replaced {
 		next.state = e.was.Payload
 	}
-	s := r.snaps[e.Seq]
-	if (s != nil && next.state == nil) || r.mayBringData(e, next.state) {
+	if (s != nil && next.state == nil) || r.mayBringData(e, s, next.state) {
 		return false
 	}
 	r.agreement = next
-	e.agrees = true
+	r.noteAgreed(e.Seq)
 	r.was.ContinueAs(0)
 	r.now.ContinueAs(0)
 	if e.was.Recorded() {
-		r.keepIfLast(e, chain)
+		r.recorded = chain
 	}
 	r.pass(e)
 	if s != nil && e.Seq >= r.first { // The digest has changed, and the tags may contain the data.
@@ -100,8 +100,7 @@ func (r *redactedReplay) skip(e *redactedRecord) bool {
 }
 
 // hasUnchangedOrigin reports whether e and its snapshot meet conditions 1 and 2.
-func (r *redactedReplay) hasUnchangedOrigin(e *redactedRecord) bool {
-	s := r.snaps[e.Seq]
+func (r *redactedReplay) hasUnchangedOrigin(e *redactedRecord, s *record.Snapshot) bool {
 	switch {
 	case r.history == nil, !r.agrees, r.rebuilt.reaches(e.Seq), needsApply(&e.was):
 		return false
@@ -117,14 +116,21 @@ func (r *redactedReplay) hasUnchangedOrigin(e *redactedRecord) bool {
 
 // mayHaveChanged reports whether the redaction may have changed the state after record seq.
 func (r *redactedReplay) mayHaveChanged(seq uint64) bool {
-	if e := r.entry(seq); e != nil {
-		return seq >= r.first && !e.agrees
+	if r.inLog(seq) {
+		return seq >= r.first && !r.agreed[seq]
 	}
 	return r.redactsFork()
 }
 
+// noteAgreed remembers r.agrees for the state after record seq, if a later record has copied that.
+func (r *redactedReplay) noteAgreed(seq uint64) {
+	if _, copied := r.sources[seq]; copied {
+		r.agreed[seq] = r.agrees
+	}
+}
+
 // mayBringData searches what e and its snapshot add to the log. state is the stored state after e.
-func (r *redactedReplay) mayBringData(e *redactedRecord, state []byte) bool {
+func (r *redactedReplay) mayBringData(e *redactedRecord, s *record.Snapshot, state []byte) bool {
 	env := &e.was
 	// The caller answers for the other events, because it can read and list them.
 	searchesRecord := e.withdrawn || env.Name == record.Replaced
@@ -136,7 +142,7 @@ func (r *redactedReplay) mayBringData(e *redactedRecord, state []byte) bool {
 		searched = nil
 	}
 	texts := carry.Gained(searched, state)
-	if s := r.snaps[e.Seq]; s != nil {
+	if s != nil {
 		texts = append(texts, carry.Gained(state, s.State)...)
 	}
 	if env.Newer != nil {
@@ -170,10 +176,14 @@ func mentionsAny(text string, names []string) bool {
 
 // resume brings both replays to the latest state, if they have skipped the record that holds it.
 func (r *redactedReplay) resume() error {
-	e := r.at(r.behind)
-	if e == nil {
-		return nil
+	for e := range r.span(r.behind, r.behind) {
+		return r.resumeAt(e)
 	}
+	return nil
+}
+
+// resumeAt applies e, which is record r.behind, to both replays.
+func (r *redactedReplay) resumeAt(e *redactedRecord) error {
 	env := e.was
 	if env.Recorded() {
 		env.SetRecorded(nil, r.chain)
@@ -181,7 +191,7 @@ func (r *redactedReplay) resume() error {
 	for _, replay := range []*core.Replay{&r.was, &r.now} {
 		err := replay.Apply(e.Seq, &env)
 		if err != nil && e.withdrawn {
-			return e.errWithdrawn()
+			return errWithdrawn(e.Seq, &e.was)
 		} else if err != nil {
 			return core.Corrupt(r.Kind, r.ID, "event", e.Seq, err)
 		}
@@ -212,7 +222,7 @@ func (r *redactedReplay) noteAgreement(e *redactedRecord) {
 		r.agrees = false
 	}
 	r.agrees = (r.agrees && !r.broken) || e.Seq < r.first
-	e.agrees = r.agrees
+	r.noteAgreed(e.Seq)
 	// Only named records add to the removed text, and a replay covers all of a new state.
 	r.unsearched = e.was.KeepsState() && (r.unsearched || r.named(e.Seq))
 }

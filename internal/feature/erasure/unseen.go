@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/liap-tui/savepoint/archive"
-	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/codec/carry"
 	"github.com/liap-tui/savepoint/internal/codec/patch"
 	"github.com/liap-tui/savepoint/internal/core"
@@ -136,28 +134,25 @@ func (r *redactor) listUnseen() {
 // listLeftovers lists the records that SnapshotOnly has left before the base, if they may contain
 // the data.
 func (r *redactor) listLeftovers(ctx context.Context) error {
-	left := r.leftovers
-	if len(left) == 0 {
+	s := &r.stored
+	if s.lastLeftover == 0 {
 		return nil
 	}
-	affected, err := r.affects(ctx, nil, left)
+	affected, err := r.affectsLeftovers(ctx)
 	if affected {
 		r.unredactable = append(r.unredactable, fmt.Sprintf("records %d to %d (from before the switch to SnapshotOnly; Compact without an archive removes them)",
-			left[0].Seq, left[len(left)-1].Seq))
+			s.firstLeftover, s.lastLeftover))
 	}
 	return err
 }
 
-// affects reports whether the redaction may concern records that it cannot rewrite. Those of a kept
-// game are passed to the callback to find out. base is the snapshot before them, or nil.
-func (r *redactor) affects(ctx context.Context, base *record.Snapshot, records []archive.Record) (affected bool, err error) {
+// affectsLeftovers reports whether the redaction may concern the records before the base, which it
+// cannot rewrite. Those of a kept game are passed to the callback to find out.
+func (r *redactor) affectsLeftovers(ctx context.Context) (affected bool, err error) {
 	defer savepoint.Guard("the Redact callback", &err)
-	if base == nil {
-		base = &record.Snapshot{Version: r.Kind.PackedVersion, State: patch.Empty}
-	}
-	seq := base.Seq
-	version := base.Version
-	state := base.State
+	var seq uint64
+	version := r.Kind.PackedVersion
+	state := patch.Empty
 	try := func(meta savepoint.Meta) error {
 		up, err := r.State(seq, version, state)
 		if err != nil {
@@ -169,14 +164,8 @@ func (r *redactor) affects(ctx context.Context, base *record.Snapshot, records [
 		affected = err == nil && (!bytes.Equal(before, after) || !reflect.DeepEqual(meta, edited))
 		return err
 	}
-	if !bytes.Equal(state, patch.Empty) {
-		if err := try(savepoint.Meta{Kind: r.Kind.Name, ID: r.ID, Seq: seq}); err != nil {
-			return false, err
-		}
-	}
-	log := r.db.LogOf(r.Kind, r.ID)
-	copied := log.In(&machinelog.Copy{Records: records})
-	_, err = copied.Walk(ctx, machinelog.Records(0, engine.All), func(e *machinelog.Entry) (err error) {
+	log := r.log()
+	_, err = log.Paged(pageRecords, nil).Walk(ctx, machinelog.Records(0, r.head.Base), func(e *machinelog.Entry) (err error) {
 		if e.Err != nil {
 			return log.Lost(e)
 		}
