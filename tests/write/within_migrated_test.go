@@ -27,10 +27,12 @@ func TestWithin_AQueuedUpgradeDoesNotHoldUpAGame(t *testing.T) {
 					}
 				})
 				dbtest.Use(t, dbtest.OnEngine(disk), tally.V2(func(savepoint.Doc) {}), func(s tallies) {
-					defer suspendCommits(disk)()
+					resume := suspendCommits(disk)
 					played := make(chan struct{}, 1)
 					go func() {
-						s.Go(ctx, "a", oneTick)
+						if name != "a deleted ID" {
+							s.Go(ctx, "a", oneTick)
+						}
 						for range 600 {
 							s.Go(ctx, "a", oneTick, savepoint.Within(time.Second))
 							time.Sleep(time.Second)
@@ -39,6 +41,9 @@ func TestWithin_AQueuedUpgradeDoesNotHoldUpAGame(t *testing.T) {
 					}()
 					time.Sleep(11 * time.Minute)
 					assert.Len(t, played, 1)
+					resume()
+					<-played
+					assert.Greater(t, dbtest.Load(t, s, "a").Seq, uint64(600))
 				})
 			})
 		})
