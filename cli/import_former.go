@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
+	"time"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/jsonl"
@@ -35,6 +37,9 @@ func (i *importer) findFormer(ctx context.Context, l *jsonl.Line) error {
 	former, err := l.Former.Line()
 	if err != nil || former.Name == "" {
 		return err
+	}
+	if i.seen[machineName{l.Kind, former.ID}] != nil && !i.claimed[former.ID] {
+		return nil // It is today's name of another game in the input.
 	}
 	m, err := i.lookUp(ctx, former)
 	if err != nil || m.had == 0 {
@@ -79,6 +84,11 @@ func (i *importer) sameGame(ctx context.Context, m *importedMachine, l *jsonl.Li
 			break
 		}
 	}
+	if !differs && !hidden && m.id != l.ID {
+		if differs, err = i.wasImportedPast(ctx, m, seq); err != nil {
+			return false, false, err
+		}
+	}
 	if (!differs && !hidden) || m.id == l.ID { // With one ID, only the name in the data is in question.
 		return !differs, true, nil
 	}
@@ -92,6 +102,23 @@ func (i *importer) sameGame(ctx context.Context, m *importedMachine, l *jsonl.Li
 	}
 	same = !differs && seq <= m.had
 	return same, !same, nil
+}
+
+// wasImportedPast reports whether m is longer than the game that was read ahead, which ends at seq.
+// Records that the application has added since the import do not count.
+func (i *importer) wasImportedPast(ctx context.Context, m *importedMachine, seq uint64) (bool, error) {
+	cutOff := slices.ContainsFunc(i.ahead, func(l readLine) bool { return l.err != nil })
+	if seq >= m.had || cutOff {
+		return false, nil
+	}
+	last, err := i.recordAt(ctx, m, seq)
+	if last == nil {
+		return false, err
+	}
+	lastTime := last.Time // The next call may overwrite last.
+	next, err := i.recordAt(ctx, m, seq+1)
+	// An import gives a game's records one time, or else the times at which it stores them.
+	return next != nil && next.Name[0] != '_' && next.Time-lastTime < time.Minute.Microseconds(), err
 }
 
 // hasField searches the nested objects of doc for text fields with the given name. It reports

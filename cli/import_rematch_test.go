@@ -142,3 +142,44 @@ func TestImport_RepeatsInOneFile(t *testing.T) {
 	}
 	assert.Contains(t, newImportDesk(t).add(bundledPGN(t), blitz("Board", "1", "1. e4")+blitz("Board", "2", "1. e4")), "(they differ in {tags.Board})")
 }
+
+// Without tags or a result, the records of a short game can equal the first ones of another game.
+func TestImport_GamesThatBeginAlike(t *testing.T) {
+	t.Parallel()
+	long, short := blitz("EndTime", "9:00:00", "1. e4 e5 2. f4"), blitz("EndTime", "9:10:00", "1. e4")
+	t.Run("a shorter rematch", func(t *testing.T) {
+		d := newImportDesk(t)
+		require.Contains(t, d.add(byRound(movesOnly), long), "ok: ")
+		assert.Contains(t, d.add(movesOnly, short+long), "ok: 1 record of 2 machines imported, 3 already")
+	})
+	t.Run("a game that was changed since", func(t *testing.T) {
+		dated := strings.Replace(movesOnly, `"seq"`, `"time":"{time}","seq"`, 1)
+		for mapping, change := range map[string]string{movesOnly: `"_deleted"`, dated: `"update","data":{"Set":{"seen":true}}`} {
+			d := newImportDesk(t)
+			require.Contains(t, d.add(byRound(mapping), long), "ok: ")
+			line := `{"kind":"chess","id":"2025.06.01 Ann - Bob, round -","seq":4,"event":` + change + "}"
+			var out strings.Builder
+			require.Zero(t, cli.Run(t.Context(), []string{"import", d.path}, strings.NewReader(line), &out, &out), "%s", &out)
+			assert.Contains(t, d.add(mapping, long), "ok: 0 records of 1 machine")
+		}
+	})
+	t.Run("the former name is that of another game in the file", func(t *testing.T) {
+		for _, mapping := range []string{movesOnly, bundledPGN(t)} {
+			for _, moves := range []string{"1. e4", "1. d4 d5 2. c4 c6"} {
+				assert.Regexp(t, `^ok: \d+ records of 2 machines imported, 0 already`, newImportDesk(t).add(mapping, blitz("Site", "club", moves)+long))
+			}
+		}
+	})
+	t.Run("one name", func(t *testing.T) {
+		for _, moves := range []string{"1. e4", "1. e4 e5"} {
+			assert.Contains(t, newImportDesk(t).add(movesOnly, blitz("Board", "1", moves)+blitz("Board", "2", "1. e4 e5")), "(they differ in {tags.Board})")
+		}
+	})
+	t.Run("one ID in a table", func(t *testing.T) {
+		const mapping = `{"kind":"doc","id":"{id}","seq":"{n}","events":[{"event":"update","data":{"Set":{"v":"{v}"}}}]}`
+		const rows = "row,id,n,v,at\n1,a,1,x,2025-06-01T09:00:00Z\n2,a,1,x,2025-06-01T09:00:00Z\n3,a,2,y,2025-06-01T09:01:00Z\n"
+		assert.Contains(t, newImportDesk(t).add(mapping, rows), "(they differ in {row})")
+		timed := strings.Replace(mapping, `"seq"`, `"time":"{at}","seq"`, 1)
+		assert.Contains(t, newImportDesk(t).add(timed, rows), "ok: 2 records of 1 machine imported, 1 already")
+	})
+}

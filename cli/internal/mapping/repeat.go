@@ -48,13 +48,17 @@ type repeat struct {
 func (c *orderChecker) checkRepeat(g *gameOrder, l *jsonl.Line, o object) error {
 	l.Repeat = true
 	sum, r := recordSum(l), g.repeat
-	switch {
-	case r == nil && sum == g.last, r != nil && sum == r.last: // the same line twice in a row
-		return nil
-	case r == nil && l.Seq != g.start.seq:
-		return l.SeqConflict(addToID)
-	case r == nil:
+	if r == nil && l.Seq == g.start.seq {
 		r = &repeat{line: l.Number, differs: c.differingFields(g, o)}
+		if c.mayBeAnother(r, l) {
+			return l.SeqConflict(r.advice())
+		}
+	}
+	switch {
+	case g.repeat == nil && sum == g.last, g.repeat != nil && sum == r.last: // the same line twice in a row
+		return nil
+	case r == nil:
+		return l.SeqConflict(addToID)
 	}
 	forward := l.Seq > r.seq
 	r.history = r.with(l.Seq, sum)
@@ -68,6 +72,16 @@ func (c *orderChecker) checkRepeat(g *gameOrder, l *jsonl.Line, o object) error 
 		return l.SeqConflict(r.advice())
 	}
 	return nil
+}
+
+// mayBeAnother reports whether r, which starts with l, may be another game even if its records are
+// the same. A mapping may omit all that tells two games apart. Only an equal time outweighs such
+// fields, and not in PGN, where it is often just a day.
+func (c *orderChecker) mayBeAnother(r *repeat, l *jsonl.Line) bool {
+	if c.pgn {
+		return slices.ContainsFunc(r.differs, func(name string) bool { return name != "game" })
+	}
+	return len(r.differs) > 0 && !l.Timed
 }
 
 // end returns an error for the first repeat that the input has not completed, and its line.
