@@ -14,18 +14,18 @@ import (
 // archived.
 func PreviewRedaction(ctx context.Context, db *core.DB, k *core.Kind, id string, what Redaction) (result repair.Result, err error) {
 	what.Seqs = slices.Compact(slices.Sorted(slices.Values(what.Seqs)))
-	for n := 1; len(what.Seqs) > 0; n++ {
+	if len(what.Seqs) == 0 {
+		return result, nil
+	}
+	err = db.LogOf(k, id).RetryOvertaken(ctx, func() error {
 		r := redactor{db: db, Upcaster: core.Upcaster{Kind: k, ID: id}, Redaction: what, previews: true}
 		r.answers = &answers{bySeq: map[uint64]answer{}}
 		r.first = what.Seqs[0]
-		err = r.whileReading(ctx, func() (err error) {
+		return r.whileReading(ctx, func() (err error) {
 			result, err = r.preview(ctx)
 			return err
 		})
-		if !core.ReadAgain(ctx, n, err) {
-			break
-		}
-	}
+	})
 	if err != nil {
 		return result, savepoint.Outwardf("redact %s %.60q: %w", k.Name, id, err)
 	}

@@ -54,6 +54,9 @@ func (r *redactor) readHeadAndSnapshots(ctx context.Context) (err error) {
 	r.holdSnapshots(h.Base, h.Base)
 	base := r.snaps[h.Base]
 	switch {
+	case r.db.Options.Archive != nil && r.previews && r.first <= h.Base:
+		return fmt.Errorf("%w: record %d: the log now starts after record %d: run the command again",
+			savepoint.ErrCompacted, r.first, h.Base)
 	case r.db.Options.Archive != nil && h.Base > r.floor && r.first <= h.Base:
 		return core.LostRace(core.ErrRewritten)
 	case r.Game != nil:
