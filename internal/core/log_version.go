@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -107,13 +108,16 @@ func RetryRewritten(ctx context.Context, op func() error) error {
 
 // RetryOvertaken is like RetryRewritten, for an operation that reads the entire log. A round does
 // not count if a compaction has advanced the base, because the next one has less to read. Retention
-// may remove any number of segments in a row.
+// may remove any number of segments in a row. Once it has removed all records that the machine had
+// after the first round, every round counts, because play and retention may go on forever.
 func (l StoredLog) RetryOvertaken(ctx context.Context, op func() error) error {
-	var base uint64
+	var base, top uint64
 	for n := 1; ; n++ {
 		err := op()
 		if errors.Is(err, engine.ErrChanged) {
-			if _, h, _ := l.ReadHead(ctx); h.Base > base {
+			head, h, _ := l.ReadHead(ctx)
+			top = cmp.Or(top, head.Seq)
+			if h.Base > base && base < top {
 				base, n = h.Base, 1
 			}
 		}
