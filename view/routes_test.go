@@ -201,7 +201,7 @@ func TestWatch_RollbackAndImport(t *testing.T) {
 		w.has(t, []int{1}, nil)
 
 		var next exchange.Record
-		require.NoError(t, bridge.Of(db).Records(t.Context(), "game", "g", 1, func(seq uint64, e *record.Envelope) bool {
+		require.NoError(t, bridge.Of(db).Records(t.Context(), "game", "g", 1, 1, func(seq uint64, e *record.Envelope) bool {
 			next.After, next.Seq = seq, seq+1
 			next.Name, next.Time, next.Origin, next.Payload = e.Name, e.Time, e.Origin, bytes.Clone(e.Payload)
 			return false
