@@ -3,7 +3,6 @@
 package cli_test
 
 import (
-	"io"
 	"math/bits"
 	"path/filepath"
 	"runtime"
@@ -64,14 +63,15 @@ func TestBatches_SmallRecords(t *testing.T) {
 	}
 	const moves = 50_000
 	path := filepath.Join(t.TempDir(), "s.db")
-	within(t, path, scores, func(s *savepoint.Store[score]) {
+	within(t, path, scoreKind, func(s *savepoint.Store[score]) {
 		for range moves {
 			s.Go(t.Context(), "g", won{1})
 		}
 	})
 	var out heapWatcher
+	var problems strings.Builder
 	before := reachableMiB()
-	require.Zero(t, cli.Run(t.Context(), []string{"log", path, "g", "-field", "Points"}, nil, &out, io.Discard))
+	require.Zero(t, cli.Run(t.Context(), []string{"log", path, "g", "-field", "Points"}, nil, &out, &problems), "%s", &problems)
 	assert.Less(t, out.peak-before, 14)
 	assert.InDelta(t, moves, out.lines, 2)
 }
