@@ -300,6 +300,9 @@ func (h *hall) failWrites() {
 	heal := h.disk.Inject(faulty.RejectAllSteps(sp.ErrDiskFull))
 	time.Sleep(10 * time.Millisecond)
 	heal()
+	// Close reports a failed tick that its room has not seen, unless the duel was loaded again.
+	_ = h.db.Flush(ctx)
+	h.audit(false)
 }
 
 // handOverHall lets the rooms play until the last moment of a handover.
