@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/liap-tui/savepoint/internal/storage/notes"
 	"github.com/liap-tui/savepoint/internal/storage/record"
@@ -31,29 +30,29 @@ type cutsCache struct {
 	read    atomic.Pointer[readCuts]
 }
 
-// sharedCutsLife is how long the cached note is used if other processes may update it.
-const sharedCutsLife = time.Second
-
-// readCuts is the value of the note after a number of updates by this process.
+// readCuts is the value of the note after a number of updates.
 type readCuts struct {
 	updates uint64
-	at      time.Time
 	all     []Cut
 }
 
 // Cuts returns the stored cuts, which the caller must not modify. The log of a cut may start
-// elsewhere by now.
+// elsewhere by now. Cuts does not notice the changes of other processes.
 func (r *Registry) Cuts(ctx context.Context) ([]Cut, error) {
-	updates, now := r.cuts.updates.Load(), time.Now()
-	read := r.cuts.read.Load()
-	if read != nil && read.updates == updates && (!r.env.Shared || now.Sub(read.at) < sharedCutsLife) {
+	updates := r.cuts.updates.Load()
+	if read := r.cuts.read.Load(); read != nil && read.updates == updates {
 		return read.all, nil
 	}
-	all, err := cutsNote.Read(ctx, r.env.Notes)
+	all, err := r.StoredCuts(ctx)
 	if err == nil {
-		r.cuts.read.Store(&readCuts{updates, now, all})
+		r.cuts.read.Store(&readCuts{updates, all})
 	}
 	return all, err
+}
+
+// StoredCuts is like Cuts, but always reads the note.
+func (r *Registry) StoredCuts(ctx context.Context) ([]Cut, error) {
+	return cutsNote.Read(ctx, r.env.Notes)
 }
 
 // AddCut must be called before a segment is restored that follows another one.
