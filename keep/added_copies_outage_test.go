@@ -1,6 +1,9 @@
 package keep_test
 
 import (
+	"context"
+	"errors"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,6 +12,7 @@ import (
 	"github.com/liap-tui/savepoint/engine"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/keep"
+	"github.com/liap-tui/savepoint/keystore"
 )
 
 // Whichever read an outage interrupts, the search for copies is not skipped.
@@ -38,4 +42,41 @@ func TestAddedExternal_OutageSkipsNoGame(t *testing.T) {
 			require.ErrorContains(t, err, `own copies of "second"`)
 		})
 	}
+}
+
+// patchyKeys is a key store whose reads can fail.
+type patchyKeys struct {
+	keystore.Store
+	down atomic.Bool
+}
+
+func (k *patchyKeys) Get(ctx context.Context, name string) ([]byte, error) {
+	if k.down.Load() {
+		return nil, errors.New("the key store is down")
+	}
+	return k.Store.Get(ctx, name)
+}
+
+// An outage of the key store hides all erasable games. It stops only a start that has to search them.
+func TestAddedExternal_KeyStoreOutageSkipsNoGame(t *testing.T) {
+	type clan struct{ Name string }
+	type game struct{ Clan *clan }
+	keys := &patchyKeys{Store: keystore.Dir(t.TempDir())}
+	o := &savepoint.Options{Engine: faulty.New(faulty.KeepOpen()), KeyStore: keys}
+	k := keep.Kind[game]{Name: "game", Erasable: true, External: map[string]any{"first": &clan{"red"}}}
+	db := open(t, savepoint.Memory, o)
+	save(t, register(t, db, k), "open", &game{&clan{"blue"}})
+	require.NoError(t, db.Close())
+	start := func(down bool) error {
+		db := open(t, savepoint.Memory, o)
+		keys.down.Store(down)
+		_, err := keep.Register(db, k)
+		keys.down.Store(false)
+		require.NoError(t, db.Close())
+		return err
+	}
+	require.NoError(t, start(true))
+	k.External["second"] = &clan{"blue"}
+	require.ErrorContains(t, start(true), "the key store is down")
+	require.ErrorContains(t, start(false), `own copies of "second"`)
 }

@@ -26,8 +26,8 @@ func (c *checker) copiedIn(ctx context.Context, k *core.Kind, s *kindnote.Succes
 }
 
 // gamesInPlay yields the documents of the games that are neither finished nor deleted. It skips a
-// game that cannot be read, so that one game does not prevent a start. If the database itself
-// fails, it stops and sets *failed, because no later start repeats the check.
+// game that cannot be read, so that one game does not prevent a start. If the database or the
+// key store fails, it stops and sets *failed, because no later start repeats the check.
 func (c *checker) gamesInPlay(ctx context.Context, k *core.Kind, failed *error) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		k.Catalog = c.db.Catalog.Candidate(k.Schema(0), feed.Machines{DB: c.db, Kind: k})
@@ -49,7 +49,7 @@ func (c *checker) gamesInPlay(ctx context.Context, k *core.Kind, failed *error) 
 					return err
 				})
 			})
-			if errors.Is(err, savepoint.ErrUnavailable) || (err != nil && ctx.Err() != nil) {
+			if core.IsOutage(err) || (err != nil && ctx.Err() != nil) {
 				*failed = err
 				return
 			}
