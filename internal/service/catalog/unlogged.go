@@ -2,6 +2,8 @@ package catalog
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"strings"
 
 	"github.com/liap-tui/savepoint/engine"
@@ -48,20 +50,74 @@ func (k *Kind) applyUnlogged(ctx context.Context, s *playSet) error {
 	return nil
 }
 
+// censusTries is how many censuses confirm considers while machines start and finish during them.
+const censusTries = 8
+
 // confirm reads the members of a doubted set again, and reports whether it is complete. counted
 // lists the members before a census, which found surplus more machines in play. Each of them that
-// has left since may have offset a missing machine.
+// had left by then may have offset a missing machine.
+//
+// Machines that start or finish during the census spoil it, so confirm repeats it, which is cheap.
+// Those that the feed shows to finish later do not, however long it takes to read the members.
 func (s *playSet) confirm(ctx context.Context, counted []string, surplus int64) (complete bool, err error) {
+	pos := s.pos // s.pos stays, so that the next list sees the gaps after it.
+	for try := 1; ; try++ {
+		var during []string
+		if during, pos, err = s.kind.writtenAfter(ctx, pos); err != nil {
+			return false, err
+		}
+		if _, err := s.reread(ctx, during); err != nil {
+			return false, err
+		}
+		if surplus+s.departed(counted, nil) <= 0 {
+			break
+		}
+		if len(during) == 0 || try == censusTries {
+			return false, nil
+		}
+		counted = s.ids()
+		c, err := s.kind.takeCensus(ctx, s)
+		if errors.Is(err, errCommitting) {
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
+		_, surplus = c.compare(s.kind)
+		surplus -= c.unreadable
+	}
 	if _, err := s.reread(ctx, s.ids()); err != nil {
 		return false, err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, id := range counted {
-		if _, stays := s.members[id]; !stays {
-			surplus++
+	var later []string
+	if surplus+s.departed(counted, nil) > 0 {
+		if later, _, err = s.kind.writtenAfter(ctx, pos); err != nil {
+			return false, err
 		}
 	}
-	s.doubted = surplus > 0
+	s.doubted = surplus+s.departed(counted, later) > 0
 	return !s.doubted, nil
+}
+
+// writtenAfter returns the sorted IDs of the machines that have records after pos, and the last
+// position.
+func (k *Kind) writtenAfter(ctx context.Context, pos uint64) (ids []string, last uint64, err error) {
+	if last, err = k.catalog.LastPosition(ctx); err != nil {
+		return nil, 0, err
+	}
+	w, err := k.WrittenBetween(ctx, pos, last)
+	return w.IDs, last, err
+}
+
+// departed returns how many of ids are neither members nor in except, which is sorted.
+func (s *playSet) departed(ids, except []string) (n int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range ids {
+		if _, stays := s.members[id]; !stays {
+			if _, excepted := slices.BinarySearch(except, id); !excepted {
+				n++
+			}
+		}
+	}
+	return n
 }

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -58,6 +59,44 @@ func TestPlaySet_CostOfGap(t *testing.T) {
 			f.writeOutsideFeed("over0000", &game{phase: "over"})
 			assert.Equal(t, want, f.headsRead(func() { f.inPlay() }))
 			assert.Zero(t, f.headsRead(func() { f.inPlay() }))
+		}
+	}
+}
+
+// Nor do such gaps cost a scan if games start and finish during the list.
+func TestPlaySet_CostOfGapWhileBusy(t *testing.T) {
+	start := func(f *fake) func() { return numbered("new", func(id string) { f.write(id, waiting("bob")) }) }
+	// These games are on the second page of members, which is read after member0020.
+	finish := func(f *fake) func() {
+		return numbered("next", func(id string) { f.write(id, &game{phase: "over"}) })
+	}
+	for name, turnover := range map[string]func(*fake) func(){"start": start, "finish": finish} {
+		for _, when := range []string{"during a few counts", "while the members are read"} {
+			t.Run(name+" "+when, func(t *testing.T) {
+				f := newFake(t, config{shared: true, untracked: true, large: 2})
+				f.writeMany("over", 3, finishedGame)
+				f.writeMany("member", listPage, *waiting("ann"))
+				f.writeMany("next", 10, *waiting("ann"))
+				f.inPlay()
+				f.writeOutsideFeed("over0000", &game{phase: "over"})
+				play, counts, scanned := turnover(f), 0, 0
+				f.onCounts = func() {
+					if counts++; counts <= 3 && when == "during a few counts" {
+						play()
+					}
+				}
+				f.onHead = func(id string) error {
+					if id == "member0020" && when == "while the members are read" {
+						play()
+					}
+					if strings.HasPrefix(id, "over") {
+						scanned++
+					}
+					return nil
+				}
+				f.inPlay()
+				assert.Zero(t, scanned)
+			})
 		}
 	}
 }
