@@ -23,11 +23,15 @@ type inbox[I any] struct {
 	inputs []Input[I]
 	counts map[string]int // by player
 	taken  []Input[I]     // the latest result of take, whose memory is used again
+	closed bool
 }
 
 func (b *inbox[I]) add(in Input[I]) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.closed {
+		return errClosed
+	}
 	if b.counts[in.Player] == maxOfPlayer || len(b.inputs) == maxInputs {
 		return errFlood
 	}
@@ -47,6 +51,14 @@ func (b *inbox[I]) take() []Input[I] {
 	b.taken, b.inputs = b.inputs, b.taken[:0]
 	clear(b.counts)
 	return b.taken
+}
+
+// close makes add fail from now on, and reports whether inputs are waiting.
+func (b *inbox[I]) close() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.closed = true
+	return len(b.inputs) > 0
 }
 
 // choices yields the inputs with which to try a tick: all of them, then all but those of one player

@@ -51,6 +51,9 @@ func (r *room[S, I]) run() bool {
 		switch {
 		case ctx.Err() != nil, errors.Is(err, savepoint.ErrClosed):
 			r.rooms.stop()
+			if err := r.lastTick(); err != nil {
+				r.log(slog.LevelWarn, "room: the server is stopping, and the last inputs of a match could not be stored", "error", err)
+			}
 			return false
 		case err == nil && !inPlay:
 			return true
@@ -112,7 +115,7 @@ func (r *room[S, I]) tickToEnd(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		ack, ended := r.tick(ctx)
+		ack, ended := r.tick()
 		// A failed write fails those queued behind it, so the last two show every failure.
 		if err := errors.Join(failure(previous), failure(ack)); err != nil {
 			if errors.Is(err, savepoint.ErrNotFound) && !isPermanent(err) { // It was deleted or purged.
@@ -135,13 +138,23 @@ func (r *room[S, I]) tickToEnd(ctx context.Context) error {
 	}
 }
 
+// lastTick accepts no further inputs, and plays those that are waiting.
+func (r *room[S, I]) lastTick() (err error) {
+	defer guard("a function of room.Game", &err)
+	if !r.inbox.close() {
+		return nil
+	}
+	ack, _ := r.tick()
+	return failure(ack)
+}
+
 // tick plays one tick, with as many of the waiting inputs as the rules accept.
-func (r *room[S, I]) tick(ctx context.Context) (ack *savepoint.Ack, ended bool) {
+func (r *room[S, I]) tick() (ack *savepoint.Ack, ended bool) {
 	g := &r.rooms.game
 	for inputs := range choices(r.inbox.take()) {
 		var played bool
 		var refused error
-		ack = r.match.GoUpdate(ctx, func(m *savepoint.Machine[S]) error {
+		ack = r.match.GoUpdate(r.rooms.tickCtx, func(m *savepoint.Machine[S]) error {
 			match := m.State()
 			if ended = !g.inPlay(m.Head()) || g.Over(match); ended {
 				return nil
@@ -160,7 +173,7 @@ func (r *room[S, I]) tick(ctx context.Context) (ack *savepoint.Ack, ended bool) 
 			return nil
 		}, tickOptions...)
 		refused = cmp.Or(refused, failure(ack)) // Some limits are checked after the callback.
-		if !played || len(inputs) == 0 || !mayBlameInputs(refused) || ctx.Err() != nil {
+		if !played || len(inputs) == 0 || !mayBlameInputs(refused) {
 			break
 		}
 		if !r.dropped {

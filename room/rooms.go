@@ -20,11 +20,13 @@ var errClosed = fmt.Errorf("room: the server is stopping: %w", savepoint.ErrClos
 type Rooms[S, I any] struct {
 	ctx     context.Context
 	stop    context.CancelFunc
+	tickCtx context.Context // is never canceled, so that a tick keeps the inputs that it has taken
 	matches *savepoint.Store[S]
 	game    Game[S, I]
 
-	mu    sync.RWMutex
-	rooms map[string]*room[S, I] // by ID; includes those that have stopped
+	mu      sync.RWMutex
+	rooms   map[string]*room[S, I] // by ID; includes those that have stopped
+	running sync.WaitGroup         // their goroutines
 }
 
 // Run resumes the matches in play, and returns. The rooms run until ctx is done or the database is
@@ -36,11 +38,25 @@ func Run[S, I any](ctx context.Context, matches *savepoint.Store[S], game Game[S
 	game.Phases = slices.Clone(game.Phases)
 	rs := &Rooms[S, I]{matches: matches, game: game, rooms: map[string]*room[S, I]{}}
 	rs.ctx, rs.stop = context.WithCancel(ctx)
+	rs.tickCtx = context.WithoutCancel(ctx)
+	release := matches.DB().BeforeClose(rs.stopAndWait)
+	context.AfterFunc(rs.ctx, func() {
+		rs.stopAndWait()
+		release()
+	})
 	if err := rs.resume(); err != nil {
 		rs.stop()
 		return nil, fmt.Errorf("room: run kind %q: %w", matches.Kind(), err)
 	}
 	return rs, nil
+}
+
+// stopAndWait stops the rooms, and waits until they have played their last ticks.
+func (rs *Rooms[S, I]) stopAndWait() {
+	rs.mu.Lock() // No room is being opened.
+	rs.stop()
+	rs.mu.Unlock()
+	rs.running.Wait()
 }
 
 func (rs *Rooms[S, I]) resume() error {
@@ -98,8 +114,8 @@ func (rs *Rooms[S, I]) Start(ctx context.Context, id string, first savepoint.Eve
 }
 
 // Send passes a player's input to the next tick of a match. It does not block, and does not check
-// that the player belongs to the match. The caller must not change the input afterwards. An input is
-// lost if the server stops or hands over before that tick.
+// that the player belongs to the match. The caller must not change the input afterwards. If the
+// server stops or hands over first, the input is stored in one last tick.
 //
 // A tick takes up to 16 inputs from each player, and 4,096 in all; for more, the error matches
 // savepoint.ErrBusy. It matches savepoint.ErrNotFound if the match is not in play. Other errors are
@@ -181,23 +197,26 @@ func (rs *Rooms[S, I]) find(id string) *room[S, I] {
 	return rs.rooms[id]
 }
 
-// open gives a match a room, unless it has one that has not stopped.
+// open gives a match a room, unless it has one that has not stopped, or the server is stopping.
 func (rs *Rooms[S, I]) open(id string) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
+	if rs.ctx.Err() != nil {
+		return
+	}
 	if r := rs.rooms[id]; r != nil && !r.stopped.Load() {
 		r.reopened = true
 		return
 	}
 	r := &room[S, I]{rooms: rs, id: id, match: rs.matches.Ref(id)}
 	rs.rooms[id] = r
-	go func() {
+	rs.running.Go(func() {
 		release := context.AfterFunc(rs.ctx, r.audience.end) // A tick may be blocked.
 		for r.run() && !rs.remove(r) {
 		}
 		release()
 		r.audience.end()
-	}()
+	})
 }
 
 // remove removes the room of a match that is not in play, and reports whether it has. It keeps a

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -70,6 +71,63 @@ func TestMatch_EndsWithTheDatabase(t *testing.T) {
 		s.play(1)
 		assert.ErrorIs(s, c.err, savepoint.ErrClosed)
 	})
+}
+
+// Every input that Send has accepted is stored, however the server stops.
+func TestSend_SurvivesAStop(t *testing.T) {
+	for name, stop := range map[string]func(*server){
+		"context, then Close": func(s *server) { s.stop(); s.db.Close() },
+		"Close":               func(s *server) { s.db.Close() },
+		"context":             func(s *server) { s.stop(); s.play(3); s.crash() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(s *server) {
+				for _, id := range []string{"waiting", "racing", "idle"} {
+					s.start(id, 20)
+				}
+				s.play(2)
+				require.NoError(s, s.Send("waiting", "ann", "a"))
+				require.NoError(s, s.Send("waiting", "bob", "cheat"))
+				var sent []string
+				var sender sync.WaitGroup
+				sender.Go(func() {
+					for i := 0; s.Send("racing", strconv.Itoa(i), "a") == nil; i++ {
+						sent = append(sent, strconv.Itoa(i)+":a")
+					}
+				})
+				stop(s)
+				sender.Wait()
+				s.close()
+
+				s.open()
+				assert.Equal(s, race{Tick: 3, Length: 20, Inputs: []string{"ann:a"}}, s.stored("waiting"))
+				assert.Equal(s, sent, s.stored("racing").Inputs)
+				assert.Equal(s, 2, s.stored("idle").Tick, "it needs no last tick")
+			})
+		})
+	}
+}
+
+func TestSend_AHangingTickDoesNotBlockTheOthersAtAStop(t *testing.T) {
+	hang := func(s *server, g *room.Game[race, string]) {
+		g.Tick = func(_ *race, inputs []room.Input[string]) savepoint.Event[race] {
+			if len(inputs) > 0 && inputs[0].Value == "hang" {
+				time.Sleep(10 * time.Second)
+			}
+			return stepped{inputs}
+		}
+	}
+	scenario(t, func(s *server) {
+		for _, id := range []string{"hang", "m"} {
+			s.start(id, 20)
+			require.NoError(s, s.Send(id, "ann", id))
+		}
+		s.close()
+		time.Sleep(time.Minute)
+		assert.Equal(s, 1, s.log.count("is still running"))
+		s.open()
+		assert.Equal(s, []string{"ann:m"}, s.stored("m").Inputs)
+	}, hang)
 }
 
 func TestMatch_NeverRunsTwice(t *testing.T) {

@@ -157,7 +157,7 @@ var looks = map[string]func(t *testing.T, s *savepoint.Store[cards]) error{
 var notLooks = map[string][]string{
 	"Store": {"DB", "Delete", "DeleteSnapshot", "Fork", "Go", "Kind", "Mark", "Purge", "Redact", "RedactWith", "Ref", "RunTimers", "Save", "Snapshot", "Unarchive"},
 	"Ref":   {"Append", "Go", "GoUpdate"},
-	"DB": {"Backup", "BackupFile", "Close", "Downtime", "FeedPos", "ForgetDamages", "Health", "KeyUse", "Logger", "Shared", "OpenReport", "Outcome", "ParsePosition", "Path", "Pause", "PositionText",
+	"DB": {"Backup", "BackupFile", "BeforeClose", "Close", "Downtime", "FeedPos", "ForgetDamages", "Health", "KeyUse", "Logger", "Shared", "OpenReport", "Outcome", "ParsePosition", "Path", "Pause", "PositionText",
 		"Quarantined", "Rekey", "SaveFeedPos", "Shutdown", "Stats", "Vacuum"},
 }
 
