@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/engine/memory"
@@ -302,4 +303,30 @@ func TestRun_StartsByRemovingTheMarkersOfPurgedGames(t *testing.T) {
 		l.run()
 		assert.NotContains(t, l.markedGames(), "a")
 	})
+}
+
+// Before each call that a count makes to the engine, another process counts the game, purges it,
+// and retires its marker.
+func TestCount_RacesWithAPurgeInAnotherProcess(t *testing.T) {
+	for at, raced := int64(1), true; raced; at++ {
+		synctest.Test(t, func(t *testing.T) {
+			store := memory.New()
+			other := setup{options: savepoint.Options{Engine: store.Share(), Shared: true}}.open(t, "")
+			var left atomic.Int64
+			racing := faulty.WrapMemory(store.Share(), faulty.Fault{Before: func(faulty.Call) error {
+				if left.Add(-1) == 0 {
+					other.play("g", "purge sweep")
+				}
+				return nil
+			}})
+			l := setup{options: savepoint.Options{Engine: racing, Shared: true}}.open(t, "")
+			other.play("g", "ann")
+			synctest.Wait()
+			left.Store(at)
+			require.NoError(t, l.Count(l.ctx, "g"))
+			raced = left.Swap(-1) <= 0
+			synctest.Wait()
+			assert.Equal(t, "ANN:1", other.best(), "call %d", at)
+		})
+	}
 }
