@@ -9,6 +9,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/cli/internal/jsonl"
+	"github.com/liap-tui/savepoint/cli/internal/term"
 	"github.com/liap-tui/savepoint/internal/codec"
 )
 
@@ -89,7 +90,9 @@ func (i *importer) sameGame(ctx context.Context, m *importedMachine, l *jsonl.Li
 			return false, false, err
 		}
 	}
-	if (!differs && !hidden) || m.id == l.ID { // With one ID, only the name in the data is in question.
+	// Without a record for the end, a short game looks like the beginning of a longer one.
+	mayBeShorter := !differs && !hidden && seq > m.had && !i.mapsEnd(l)
+	if (!differs && !hidden && !mayBeShorter) || m.id == l.ID { // With one ID, only the name in the data is in question.
 		return !differs, true, nil
 	}
 	// If the mapping has stored the tag, it identifies the game without its records, and also if the
@@ -100,8 +103,20 @@ func (i *importer) sameGame(ctx context.Context, m *importedMachine, l *jsonl.Li
 			return same, true, nil
 		}
 	}
+	if mayBeShorter {
+		i.c.note("%s begins with all records of %s, and is imported as another game: if an earlier import was interrupted in that one, purge it",
+			term.Printable(l.Kind+"/"+l.ID), term.Printable(l.Kind+"/"+m.id))
+	}
 	same = !differs && seq <= m.had
 	return same, !same, nil
+}
+
+// mapsEnd reports whether the result of the game that begins with l becomes a record.
+func (i *importer) mapsEnd(l *jsonl.Line) (ends bool) {
+	for next := range i.restOfGame(l) {
+		ends = next.Former.Last && next.Name != ""
+	}
+	return ends
 }
 
 // wasImportedPast reports whether m is longer than the game that was read ahead, which ends at seq.

@@ -101,9 +101,16 @@ func TestImport_GamesUnderFormerNames(t *testing.T) {
 	}
 
 	t.Run("interrupted", func(t *testing.T) {
-		d := newImportDesk(t)
-		require.Contains(t, d.add(byRound(movesOnly), strings.Replace(old, "2. f4", "", 1)), "ok: ")
-		assert.Contains(t, d.add(movesOnly, old), "ok: 1 record of 1 machine imported, 2 already")
+		withResult := strings.Replace(movesOnly, "{}]", `{"if":{"result":"*"},"event":"update","data":{"Set":{"result":"{result}"}}},{}]`, 1)
+		withResult = strings.Replace(withResult, `"seq":"{ply}",`, "", 1)
+		for _, c := range []struct{ before, now, want string }{
+			{titled, titled, "ok: 1 record of 1 machine imported, 2 already"},
+			{movesOnly, withResult, "ok: 2 records of 1 machine imported, 2 already"},
+		} {
+			d := newImportDesk(t)
+			require.Contains(t, d.add(byRound(c.before), strings.Replace(old, "2. f4", "", 1)), "ok: ")
+			assert.Contains(t, d.add(c.now, old), c.want)
+		}
 	})
 	t.Run("edited", func(t *testing.T) {
 		d := newImportDesk(t)
@@ -151,6 +158,12 @@ func TestImport_GamesThatBeginAlike(t *testing.T) {
 		d := newImportDesk(t)
 		require.Contains(t, d.add(byRound(movesOnly), long), "ok: ")
 		assert.Contains(t, d.add(movesOnly, short+long), "ok: 1 record of 2 machines imported, 3 already")
+	})
+	t.Run("a longer rematch", func(t *testing.T) {
+		d := newImportDesk(t)
+		require.Contains(t, d.add(byRound(movesOnly), short), "ok: ")
+		assert.Regexp(t, "(?s)^ok: 3 records of 1 machine imported, 0 already.*another game", d.add(movesOnly, long))
+		assert.Contains(t, d.add(movesOnly, long+short), "ok: 0 records of 2 machines imported, 4 already")
 	})
 	t.Run("a game that was changed since", func(t *testing.T) {
 		dated := strings.Replace(movesOnly, `"seq"`, `"time":"{time}","seq"`, 1)
