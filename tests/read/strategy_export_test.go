@@ -159,9 +159,10 @@ func TestExport_EditedBaseOfDeletedGame(t *testing.T) {
 	_, err = s.Compact(t.Context(), "a", savepoint.Latest())
 	require.NoError(t, err)
 	require.NoError(t, db.Close())
+	kind := cli.Kind(k)
 	command := func(in string, args ...string) (int, string, string) {
 		var out, errs bytes.Buffer
-		code := cli.Run(t.Context(), args, strings.NewReader(in), &out, &errs, cli.Kind(k))
+		code := cli.Run(t.Context(), args, strings.NewReader(in), &out, &errs, kind)
 		return code, out.String(), errs.String()
 	}
 	code, lines, errs := command("", "export", path)
@@ -171,4 +172,17 @@ func TestExport_EditedBaseOfDeletedGame(t *testing.T) {
 	code, _, errs = command(strings.Replace(lines, `"Count":4`, `"Count":5`, 1), "import", path)
 	require.NotZero(t, code, errs)
 	require.Contains(t, errs, "has different data")
+
+	// A later release cannot decode that state, so it can only compare the stored form.
+	type counted struct{ Count int }
+	later := savepoint.Kind[counted]{Name: k.Name, Version: savepoint.V(2, 0, 0), Unrecorded: true, Migrations: []savepoint.Migration{{
+		From: savepoint.V(1, 0, 0), To: savepoint.V(2, 0, 0),
+		Up: func(d savepoint.Doc) (savepoint.Doc, error) { return savepoint.Doc{"Count": d["Count"]}, nil },
+	}}}
+	kind = cli.Kind(later)
+	for count, differs := range map[string]bool{"4": false, "5": true} {
+		code, _, errs = command(strings.Replace(lines, `"Count":4`, `"Count":`+count, 1), "import", path)
+		require.Zero(t, code, errs)
+		require.Equal(t, differs, strings.Contains(errs, "other states than the database"), errs)
+	}
 }
