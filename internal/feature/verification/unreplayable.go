@@ -25,10 +25,10 @@ func (v *Verifier) doubt(seq uint64) {
 	}
 }
 
-// doubtCopied doubts the state that the undo or rollback e has copied, if it follows other rules.
-// The replay continues from the copy without comparing it.
+// doubtCopied doubts the state that the undo or rollback e has copied, because the replay
+// continues from the copy without comparing it. After an import, nothing else may show a changed rule.
 func (v *Verifier) doubtCopied(e *machinelog.Entry) {
-	if source, _, ok := history.CopiedFrom(e.Seq, e.Record); ok && v.declared {
+	if source, _, ok := history.CopiedFrom(e.Seq, e.Record); ok && (v.declared || v.strict) {
 		v.doubt(source)
 	}
 }
