@@ -21,29 +21,32 @@ import (
 // for a game whose log a compaction has cut at the record of the rollback.
 func TestPrevious_CompactedAndImportedBaseLosesItsField(t *testing.T) {
 	for _, version := range []sp.Version{sp.V(1, 1, 0), v2} {
-		t.Run(version.String(), func(t *testing.T) {
-			ctx, quiet := t.Context(), sp.Options{Logger: slog.New(slog.DiscardHandler)}
-			newer, previous := jackpotKind(sp.EventSourced, version), potKind(sp.EventSourced)
-			from := shortPath(t)
-			dbtest.WithKind(t, from, quiet, previous, func(old *sp.Store[pot]) {
-				must(old.Append(ctx, "g", bet{N: 1}))
-				must(old.Snapshot(ctx, "g"))
+		for _, recorded := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%v, recorded %t", version, recorded), func(t *testing.T) {
+				ctx, quiet := t.Context(), sp.Options{Logger: slog.New(slog.DiscardHandler)}
+				newer, previous := jackpotKind(sp.EventSourced, version), potKind(sp.EventSourced)
+				newer.Unrecorded, previous.Unrecorded = !recorded, !recorded
+				from := shortPath(t)
+				dbtest.WithKind(t, from, quiet, previous, func(old *sp.Store[pot]) {
+					must(old.Append(ctx, "g", bet{N: 1}))
+					must(old.Snapshot(ctx, "g"))
+				})
+				games := served(t, from, newer)
+				must(games.Append(ctx, "g", richBet{N: 1}))
+				rollBack(t, from, cli.Kind(previous))
+				must(games.Compact(ctx, "g", sp.AtSeq(must(games.Load(ctx, "g")).Seq)))
+				require.NoError(t, games.DB().Close())
+
+				to := reimported(t, from, cli.Kind(newer))
+				games = served(t, to, newer)
+				require.Equal(t, 1, must(games.Load(ctx, "g")).Value.Jackpot)
+				rollBack(t, to, cli.Kind(previous))
+				require.NoError(t, games.DB().Close())
+
+				dbtest.WithKind(t, to, quiet, potKind(sp.EventSourced), func(old *sp.Store[pot]) { must(old.Mark(ctx, "g", 1, assert.AnError)) })
+				assert.Equal(t, jackpot{Chips: 3}, must(served(t, to, newer).Load(ctx, "g")).Value)
 			})
-			games := served(t, from, newer)
-			must(games.Append(ctx, "g", richBet{N: 1}))
-			rollBack(t, from, cli.Kind(previous))
-			must(games.Compact(ctx, "g", sp.AtSeq(must(games.Load(ctx, "g")).Seq)))
-			require.NoError(t, games.DB().Close())
-
-			to := reimported(t, from, cli.Kind(newer))
-			games = served(t, to, newer)
-			require.Equal(t, 1, must(games.Load(ctx, "g")).Value.Jackpot)
-			rollBack(t, to, cli.Kind(previous))
-			require.NoError(t, games.DB().Close())
-
-			dbtest.WithKind(t, to, quiet, potKind(sp.EventSourced), func(old *sp.Store[pot]) { must(old.Mark(ctx, "g", 1, assert.AnError)) })
-			assert.Equal(t, jackpot{Chips: 3}, must(served(t, to, newer).Load(ctx, "g")).Value)
-		})
+		}
 	}
 }
 

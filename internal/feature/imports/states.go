@@ -156,8 +156,7 @@ func (d importer) startAt(seq uint64, s *record.Snapshot) error {
 			d.AddInitial(first.Version, first.Phase, s.Created, first.State)
 		}
 	}
-	// A rollback may have left newer fields. They may also be in a compacted recorded state, but to
-	// assume so would cost all archived games their stored labels.
+	// A rollback may have left newer fields.
 	handedBack := s.Reason == record.Migrated && s.Version < k.PackedVersion && !s.Deleted && !k.Untyped()
 	d.StartLogAt(record.Head{
 		Deleted:      s.Deleted,

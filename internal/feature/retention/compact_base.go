@@ -158,12 +158,18 @@ func (c *compaction) makeBase(ctx context.Context, snaps []record.Snapshot) erro
 
 // useStored makes the state after record c.to the new base if it is stored, and reports whether it is.
 func (c *compaction) useStored(ctx context.Context) (bool, error) {
-	s, err := c.db.LogOf(c.kind, c.id).RecordedSnapshot(ctx, c.to)
-	if s != nil {
-		c.useState(s)
-		c.nameOwnPhase()
+	log := c.db.LogOf(c.kind, c.id)
+	s, err := log.RecordedSnapshot(ctx, c.to)
+	if s == nil {
+		return false, err
 	}
-	return s != nil, err
+	c.useState(s)
+	c.nameOwnPhase()
+	// Only this reason tells an import that the state may have the fields of a newer release.
+	if last, _, _ := log.Record(ctx, c.to); last.HandsBack() {
+		c.base.Reason = record.Migrated
+	}
+	return true, err
 }
 
 // nameOwnPhase corrects the phase of the new base, for which a rollback may have stored the newer
