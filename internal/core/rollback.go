@@ -19,6 +19,9 @@ import (
 type Rollback interface {
 	// Defers reports whether a write is stored as usual, and only calls Written.
 	Defers() bool
+	// HidesChange reports whether the previous release is known to have other rules, although it has
+	// the same version and types, and so can start after a kill. It is only for deferred writes.
+	HidesChange() bool
 	// Written notes that a machine gets a record, so that Close has to hand it back.
 	Written(id string)
 	// Target returns the older version, in its stored form.

@@ -91,6 +91,35 @@ func TestKilled_WithOmitEmpty(t *testing.T) {
 	assert.Equal(t, 3, must(served(t, killed, newer).Load(ctx, "g")).Value.Sum)
 }
 
+// A slate encodes itself.
+type (
+	chalkboard struct{ Slate slate }
+	slate      struct{ Sum int }
+	chalk      struct{}
+	dearChalk  struct{}
+)
+
+func (s slate) MarshalBinary() ([]byte, error)         { return []byte{byte(s.Sum)}, nil }
+func (s *slate) UnmarshalBinary(b []byte) error        { s.Sum = int(b[0]); return nil }
+func (chalk) Apply(s *chalkboard, _ sp.Meta) error     { s.Slate.Sum += 2; return nil }
+func (dearChalk) Apply(s *chalkboard, _ sp.Meta) error { s.Slate.Sum += 3; return nil }
+
+func TestKilled_WithAStateThatEncodesItself(t *testing.T) {
+	kind := func(e sp.Event[chalkboard]) sp.Kind[chalkboard] {
+		return sp.Kind[chalkboard]{Name: "chalkboard", Unrecorded: true, Events: sp.Events[chalkboard]{"chalk": e}}
+	}
+	ctx, path, previous := t.Context(), shortPath(t), kind(chalk{})
+	games := served(t, path, kind(dearChalk{}))
+	for _, id := range []string{"g", "idle"} {
+		must(games.Append(ctx, id, dearChalk{}))
+	}
+	rollBack(t, path, cli.Kind(previous))
+	must(games.Append(ctx, "g", dearChalk{}))
+	old := served(t, dbfile.Copied(t, path), previous)
+	assert.Equal(t, 6, must(old.Load(ctx, "g")).Value.Slate.Sum)
+	assert.Equal(t, 3, must(old.Load(ctx, "idle")).Value.Slate.Sum)
+}
+
 // rebuilt makes a kind look like that of another executable.
 func rebuilt(k sp.Kind[tab]) sp.Kind[tab] {
 	k.Labels = func(*tab) []string { return nil }

@@ -86,6 +86,12 @@ func (d *debt) promise(c *kindnote.Consent, replaced *rollback) {
 // Defers implements [core.Rollback].
 func (r *rollback) Defers() bool { return r.debt != nil && !r.closing.Load() }
 
+// HidesChange implements [core.Rollback].
+func (r *rollback) HidesChange() bool {
+	k, p := r.debt.migrator.Kind, r.debt.migrator.previous
+	return !p.Agrees && p.Lacks.Version == k.PackedVersion && !p.Lacks.PermitsLoss()
+}
+
 // Written implements [core.Rollback].
 func (r *rollback) Written(id string) { r.debt.written.add(id) }
 
