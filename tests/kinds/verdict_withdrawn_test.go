@@ -99,6 +99,45 @@ func TestVerdict_AWithdrawnVersionKeepsItsRule(t *testing.T) {
 	}
 }
 
+func TestVerdict_MigrateWithdrawsAVersionToo(t *testing.T) {
+	v1 := savepoint.V(1, 0, 0)
+	migrated := func(to savepoint.Version) func(*rallyKind) {
+		return func(k *rallyKind) {
+			same := func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
+			k.Version, k.Migrations = to, []savepoint.Migration{{From: v1, To: to, Up: same, Down: same}}
+		}
+	}
+	for _, withdrawn := range []savepoint.Version{savepoint.V(1, 1, 0), savepoint.V(2, 0, 0)} {
+		for _, last := range []int{3, 50} {
+			t.Run(fmt.Sprintf("%v, finished=%t", withdrawn, last == 50), func(t *testing.T) {
+				path := dbtest.NewPath(t)
+				c := openClub(t, path, savepoint.Options{})
+				c.hit("before", 1, 2)
+				c.stop()
+				c = openClub(t, path, savepoint.Options{}, branchedRule, migrated(withdrawn))
+				c.hit("during", 1, 2, last)
+				dbtest.Must(t)(c.Migrate(t.Context(), savepoint.MigrateOptions{To: v1}))
+				c.stop()
+				c = openClub(t, path, savepoint.Options{})
+				c.hit("before", 1)
+
+				of := c.verdicts()
+				for _, err := range of(correctedRule, migrated(withdrawn)) {
+					dbtest.AssertError(t, err, nil, "rolled back", `"during"`, "raise Kind.Version")
+				}
+				next := func(k *rallyKind) { k.Version.Minor++ }
+				for name, accepted := range map[string][]error{
+					"the previous release": of(),
+					"the withdrawn rule":   of(branchedRule, migrated(withdrawn)),
+					"given up":             of(correctedRule, migrated(withdrawn), next, givesUp),
+				} {
+					assert.Equal(t, make([]error, 3), accepted, name)
+				}
+			})
+		}
+	}
+}
+
 func TestVerdict_ARollbackWithdrawsEveryVersionThatItSkips(t *testing.T) {
 	c := openClub(t, dbtest.NewPath(t), savepoint.Options{}, branchedRule)
 	c.hit("g", 1, 2)
