@@ -178,7 +178,21 @@ func (s *setup) mayRefuseAt(m *machine, seq uint64) bool {
 	dropped := slices.ContainsFunc(later, func(r record) bool { return r.Lossy && r.NamedBy > s.Version })
 	// An export does not say which types a redacting release lacked; see docs/CAVEATS.md.
 	stripped := slices.ContainsFunc(later, func(r record) bool { return r.Stripped })
-	return m.hasForeign() || s.cannotReplay(m, m.First) || dropped || stripped
+	from := m.replayStart(seq)
+	foreign := slices.ContainsFunc(m.Records[from-m.First:], func(r record) bool { return r.Foreign })
+	return foreign || s.cannotReplay(m, from) || dropped || stripped
+}
+
+// replayStart returns the first record that a read of the state after record seq may replay. That is
+// the last one up to seq with a full state.
+func (m *machine) replayStart(seq uint64) uint64 {
+	for at := min(seq, m.seq()); at > m.First; at-- {
+		// A rollback and its cancellation may store events instead.
+		if r := m.record(at); r.Name == "_replaced" && !r.WentBack && !r.Reinstated && !r.Unlogged {
+			return at
+		}
+	}
+	return m.First
 }
 
 // refusesPast reports whether the state after record seq is refused, because the release replays the
