@@ -113,6 +113,8 @@ func (r *room[S, I]) tickToEnd(ctx context.Context) error {
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
+		}
+		if ctx.Err() != nil { // Both are ready if the room is behind.
 			return ctx.Err()
 		}
 		ack, ended := r.tick()

@@ -130,6 +130,58 @@ func TestSend_AHangingTickDoesNotBlockTheOthersAtAStop(t *testing.T) {
 	}, hang)
 }
 
+// The next tick of a room that is behind is always due, and must not prolong the stop.
+func TestMatch_PlaysNoOverdueTickAfterAStop(t *testing.T) {
+	slow := func(s *server, g *room.Game[race, string]) {
+		g.Tick = func(_ *race, inputs []room.Input[string]) savepoint.Event[race] {
+			time.Sleep(4 * period)
+			return stepped{inputs}
+		}
+	}
+	scenario(t, func(s *server) {
+		for i := range 40 {
+			s.start(strconv.Itoa(i), 100)
+		}
+		s.play(3)
+		stopped := time.Now()
+		s.close()
+		assert.LessOrEqual(s, time.Since(stopped), 4*period)
+		s.open()
+		for i := range 40 {
+			require.Equal(s, 1, s.stored(strconv.Itoa(i)).Tick)
+		}
+	}, slow)
+}
+
+func TestSend_SurvivesAStopDuringAStall(t *testing.T) {
+	scenario(t, func(s *server) {
+		s.start("m", 1e6)
+		resume := s.stall()
+		defer resume()
+		time.Sleep(10 * time.Minute)
+		require.NoError(s, s.Send("m", "ann", "a"))
+		time.AfterFunc(2*time.Second, resume)
+		s.close()
+		s.open()
+		assert.Equal(s, []string{"ann:a"}, s.stored("m").Inputs)
+	})
+}
+
+func TestMatch_DoesNotKeepCloseFromGivingUp(t *testing.T) {
+	scenario(t, func(s *server) {
+		s.start("m", 1e6)
+		resume := s.stall()
+		defer resume()
+		time.Sleep(10 * time.Minute)
+		require.NoError(s, s.Send("m", "ann", "a"))
+		stopped := time.Now()
+		assert.ErrorIs(s, s.db.Close(), context.DeadlineExceeded)
+		assert.LessOrEqual(s, time.Since(stopped), 31*time.Second)
+		resume()
+		time.Sleep(time.Minute)
+	})
+}
+
 func TestMatch_NeverRunsTwice(t *testing.T) {
 	scenario(t, func(s *server) {
 		errs := make([]error, 8)
