@@ -182,6 +182,18 @@ func TestMatch_DoesNotKeepCloseFromGivingUp(t *testing.T) {
 	})
 }
 
+func TestSend_SurvivesAPanicInAnotherFunctionOfBeforeClose(t *testing.T) {
+	scenario(t, func(s *server) {
+		s.db.BeforeClose(func() { panic("a bug") })
+		s.start("m", 20)
+		require.NoError(s, s.Send("m", "ann", "a"))
+		require.NoError(s, s.db.Close())
+		assert.Equal(s, 1, s.log.count("a bug"))
+		s.open()
+		assert.Equal(s, []string{"ann:a"}, s.stored("m").Inputs)
+	})
+}
+
 func TestMatch_NeverRunsTwice(t *testing.T) {
 	scenario(t, func(s *server) {
 		errs := make([]error, 8)

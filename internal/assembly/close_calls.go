@@ -2,6 +2,7 @@ package assembly
 
 import (
 	"context"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -29,7 +30,14 @@ func callBeforeClose(ctx context.Context, db *core.DB) {
 	var running sync.WaitGroup
 	called := false
 	for f := range core.Attached[closeCalls](db).funcs.Range {
-		running.Go(*f.(*func()))
+		running.Go(func() {
+			defer func() {
+				if v := recover(); v != nil { // The queued writes must still be stored.
+					db.Log.Error("a function of DB.BeforeClose has panicked; closing continues", "panic", v, "stack", string(debug.Stack()))
+				}
+			}()
+			(*f.(*func()))()
+		})
 		called = true
 	}
 	if !called {
