@@ -138,6 +138,41 @@ func TestVerdict_MigrateWithdrawsAVersionToo(t *testing.T) {
 	}
 }
 
+// Only another rule needs another version. A corrected Up does not, and neither does a new build of
+// the previous release.
+func TestVerdict_MigrateWithdrawsOnlyTheRule(t *testing.T) {
+	v1, v2 := savepoint.V(1, 1, 0), savepoint.V(2, 0, 0)
+	same := func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
+	resets := func(savepoint.Doc) (savepoint.Doc, error) { return savepoint.Doc{}, nil }
+	migrated := func(up func(savepoint.Doc) (savepoint.Doc, error)) func(*rallyKind) {
+		return func(k *rallyKind) {
+			k.Version, k.Migrations = v2, []savepoint.Migration{{From: v1, To: v2, Up: up, Down: same}}
+		}
+	}
+	for _, restore := range []bool{false, true} {
+		for _, last := range []int{3, 50} {
+			t.Run(fmt.Sprintf("restore=%t, finished=%t", restore, last == 50), func(t *testing.T) {
+				path := dbtest.NewPath(t)
+				c := openClub(t, path, savepoint.Options{}, branchedRule)
+				c.hit("g", 1, 2)
+				c.stop()
+				c = openClub(t, path, savepoint.Options{}, branchedRule, migrated(resets))
+				c.hit("g", 1, 2, last)
+				dbtest.Must(t)(c.Migrate(t.Context(), savepoint.MigrateOptions{To: v1, Restore: restore, TakeBack: restore}))
+				for _, started := range []bool{false, true} {
+					of := c.verdicts()
+					assert.Equal(t, make([]error, 3), of(branchedRule), "the previous release, started=%t", started)
+					if started {
+						assert.Equal(t, make([]error, 3), of(branchedRule, migrated(same)), "a corrected Up")
+					} else {
+						c = openClub(t, path, savepoint.Options{}, branchedRule)
+					}
+				}
+			})
+		}
+	}
+}
+
 func TestVerdict_ARollbackWithdrawsEveryVersionThatItSkips(t *testing.T) {
 	c := openClub(t, dbtest.NewPath(t), savepoint.Options{}, branchedRule)
 	c.hit("g", 1, 2)
