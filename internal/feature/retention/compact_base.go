@@ -166,7 +166,9 @@ func (c *compaction) useStored(ctx context.Context) (bool, error) {
 	c.useState(s)
 	c.nameOwnPhase()
 	// Only this reason tells an import that the state may have the fields of a newer release.
-	if last, _, _ := log.Record(ctx, c.to); last.HandsBack() {
+	if last, _, err := log.Record(ctx, c.to); err != nil {
+		return false, core.WrapEngineError(c.kind, c.id, err)
+	} else if last.HandsBack() {
 		c.base.Reason = record.Migrated
 	}
 	return true, err
