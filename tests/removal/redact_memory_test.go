@@ -112,12 +112,13 @@ func TestRedact_Memory(t *testing.T) {
 					}
 				}
 				before := reachable()
-				atEnd = func() { held = max(held, reachable()-before) }
+				measured := false // The heap may even shrink, when memory of earlier tests is freed.
+				atEnd = func() { held, measured = max(held, reachable()-before), true }
 				require.NoError(t, s.Redact(t.Context(), "g", seqs, clearNote))
 				atEnd = nil
 				require.Len(t, written, len(seqs))
 				assert.Equal(t, seqs, written)
-				assert.Positive(t, held)
+				assert.True(t, measured)
 				assert.Less(t, held, 1<<20+snapshots<<15, "records %v; unrecorded: %v", seqs, unrecorded)
 			})
 		}
