@@ -177,6 +177,8 @@ func callVerb(t *testing.T, method reflect.Value, ctx context.Context, id string
 			err = v
 		case *savepoint.Ack:
 			err = v.Err()
+		case func(): // It undoes the call.
+			v()
 		default:
 			if out.Kind() == reflect.Func { // an iterator
 				for _, e := range out.Seq2() {
