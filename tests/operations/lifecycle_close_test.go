@@ -82,6 +82,7 @@ func TestDB_Close_EveryMethod(t *testing.T) {
 			"PositionText":  func() error { assert.NotEmpty(t, db.PositionText(1)); return savepoint.ErrClosed },
 			"ParsePosition": func() error { _, err := db.ParsePosition(ctx, db.PositionText(1)); return err },
 			"Logger":        func() error { db.Logger().Debug("closed"); return savepoint.ErrClosed },
+			"BeforeClose":   func() error { db.BeforeClose(t.Fail)(); return savepoint.ErrClosed },
 			"Shared":        func() error { assert.False(t, db.Shared()); return savepoint.ErrClosed },
 			"Path":          func() error { assert.NotEmpty(t, db.Path()); return savepoint.ErrClosed },
 			"Query":         func() error { _, err := db.Query(ctx, savepoint.Query{}); return err },
