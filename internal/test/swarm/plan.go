@@ -84,17 +84,22 @@ func (p plan) playHere(env environment) outcome {
 	return o
 }
 
-// await returns the result of a run, or a failure if no operation begins for as long as limit. A
-// run that is only slow, as under the race detector on a busy host, does not fail.
+// await returns the result of a run, or a failure if no operation or step begins for as long as
+// limit. A run that is only slow, as with the lowest thresholds on a busy host, does not fail.
 func (w *world) await(done <-chan *failure, limit time.Duration) *failure {
+	progress := func() int64 {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		return w.ops.Load() + int64(len(w.trace))
+	}
 	for {
-		before := w.ops.Load()
+		before := progress()
 		select {
 		case f := <-done:
 			return f
 		case <-time.After(limit):
 		}
-		if w.ops.Load() == before {
+		if progress() == before {
 			return &failure{"the run hangs", allStacks()}
 		}
 	}

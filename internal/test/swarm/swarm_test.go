@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -47,6 +48,26 @@ func TestDrawFeatures_WithAndWithout(t *testing.T) {
 			assert.False(t, on[name], "seed %d has %s", seed, name)
 		}
 	}
+}
+
+// One operation, such as a check of everything, can take longer than the limit.
+func TestAwait_SlowIsNotHung(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var w world
+		done := make(chan *failure, 1)
+		go func() {
+			for range 10 {
+				w.log("a step")
+				time.Sleep(50 * time.Second)
+			}
+			done <- nil
+		}()
+		require.Nil(t, w.await(done, time.Minute))
+
+		hung := w.await(done, time.Minute)
+		require.NotNil(t, hung)
+		assert.Equal(t, "the run hangs", hung.Kind)
+	})
 }
 
 func TestCoverage_Missing(t *testing.T) {
