@@ -47,11 +47,13 @@ for skip; do
 done
 
 # A small module goes first and alone, so that what the modules share is compiled only once.
-# They run two at a time, because the tests that use servers mostly wait. The reverse order starts
-# the longest of those, in s3, early.
+# The others run two at a time, because the tests that use servers mostly wait. The longest start
+# early, so that none is left running alone.
 first=./protobuf
+longest=(./engine/postgres ./s3)
 echo "$first" | in_parallel 1
 {
+	printf '%s\n' "${longest[@]}"
 	find . -mindepth 2 -name go.mod -not -path '*/testdata/*' -not -path './bin/*' | sed 's|/go.mod$||'
 	find ./tests/integration -mindepth 1 -maxdepth 1 -type d
-} | sort -r | grep -vxF -e "$first" -e ./tests/integration ${skipped[@]+"${skipped[@]}"} | in_parallel 2
+} | awk '!seen[$0]++' | grep -vxF -e "$first" -e ./tests/integration ${skipped[@]+"${skipped[@]}"} | in_parallel 2
