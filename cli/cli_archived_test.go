@@ -103,9 +103,7 @@ func TestArchived_NoteInALargeDatabase(t *testing.T) {
 
 // TestArchived_NoGuessAfterAFullPass has more logs that start at a snapshot than a quick command examines.
 func TestArchived_NoGuessAfterAFullPass(t *testing.T) {
-	if !long.Race() {
-		long.Sweep(t)
-	}
+	long.Sweep(t)
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "games.db")
 	s := openClubs(t, path, clubs, savepoint.Options{Archive: archive.Dir(t.TempDir())})

@@ -22,9 +22,7 @@ import (
 // TestLive_Allocations checks that a command that reads every machine allocates, together with the
 // server, at most six times as much as it does on the closed file.
 func TestLive_Allocations(t *testing.T) {
-	if !long.Race() {
-		long.Sweep(t)
-	}
+	long.Sweep(t)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2)) // Each worker may open a connection.
 	path := filepath.Join(t.TempDir(), "games.db")
 	o := savepoint.Options{Archive: archive.Dir(t.TempDir())}

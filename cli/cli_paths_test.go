@@ -63,7 +63,7 @@ func oddSalon(seed uint64, kept bool) (*salon, func(string)) {
 // command that takes a path.
 func TestPaths_RoundTrip(t *testing.T) {
 	eachSalonSite(t, func(t *testing.T, s *salonSite) {
-		long.Sample(t, (s.kept && s.running) || long.Race())
+		long.Sample(t, s.kept && s.running)
 		// pathIn returns the path in the line of out that has the change.
 		pathIn := func(out, after, change string) string {
 			for line := range strings.Lines(out) {

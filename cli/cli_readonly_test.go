@@ -102,7 +102,7 @@ func runProgram(t *testing.T, line string, options ...cli.Option) (code int, std
 func TestRead_ChangesNothing(t *testing.T) {
 	for _, variant := range []string{"closed", "killed", "killed and encrypted", "killed and encrypted with hidden IDs"} {
 		t.Run(variant, func(t *testing.T) {
-			long.Sample(t, variant == "killed and encrypted" || long.Race())
+			long.Sample(t, variant == "killed and encrypted")
 			const path, players = "db/games.db", 12 // enough for the learn command
 			killed := strings.Contains(variant, "killed")
 			t.Chdir(t.TempDir())

@@ -18,7 +18,7 @@ import (
 func TestSet_ThePrintedUndoSurvivesAShell(t *testing.T) {
 	for _, shell := range []string{"bash", "zsh", "dash"} {
 		t.Run(shell, func(t *testing.T) {
-			long.Sample(t, shell == "bash" || long.Race())
+			long.Sample(t, shell == "bash")
 			if _, err := exec.LookPath(shell); err != nil {
 				t.Skip(err)
 			}

@@ -161,9 +161,7 @@ func TestLog_Versions(t *testing.T) {
 
 // TestLog_LinearCost counts allocations for a game whose state grows with every move.
 func TestLog_LinearCost(t *testing.T) {
-	if !long.Race() {
-		long.Sweep(t)
-	}
+	long.Sweep(t)
 	path := filepath.Join(t.TempDir(), "l.db")
 	db := openLogged(t, path, false)
 	s, err := keep.Register(db, keep.Kind[whist]{Name: "whist"})

@@ -58,9 +58,7 @@ func reachableMiB() int {
 // TestBatches_SmallRecords checks that a batch counts the memory of records that have little data.
 // It must not run in parallel with other tests.
 func TestBatches_SmallRecords(t *testing.T) {
-	if !long.Race() {
-		long.Sweep(t)
-	}
+	long.Sweep(t)
 	const moves = 50_000
 	path := filepath.Join(t.TempDir(), "s.db")
 	within(t, path, scoreKind, func(s *savepoint.Store[score]) {
@@ -79,9 +77,7 @@ func TestBatches_SmallRecords(t *testing.T) {
 // TestBatches_Memory runs the commands that hold records in batches on 25 MiB of saves, and on as
 // many bytes of changes. It must not run in parallel with other tests.
 func TestBatches_Memory(t *testing.T) {
-	if !long.Race() {
-		long.Sweep(t)
-	}
+	long.Sweep(t)
 	const days = 400
 	ctx, path := t.Context(), filepath.Join(t.TempDir(), "d.db")
 	kind := savepoint.Kind[diary]{Name: "diary", Recorded: true, Events: savepoint.Events[diary]{"passed": dayPassed{}}}

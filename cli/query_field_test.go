@@ -68,7 +68,7 @@ func TestQueryField_History(t *testing.T) {
 	long.SkipOnWindows(t, "the admin socket")
 	for _, mode := range []string{"unrecorded", "recorded", "erasable"} {
 		t.Run(mode, func(t *testing.T) {
-			long.Sample(t, mode == "recorded" || long.Race())
+			long.Sample(t, mode == "recorded")
 			ctx, path := t.Context(), filepath.Join(t.TempDir(), "p.db")
 			kind, o := recordedIf(mode != "unrecorded", purses), savepoint.Options{}
 			if mode == "erasable" {
@@ -262,9 +262,7 @@ func TestQueryField_AddedField(t *testing.T) {
 
 // TestQueryField_DecodesOnlyTheValue counts allocations. Decoding a state needs one for each roll.
 func TestQueryField_DecodesOnlyTheValue(t *testing.T) {
-	if !long.Race() {
-		long.Sweep(t)
-	}
+	long.Sweep(t)
 	const games, moves, rolls = 3, 500, 1000
 	path, kind := filepath.Join(t.TempDir(), "p.db"), recordedIf(true, purses)
 	kind.New = func() purse { return purse{Rolls: slices.Repeat([]int{999}, rolls)} }

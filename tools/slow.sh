@@ -19,6 +19,6 @@ run() {
 }
 
 SAVEPOINT_LONG=$1 run "$sampled"
-# The other tests in files with the tag need only their quick sizes, which keep their files in memory.
+# The other tests in files with the tag need only their quick sizes.
 SAVEPOINT_LONG='' run -rest slow "$sampled"
 echo "not done: the benchmarks, and the long tests at full size (make long runs them)"

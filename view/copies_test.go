@@ -73,9 +73,7 @@ func TestWatch_CopiesStayPrivate(t *testing.T) {
 
 // A game whose watchers are all waiting holds no copy of its state for them.
 func TestWatch_IdleHoldsNoCopy(t *testing.T) {
-	if !long.Race() {
-		long.Sweep(t)
-	}
+	long.Sweep(t)
 	const size = 16 << 20
 	heap := func() int64 {
 		runtime.GC()

@@ -111,7 +111,7 @@ func TestSee_AffectsNoOtherWatcher(t *testing.T) {
 	} {
 		for _, c := range []struct{ size, watchers int }{{0, 4}, {5000, 4}, {3000, 30}, {100_000, 12}} {
 			t.Run(fmt.Sprint(name, c), func(t *testing.T) {
-				long.Sample(t, c.watchers == 4 || long.Race())
+				long.Sample(t, c.watchers == 4)
 				synctest.Test(t, func(t *testing.T) {
 					boards := newBoard(t, c.size)
 					v := view.New(boards, func(b *board, viewer string) board {

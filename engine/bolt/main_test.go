@@ -11,7 +11,7 @@ import (
 
 func TestMain(m *testing.M) {
 	boltbridge.ReplayCheckpoints = !long.Benchmarks()
-	os.Exit(long.Run(m))
+	os.Exit(long.RunOnDisk(m))
 }
 
 // needsReplace skips a test that vacuums, renames, removes or truncates an open file, on a system

@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
-	os.Exit(long.Run(m))
+	os.Exit(long.RunOnDisk(m))
 }
 
 // promises holds what a workload printed.

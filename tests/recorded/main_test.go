@@ -4,11 +4,7 @@ package recorded_test
 import (
 	"testing"
 
-	"github.com/liap-tui/savepoint/internal/test/long"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 )
 
-func TestMain(m *testing.M) {
-	long.KeepInMemory()
-	dbtest.Main(m)
-}
+func TestMain(m *testing.M) { dbtest.Main(m) }

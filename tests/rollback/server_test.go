@@ -84,7 +84,6 @@ func TestMain(m *testing.M) {
 	var err error
 	switch release := os.Getenv(releaseVariable); release {
 	case "":
-		long.KeepInMemory()
 		long.Run(m)
 	case "newer":
 		err = serve(release, newer, bid{1})

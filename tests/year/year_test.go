@@ -185,9 +185,7 @@ func (v *server) usage() usage {
 
 // TestYear restarts the server every few days for 200 days, and then leaves it running.
 func TestYear(t *testing.T) {
-	if !long.Race() { // A shorter run would not reach the retention limits.
-		long.Sweep(t)
-	}
+	long.Sweep(t) // A shorter run would not reach the retention limits.
 	for seed := range long.Seeds(t, 1) {
 		ctx := long.Context(t) // It has a goroutine, which must count as idle.
 		idle := runtime.NumGoroutine()

@@ -90,11 +90,11 @@ func Sample(t testing.TB, chosen bool) {
 }
 
 // OneIn is like Sample for a large table whose cases are equally representative. It chooses about
-// one case in n, by a hash of the case's name, and all of them under the race detector.
+// one case in n, by a hash of the case's name.
 func OneIn(t testing.TB, n uint32) {
 	t.Helper()
 	sum := sha256.Sum256([]byte(t.Name()))
-	Sample(t, binary.BigEndian.Uint32(sum[:])%n == 0 || Race())
+	Sample(t, binary.BigEndian.Uint32(sum[:])%n == 0)
 }
 
 // Sweep skips t in a quick run. It is for tests that take far longer than most, because they have

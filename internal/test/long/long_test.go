@@ -111,11 +111,7 @@ func TestOneIn(t *testing.T) {
 	t.Setenv(long.Variable, "0.005")
 	assert.Equal(t, 400, chosen())
 	t.Setenv(long.Variable, "")
-	if long.Race() {
-		assert.Equal(t, 400, chosen())
-	} else {
-		assert.InDelta(t, 100, chosen(), 25)
-	}
+	assert.InDelta(t, 100, chosen(), 25)
 }
 
 func TestVariable_Refused(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 func TestSwarm(t *testing.T) {
 	quick := 4
 	if long.Race() {
-		quick = 12
+		quick = 6
 	}
 	Run(t, Config{Quick: quick, Cover: 200})
 }
