@@ -35,8 +35,8 @@ var (
 type Config struct {
 	// Quick is the number of seeds in a quick run; see long.Pick.
 	Quick int
-	// Cover is the number of seeds in any other run, and is enough to exercise every feature. A test
-	// that runs at least as many of the fixed seeds fails if a feature was never exercised.
+	// Cover is the number of seeds in any other run. A test that runs at least as many of the fixed
+	// seeds adds some for each feature that they have missed, and fails if that does not help.
 	Cover int
 	// Engine stores the databases. If it is nil, they are in files or in memory.
 	Engine *Engine
@@ -75,9 +75,9 @@ func Run(t *testing.T, c Config) {
 		runPlan(path, t.Name(), c.Engine)
 		return
 	}
+	with := featureList(t, *withFlag)
 	s := &swarm{
 		env:     environment{test: t.Name(), engine: c.Engine, waitLimit: 30 * time.Second},
-		with:    featureList(t, *withFlag),
 		without: featureList(t, *withoutFlag),
 		groups:  map[string]*group{},
 	}
@@ -91,17 +91,30 @@ func Run(t *testing.T, c Config) {
 		n = 1
 	}
 	began := time.Now()
-	s.play(t, first, n)
+	s.play(t, first, n, with)
+	narrowed := len(with)+len(s.without) > 0 || flagIsSet("swarm.ops")
+	if s.played >= c.Cover && first == 1 && !narrowed {
+		s.playMissing(t, first+uint64(n))
+	}
 	t.Logf("%d seeds from %d, %d operations, %v", s.played, first, s.ops,
 		time.Since(began).Round(time.Millisecond))
-	external := c.Engine != nil
-	t.Log(s.coverage.report(external))
+	t.Log(s.coverage.report(c.Engine != nil))
 	s.reportFailures(t) // after the report, so that the end of a log shows the failures
+}
 
-	narrowed := len(s.with)+len(s.without) > 0 || flagIsSet("swarm.ops")
-	if s.played >= c.Cover && first == 1 && !narrowed && !t.Failed() {
-		if missing := s.coverage.missingFeatures(external); len(missing) > 0 {
-			t.Errorf("%d seeds never exercised these features: %v", s.played, missing)
+// playMissing switches on each feature that no run has exercised, and plays further seeds until one
+// does. It stops if a run has failed, because that run's features do not count.
+func (s *swarm) playMissing(t *testing.T, first uint64) {
+	const batch, limit = 4, 100
+	missing := func() []string { return s.coverage.missingFeatures(s.env.engine != nil) }
+	for _, name := range missing() {
+		for n := uint64(0); len(s.groups) == 0 && slices.Contains(missing(), name); n += batch {
+			if n == limit {
+				t.Errorf("%d seeds with the feature %s never exercised it", limit, name)
+				return
+			}
+			t.Logf("%d more seeds, from %d, with %s", batch, first+n, name)
+			s.play(t, first+n, batch, []string{name})
 		}
 	}
 }
@@ -147,8 +160,8 @@ func (e environment) runAgain(ctx context.Context, variables ...string) ([]byte,
 
 // A swarm runs seeds and collects their results.
 type swarm struct {
-	env           environment
-	with, without []string
+	env     environment
+	without []string
 
 	mu       sync.Mutex
 	played   int
@@ -161,17 +174,18 @@ type swarm struct {
 type group struct {
 	seeds []uint64
 	first outcome
+	with  []string // the features that were switched on for the first
 }
 
-// play runs n seeds in parallel.
-func (s *swarm) play(t *testing.T, first uint64, n int) {
+// play runs n seeds in parallel, with the given features switched on.
+func (s *swarm) play(t *testing.T, first uint64, n int, with []string) {
 	seeds := make(chan uint64)
 	var workers sync.WaitGroup
 	for range max(1, *parallelFlag) {
 		workers.Go(func() {
 			for seed := range seeds {
-				on := drawFeatures(seed, s.env.engine != nil, s.with, s.without)
-				if o := newPlan(seed, on, *opsFlag).play(s.env); s.add(o) {
+				on := drawFeatures(seed, s.env.engine != nil, with, s.without)
+				if o := newPlan(seed, on, *opsFlag).play(s.env); s.add(o, with) {
 					t.Logf("seed %d fails: %s", seed, o.failure.Kind)
 				}
 			}
@@ -186,7 +200,7 @@ func (s *swarm) play(t *testing.T, first uint64, n int) {
 }
 
 // add counts a run and reports whether it is the first one to fail in its way.
-func (s *swarm) add(o outcome) bool {
+func (s *swarm) add(o outcome, with []string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.played++
@@ -197,7 +211,7 @@ func (s *swarm) add(o outcome) bool {
 	}
 	g := s.groups[o.failure.Kind]
 	if g == nil {
-		g = &group{first: o}
+		g = &group{first: o, with: with}
 		s.groups[o.failure.Kind] = g
 	}
 	g.seeds = append(g.seeds, o.plan.seed)
@@ -227,19 +241,22 @@ func (s *swarm) reportFailures(t *testing.T) {
 		t.Errorf("%s\n%d of %d seeds: %v\nfeatures: %v\n%s  %s\nseed %d: %s\nrepeat it with: %s",
 			kind, len(g.seeds), s.played, g.seeds[:min(len(g.seeds), 12)],
 			o.plan.on.sorted(), o.plan.describeThresholds(), strings.Join(trace, "\n  "),
-			o.plan.seed, o.failure.Detail, s.command(o.plan.seed))
+			o.plan.seed, o.failure.Detail, s.command(o.plan.seed, g.with))
 	}
 }
 
 // command returns the command that repeats a seed, in the directory of the test's module.
-func (s *swarm) command(seed uint64) string {
+func (s *swarm) command(seed uint64, with []string) string {
 	pkg := "."
 	if info, ok := debug.ReadBuildInfo(); ok && info.Path != "" {
 		pkg = strings.TrimSuffix(info.Path, ".test")
 	}
 	command := fmt.Sprintf("%s=%d go test -count=1 -run '^%s$' %s",
 		long.SeedVariable, seed, regexp.QuoteMeta(s.env.test), pkg)
-	for _, name := range []string{"swarm.ops", "swarm.with", "swarm.without"} {
+	if len(with) > 0 {
+		command += " -swarm.with=" + strings.Join(with, ",")
+	}
+	for _, name := range []string{"swarm.ops", "swarm.without"} {
 		if flagIsSet(name) {
 			command += fmt.Sprintf(" -%s=%s", name, flag.Lookup(name).Value)
 		}

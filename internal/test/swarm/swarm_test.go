@@ -22,7 +22,7 @@ func TestSwarm(t *testing.T) {
 	if long.Race() {
 		quick = 6
 	}
-	Run(t, Config{Quick: quick, Cover: 200})
+	Run(t, Config{Quick: quick, Cover: 100})
 }
 
 // TestFeatures_Table checks the assumptions about the tables of features and operations.
