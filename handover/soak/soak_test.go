@@ -29,13 +29,13 @@ import (
 // waitLimit limits each wait, so that a hang fails the test with the servers' logs.
 const waitLimit = 2 * time.Minute
 
-// TestHandovers checks that no request fails and no move is lost in 50 handovers, nor in the
+// TestHandovers checks that no request fails and no move is lost in many handovers, nor in the
 // attempts of broken releases between them, and that the backup continues without a new full copy.
 func TestHandovers(t *testing.T) {
 	random := rand.New(rand.NewPCG(long.Seed(t), 0))
 	s := newSoak(t)
 	s.startClients(random)
-	for _, r := range plan(random, long.Pick(3, 50), long.Pick(1, 2)) {
+	for _, r := range plan(random, long.N(t, long.Pick(3, 20), 50), long.N(t, 1, 2)) {
 		s.deploy(r)
 		s.awaitProgress()
 		s.checkCopies()
