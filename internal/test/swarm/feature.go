@@ -262,6 +262,9 @@ func (s featureSet) require(name string) {
 	if !f.runsOn(false, true) {
 		delete(s, "memory")
 	}
+	if f.scope == served {
+		delete(s, "shared")
+	}
 	for _, need := range f.needs {
 		s.require(need)
 	}

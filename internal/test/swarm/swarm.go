@@ -92,7 +92,7 @@ func Run(t *testing.T, c Config) {
 	}
 	began := time.Now()
 	s.play(t, first, n, with)
-	narrowed := len(with)+len(s.without) > 0 || flagIsSet("swarm.ops")
+	narrowed := len(with)+len(s.without) > 0 || flagIsSet("swarm.ops") || flagIsSet("swarm.for")
 	if s.played >= c.Cover && first == 1 && !narrowed {
 		s.playMissing(t, first+uint64(n))
 	}
@@ -110,7 +110,7 @@ func (s *swarm) playMissing(t *testing.T, first uint64) {
 	for _, name := range missing() {
 		for n := uint64(0); len(s.groups) == 0 && slices.Contains(missing(), name); n += batch {
 			if n == limit {
-				t.Errorf("%d seeds with the feature %s never exercised it", limit, name)
+				t.Errorf("%d seeds with the feature %s never exercised it; all that are missing: %v", limit, name, missing())
 				return
 			}
 			t.Logf("%d more seeds, from %d, with %s", batch, first+n, name)

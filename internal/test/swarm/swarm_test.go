@@ -30,6 +30,7 @@ func TestFeatures_Table(t *testing.T) {
 	var earlier []string
 	for _, f := range features {
 		assert.NotContains(t, earlier, f.name)
+		assert.Positive(t, f.percent, f.name)
 		assert.Subset(t, earlier, f.needs, "%s must come after what it needs", f.name)
 		earlier = append(earlier, f.name)
 	}
@@ -47,6 +48,7 @@ func TestDrawFeatures_WithAndWithout(t *testing.T) {
 		for _, name := range []string{"encryption", "hideids", "memory", "shared"} {
 			assert.False(t, on[name], "seed %d has %s", seed, name)
 		}
+		assert.True(t, drawFeatures(seed, true, []string{"live"}, nil)["live"], "seed %d on an external engine", seed)
 	}
 }
 
