@@ -66,8 +66,9 @@ func (w *world) tryMistakes() {
 
 	programs, err := kindnote.ReadPrograms(ctx, notes.Store{Engine: inner.Engine()}, arenaKind.Name)
 	w.must("read the programs of a kind", err)
-	// A handover has had its rehearsal, and a rollback declares other rules.
-	judged := len(programs.Accepted) > 0 && !w.on("handover") && w.RolledBackAt == 0
+	// A handover has had its rehearsal, a rollback declares other rules, and the moves of another
+	// processor may replay differently by the same rules.
+	judged := len(programs.Accepted) > 0 && !w.on("handover") && w.RolledBackAt == 0 && !w.on("processor")
 	if judged && !w.on("corrupt") {
 		changed := arenaKind
 		changed.Events = sp.Events[arena]{"opened": renumbered{}}
