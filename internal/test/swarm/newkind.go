@@ -41,7 +41,9 @@ type arenaStore struct {
 func (w *world) registerArenas() {
 	if w.arenas = nil; w.has("newkind") {
 		if w.Arenas > 0 {
-			checkUndecided(w, arenaKind)
+			if !w.on("corrupt") || !w.on("hideids") { // Otherwise no record may be left to show it.
+				checkUndecided(w, arenaKind)
+			}
 			w.tryMistakes()
 		}
 		kind := arenaKind
