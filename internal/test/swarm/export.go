@@ -162,15 +162,19 @@ func (w *world) sameExport(first, second []byte) {
 	for i, export := range [][]byte{first, second} {
 		lines := slices.Collect(strings.Lines(string(export)))
 		for j, line := range lines {
+			line, initial := splitBase(unstableFields.ReplaceAllString(line, ""))
+			if initial != "" {
+				count[initial] += 1 - 2*i
+			}
 			if !prunable(lines[j:]) {
-				count[unstableFields.ReplaceAllString(withoutDeltaBase(line), "")] += 1 - 2*i
+				count[line] += 1 - 2*i
 			}
 		}
 	}
 	var differences []string
 	for line, n := range count {
 		if n != 0 {
-			differences = append(differences, fmt.Sprintf("%+d %.600s", -n, line))
+			differences = append(differences, fmt.Sprintf("%+d %.2000s", -n, line))
 		}
 	}
 	if differences != nil {
@@ -178,17 +182,28 @@ func (w *world) sameExport(first, second []byte) {
 	}
 }
 
-// withoutDeltaBase removes the second state that the line of a base may have. An import ignores it.
-func withoutDeltaBase(line string) string {
+// splitBase removes the other states that the line of a base may have. An import ignores the
+// recorded one. The initial one is on a game's first line, which is another if that one is pruned,
+// so splitBase returns it as a line of its own.
+func splitBase(line string) (rest, initial string) {
 	var base struct {
+		Kind, ID string
 		Snapshot struct {
-			State json.RawMessage `json:"recorded_state"`
+			State   json.RawMessage `json:"recorded_state"`
+			Initial json.RawMessage
 		}
 	}
-	if json.Unmarshal([]byte(line), &base) != nil || base.Snapshot.State == nil {
-		return line
+	if json.Unmarshal([]byte(line), &base) != nil {
+		return line, ""
 	}
-	return strings.Replace(line, `"recorded_state":`+string(base.Snapshot.State)+",", "", 1)
+	if s := base.Snapshot.State; s != nil {
+		line = strings.Replace(line, `"recorded_state":`+string(s)+",", "", 1)
+	}
+	if s := base.Snapshot.Initial; s != nil {
+		line = strings.Replace(line, `"initial":`+string(s)+",", "", 1)
+		initial = fmt.Sprintf("the initial state of %s/%s: %s\n", base.Kind, base.ID, s)
+	}
+	return line, initial
 }
 
 // prunable reports whether the first line is a snapshot that the policy may add or prune during an
