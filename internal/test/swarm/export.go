@@ -183,8 +183,8 @@ func (w *world) sameExport(first, second []byte) {
 }
 
 // splitBase removes the other states that the line of a base may have. An import ignores the
-// recorded one. The initial one is on a game's first line, which is another if that one is pruned,
-// so splitBase returns it as a line of its own.
+// recorded one. The initial one moves to the next line if an import prunes the first, so splitBase
+// returns it as a line of its own.
 func splitBase(line string) (rest, initial string) {
 	var base struct {
 		Kind, ID string

@@ -66,9 +66,12 @@ func (w *world) tryMistakes() {
 
 	programs, err := kindnote.ReadPrograms(ctx, notes.Store{Engine: inner.Engine()}, arenaKind.Name)
 	w.must("read the programs of a kind", err)
+	processors, err := inner.Engine().Note(ctx, "processors")
+	w.must("read the architectures", err)
+	moved := strings.Contains(string(processors), `"other"`)
 	// A handover has had its rehearsal, a rollback declares other rules, and the moves of another
 	// processor may replay differently by the same rules.
-	judged := len(programs.Accepted) > 0 && !w.on("handover") && w.RolledBackAt == 0 && !w.on("processor")
+	judged := len(programs.Accepted) > 0 && !w.on("handover") && w.RolledBackAt == 0 && !moved
 	if judged && !w.on("corrupt") {
 		changed := arenaKind
 		changed.Events = sp.Events[arena]{"opened": renumbered{}}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	sp "github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/bridge"
 )
 
 // With the feature "newkind", the update has a further kind. Each of its deploys adds an arena,
@@ -41,7 +42,9 @@ type arenaStore struct {
 func (w *world) registerArenas() {
 	if w.arenas = nil; w.has("newkind") {
 		if w.Arenas > 0 {
-			if !w.on("corrupt") || !w.on("hideids") { // Otherwise no record may be left to show it.
+			// If all records are corrupt, nothing shows that the moves were unrecorded.
+			allCorrupt := w.on("corrupt") && w.on("hideids") && bridge.Of(w.db).Options().ReadOnly
+			if !allCorrupt {
 				checkUndecided(w, arenaKind)
 			}
 			w.tryMistakes()
