@@ -72,13 +72,10 @@ func (s *Source) Find(ctx context.Context, kind, id string, to uint64) (c *machi
 			return c, nil
 		}
 	}
-	generations, err := backup.List(ctx, s.backup.env.Options.Target)
-	if err != nil {
-		return nil, err
-	}
 	var partial *machinelog.Copy
-	for _, at := range timesToTry(generations) {
-		if err = s.restore(ctx, at); err == nil {
+	times := []time.Time{{}}
+	for i := 0; i < len(times); i++ {
+		if err = s.restore(ctx, times[i]); err == nil {
 			c, err = s.load(ctx, kind, id, to)
 		}
 		if err == nil || ctx.Err() != nil {
@@ -86,6 +83,13 @@ func (s *Source) Find(ctx context.Context, kind, id string, to uint64) (c *machi
 		}
 		if partial == nil && errors.Is(err, errPartialCopy) {
 			partial = c
+		}
+		if i == 0 { // An earlier listing could miss the generation that was restored, which Open has just begun.
+			generations, err := backup.List(ctx, s.backup.env.Options.Target)
+			if err != nil {
+				return nil, err
+			}
+			times = timesToTry(generations)
 		}
 	}
 	if partial != nil { // The rebuild may not need the missing records.
