@@ -72,8 +72,12 @@ func (s *Source) Find(ctx context.Context, kind, id string, to uint64) (c *machi
 			return c, nil
 		}
 	}
+	generations, err := backup.List(ctx, s.backup.env.Options.Target)
+	if err != nil {
+		return nil, err
+	}
 	var partial *machinelog.Copy
-	times := []time.Time{{}}
+	times := timesToTry(generations)
 	for i := 0; i < len(times); i++ {
 		if err = s.restore(ctx, times[i]); err == nil {
 			c, err = s.load(ctx, kind, id, to)
@@ -84,12 +88,10 @@ func (s *Source) Find(ctx context.Context, kind, id string, to uint64) (c *machi
 		if partial == nil && errors.Is(err, errPartialCopy) {
 			partial = c
 		}
-		if i == 0 { // An earlier listing could miss the generation that was restored, which Open has just begun.
-			generations, err := backup.List(ctx, s.backup.env.Options.Target)
-			if err != nil {
-				return nil, err
+		if i == 0 { // Just after Open, the restore may have used a generation that the listing lacks.
+			if again, err := backup.List(ctx, s.backup.env.Options.Target); err == nil {
+				times = timesToTry(again)
 			}
-			times = timesToTry(generations)
 		}
 	}
 	if partial != nil { // The rebuild may not need the missing records.
