@@ -3,6 +3,7 @@ package catalog
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -62,17 +63,17 @@ const censusTries = 8
 func (s *playSet) confirm(ctx context.Context, counted []string, surplus int64) (complete bool, err error) {
 	pos := s.pos // s.pos stays, so that the next list sees the gaps after it.
 	for try := 1; ; try++ {
-		var during []string
+		var during Written
 		if during, pos, err = s.kind.writtenAfter(ctx, pos); err != nil {
 			return false, err
 		}
-		if _, err := s.reread(ctx, during); err != nil {
+		if _, err := s.reread(ctx, during.IDs); err != nil {
 			return false, err
 		}
-		if surplus+s.departed(counted, nil) <= 0 {
+		if surplus+int64(len(s.departed(counted))) <= 0 {
 			break
 		}
-		if len(during) == 0 || try == censusTries {
+		if len(during.IDs) == 0 || try == censusTries {
 			return false, nil
 		}
 		counted = s.ids()
@@ -85,39 +86,45 @@ func (s *playSet) confirm(ctx context.Context, counted []string, surplus int64) 
 		_, surplus = c.compare(s.kind)
 		surplus -= c.unreadable
 	}
+	s.mu.Lock()
+	known := maps.Clone(s.members)
+	s.mu.Unlock()
 	if _, err := s.reread(ctx, s.ids()); err != nil {
 		return false, err
 	}
-	var later []string
-	if surplus+s.departed(counted, nil) > 0 {
-		if later, _, err = s.kind.writtenAfter(ctx, pos); err != nil {
+	left := s.departed(counted)
+	if surplus+int64(len(left)) > 0 {
+		later, _, err := s.kind.writtenAfter(ctx, pos)
+		if err != nil {
 			return false, err
 		}
+		// If a member's records skip a seq, a write without a record may have finished it earlier.
+		left = slices.DeleteFunc(left, func(id string) bool {
+			first := later.first[id]
+			return first > 0 && first <= known[id].seq+1
+		})
 	}
-	s.doubted = surplus+s.departed(counted, later) > 0
+	s.doubted = surplus+int64(len(left)) > 0
 	return !s.doubted, nil
 }
 
-// writtenAfter returns the sorted IDs of the machines that have records after pos, and the last
-// position.
-func (k *Kind) writtenAfter(ctx context.Context, pos uint64) (ids []string, last uint64, err error) {
+// writtenAfter returns the machines that have records after pos, and the last position.
+func (k *Kind) writtenAfter(ctx context.Context, pos uint64) (w Written, last uint64, err error) {
 	if last, err = k.catalog.LastPosition(ctx); err != nil {
-		return nil, 0, err
+		return Written{}, 0, err
 	}
-	w, err := k.WrittenBetween(ctx, pos, last)
-	return w.IDs, last, err
+	w, err = k.WrittenBetween(ctx, pos, last)
+	return w, last, err
 }
 
-// departed returns how many of ids are neither members nor in except, which is sorted.
-func (s *playSet) departed(ids, except []string) (n int64) {
+// departed returns the IDs that are not members.
+func (s *playSet) departed(ids []string) (left []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range ids {
 		if _, stays := s.members[id]; !stays {
-			if _, excepted := slices.BinarySearch(except, id); !excepted {
-				n++
-			}
+			left = append(left, id)
 		}
 	}
-	return n
+	return left
 }

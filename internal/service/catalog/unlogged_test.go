@@ -24,6 +24,16 @@ func TestPlaySet_WriteWithoutRecord(t *testing.T) {
 			f.writeOutsideFeed("wanted", waiting("ann"))
 			f.writeOutsideFeed("member0000", &game{phase: "over"})
 		},
+		"a game finishes without a record, and gets one while the members are read": func(f *fake) {
+			f.writeOutsideFeed("wanted", waiting("ann"))
+			f.writeOutsideFeed("member0000", &game{phase: "over"})
+			f.onHead = func(id string) error {
+				if id == "member0001" {
+					f.write("member0000", &game{phase: "over"})
+				}
+				return nil
+			}
+		},
 		"a member gets the label": func(f *fake) {
 			f.write("wanted", waiting("bob"))
 			f.inPlay()
