@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"iter"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -77,9 +78,8 @@ func (s *Source) Find(ctx context.Context, kind, id string, to uint64) (c *machi
 		return nil, err
 	}
 	var partial *machinelog.Copy
-	times := timesToTry(generations)
-	for i := 0; i < len(times); i++ {
-		if err = s.restore(ctx, times[i]); err == nil {
+	for at := range s.points(ctx, generations) {
+		if err = s.restore(ctx, at); err == nil {
 			c, err = s.load(ctx, kind, id, to)
 		}
 		if err == nil || ctx.Err() != nil {
@@ -87,11 +87,6 @@ func (s *Source) Find(ctx context.Context, kind, id string, to uint64) (c *machi
 		}
 		if partial == nil && errors.Is(err, errPartialCopy) {
 			partial = c
-		}
-		if i == 0 { // Just after Open, the restore may have used a generation that the listing lacks.
-			if again, err := backup.List(ctx, s.backup.env.Options.Target); err == nil {
-				times = timesToTry(again)
-			}
 		}
 	}
 	if partial != nil { // The rebuild may not need the missing records.
@@ -104,14 +99,27 @@ func (s *Source) Find(ctx context.Context, kind, id string, to uint64) (c *machi
 // machine's records.
 var errPartialCopy = errors.New("records are missing from the backup")
 
-// timesToTry returns the points in time that Find tries to restore, latest first:
-//   - the zero time, which stands for the latest point in the backup;
+// points yields the points in time that Find tries to restore. The first is the zero time, which
+// stands for the latest point in the backup. Just after Open, that point may be in a generation that
+// was not listed yet, so points then lists the generations again if it can.
+func (s *Source) points(ctx context.Context, generations []backup.Generation) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		if !yield(time.Time{}) {
+			return
+		}
+		if again, err := backup.List(ctx, s.backup.env.Options.Target); err == nil {
+			generations = again
+		}
+		slices.Values(earlierPoints(generations))(yield)
+	}
+}
+
+// earlierPoints returns the points in time that may have what the latest one lacks, latest first:
 //   - the time of each full copy;
 //   - the end of each backup.Generation that the next generation does not continue. The next
 //     generation then starts with its own full copy, which may still be missing or may contain the
 //     corruption.
-func timesToTry(generations []backup.Generation) []time.Time {
-	times := []time.Time{{}}
+func earlierPoints(generations []backup.Generation) (times []time.Time) {
 	for i, g := range slices.Backward(generations) {
 		notContinued := i+1 < len(generations) && generations[i+1].Follows != g.Name
 		if g.Newest != nil && notContinued {
