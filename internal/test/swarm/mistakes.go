@@ -8,6 +8,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 	"github.com/liap-tui/savepoint/internal/storage/notes"
+	stored "github.com/liap-tui/savepoint/internal/storage/record"
 )
 
 // These are the types of releases that would misread the stored arenas.
@@ -66,7 +67,7 @@ func (w *world) tryMistakes() {
 
 	programs, err := kindnote.ReadPrograms(ctx, notes.Store{Engine: inner.Engine()}, arenaKind.Name)
 	w.must("read the programs of a kind", err)
-	processors, err := inner.Engine().Note(ctx, "processors")
+	processors, err := inner.Engine().Note(ctx, stored.NoteProcessors)
 	w.must("read the architectures", err)
 	moved := strings.Contains(string(processors), `"other"`)
 	// A handover has had its rehearsal, a rollback declares other rules, and the moves of another
