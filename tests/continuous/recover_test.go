@@ -34,6 +34,7 @@ type listingKey struct{}
 func newRecovery(t *testing.T) *recovery {
 	path, target := filepath.Join(t.TempDir(), "game.db"), backup.Dir(t.TempDir())
 	db, s := ledger.Reopen(t, path, ledger.Kind(100), &savepoint.Options{Backup: backup.Options{Target: target}})
+	time.Sleep(time.Second) // The games are in the log, and not in the first full copy.
 	ledger.Write(t, s, "a", 1, 9)
 	ledger.Write(t, s, "b", 1, 9)
 	require.NoError(t, db.Close())
