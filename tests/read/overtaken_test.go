@@ -109,3 +109,30 @@ func TestExport_LogRewrittenWhileItIsPrinted(t *testing.T) {
 		})
 	}
 }
+
+// A fork begins with a state of its original, which may be later than the start of the export.
+func TestExport_OmitsALaterFork(t *testing.T) {
+	path, k := dbtest.NewPath(t), ledger.Kind(50)
+	s := dbtest.OpenKind(t, path, savepoint.Options{Admin: true, RetainEvery: -1}, k)
+	writeLong(t, s, 250) // It holds up the reading of the next machines.
+	ledger.Write(t, s, "original", 1, 2)
+	fork := func(id string) { dbtest.Must(t)(s.Fork(t.Context(), "original", savepoint.Latest(), id)) }
+	fork("played")
+	fork("reused")
+	out := interrupted{once: func() {
+		ledger.Write(t, s, "played", 3, 3)
+		ledger.Write(t, s, "original", 3, 5)
+		require.NoError(t, s.Purge(t.Context(), "reused"))
+		fork("reused")
+	}}
+	var log strings.Builder
+	require.Zero(t, cli.Run(t.Context(), []string{"export", path}, nil, &out, &log, cli.Kind(k)), "%s", &log)
+
+	imported := dbtest.NewPath(t)
+	require.Zero(t, cli.Run(t.Context(), []string{"import", imported}, &out.got, &log, &log, cli.Kind(k)), "%s", &log)
+	have := dbtest.OpenKind(t, imported, savepoint.Options{}, k)
+	ledger.AssertState(t, have, "original", 2)
+	assert.Equal(t, ledger.After(2), dbtest.Load(t, have, "played").Value)
+	late, err := have.Load(t.Context(), "reused")
+	assert.ErrorIs(t, err, savepoint.ErrNotFound, "%+v", late)
+}
