@@ -34,7 +34,13 @@ func (db *DB) DeleteSnapshot(ctx context.Context, k *Kind, id string, seq uint64
 		})
 	})
 	if found && err == nil && savepoint.KeepsEvents(k.Strategy) {
-		err = db.ForgetLive(ctx, k, id)
+		// The live state may derive from the deleted snapshot, so the next snapshot would bring the
+		// deleted content back. Its digest lets the next load notice if it computes another state.
+		var m *Machine
+		if m, err = db.acquireIdle(ctx, k, id, false); err == nil {
+			db.forgetKeepingSum(m)
+			db.Release(m)
+		}
 	}
 	if found && k.Tails != nil {
 		k.Tails.Reopen(ctx, id)

@@ -92,10 +92,10 @@ func (s *lateSums) remove(some []lateSum) {
 }
 
 // needsLateSum reports whether a machine that is being evicted needs an entry in lateSums: this
-// process has written to it, and its head lacks a digest of the latest state.
+// process has written to it, and its head lacks a digest of the latest state. The machine may have
+// been loaded again since that write, as after a recovery or another process's compaction.
 func needsLateSum(m *Machine) bool {
-	writtenSinceLoad := m.Known && m.Seq > m.LoadedAt
-	if !writtenSinceLoad || !m.Exists() || m.failed.Load() {
+	if !m.Known || !m.written || !m.Exists() || m.failed.Load() {
 		return false
 	}
 	return HeadNeedsSum(m.Kind, m.Seq, &m.Head)
@@ -134,10 +134,9 @@ func (db *DB) keepSum(m *Machine, l lateSum, err error) {
 	db.late.add(m.Key, l)
 }
 
-// forgetUncached discards the state of a locked, idle machine that would have been evicted if it had
-// not been in use, because the cache is off. It keeps the digest, as an eviction does. It releases
-// the machine if an application function panics or calls runtime.Goexit.
-func (db *DB) forgetUncached(m *Machine) {
+// forgetKeepingSum discards the state of a locked, idle machine, but keeps its digest, as an eviction
+// does. It releases the machine if an application function panics or calls runtime.Goexit.
+func (db *DB) forgetKeepingSum(m *Machine) {
 	if !needsLateSum(m) {
 		m.Forget()
 		return
