@@ -166,7 +166,7 @@ func TestRun_KeyStore(t *testing.T) {
 		assert.ErrorIs(t, expectUnreadable(t, db, 2), keystore.ErrNoKey)
 	})
 	bubble(t, "outage", func(t *testing.T) {
-		db, keys := setup(t, context.DeadlineExceeded)
+		db, keys := setup(t, errors.New("503 Slow Down"))
 		p := launch(t, db, accepting, nil)
 		pass(time.Hour)
 		keys.fault.Store(nil)

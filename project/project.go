@@ -176,10 +176,11 @@ const maxBatch = 100_000
 // fn may modify the records, and may call the database. It must use the context that it is given.
 // If it returns an error or panics, the records are read again and retried one at a time, with
 // pauses that grow from 100 ms to a minute, up to [Options.Tries] times. Transient errors are
-// retried indefinitely: a full disk, a timeout, a network error, a deadlock or serialization
-// failure from a PostgreSQL driver, and any error that matches ErrUnavailable, ErrInDoubt, ErrBusy
-// or ErrAborted. Wrap [savepoint.ErrUnavailable] to mark any other error as transient. ErrClosed,
-// ErrStopped and a HistoryError end Run without skipping the record.
+// retried indefinitely: a full disk, a timeout, a network error, a failed call to the key store, a
+// deadlock or serialization failure from a PostgreSQL driver, and any error that matches
+// ErrUnavailable, ErrInDoubt, ErrBusy or ErrAborted. Wrap [savepoint.ErrUnavailable] to mark any
+// other error as transient. ErrClosed, ErrStopped and a HistoryError end Run without skipping the
+// record.
 //
 // Run always returns an error: context.Cause(ctx), ErrClosed, or the reason why it cannot continue.
 // The error matches [savepoint.ErrBusy] if a projection with this name is already running on db.

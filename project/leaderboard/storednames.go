@@ -83,7 +83,7 @@ func (b *Board) findNamed(ctx context.Context, visit func(context.Context, strin
 	}
 	var games []savepoint.Head
 	for game, err := range b.games.List(ctx, everyGame) {
-		if err != nil && game.ID == "" {
+		if err != nil && (game.ID == "" || !isFaultOfGame(ctx, err)) {
 			return nil, err
 		}
 		if err == nil {

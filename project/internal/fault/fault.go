@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/sys/atomicfile"
 )
 
@@ -48,6 +49,9 @@ func Transient(err error) bool {
 		return false
 	}
 	if atomicfile.IsFull(err) || slices.ContainsFunc(transientErrors, func(target error) bool { return errors.Is(err, target) }) {
+		return true
+	}
+	if _, ok := errors.AsType[errs.KeyStoreFailure](err); ok {
 		return true
 	}
 	if e, ok := errors.AsType[sqlError](err); ok {

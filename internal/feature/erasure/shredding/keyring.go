@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/liap-tui/savepoint/internal/errs"
 	"github.com/liap-tui/savepoint/internal/run/async"
 	"github.com/liap-tui/savepoint/internal/storage/record"
 	"github.com/liap-tui/savepoint/internal/sys/safename"
@@ -391,16 +392,19 @@ func (k *Keyring) has(ctx context.Context, machine string, id record.SecretID) b
 
 // call runs fn, which calls the given method of the key store, and waits at most storeTime for it.
 // fn runs in its own goroutine, because the key store is application code and may block, panic or
-// call runtime.Goexit.
-func (k *Keyring) call(ctx context.Context, method string, fn func(ctx context.Context) error) error {
+// call runtime.Goexit. Any error other than a missing key is an errs.KeyStoreFailure.
+func (k *Keyring) call(ctx context.Context, method string, fn func(ctx context.Context) error) (err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, storeTime, fmt.Errorf("the key store's %s did not return within %v", method, storeTime))
 	defer cancel()
 	select {
-	case err := <-async.Call("the key store's "+method, func() error { return fn(ctx) }):
-		return err
+	case err = <-async.Call("the key store's "+method, func() error { return fn(ctx) }):
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		err = context.Cause(ctx)
 	}
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return errs.KeyStoreFailure{Err: err}
 }
 
 // change is like call, for a Put or Delete of the key with the given name. It fails if an earlier
@@ -412,7 +416,7 @@ func (k *Keyring) change(ctx context.Context, method, name string, fn func(ctx c
 	k.changing[name] = true
 	k.mu.Unlock()
 	if running {
-		return errors.New("an earlier key store call for this machine has not returned yet")
+		return errs.KeyStoreFailure{Err: errors.New("an earlier key store call for this machine has not returned yet")}
 	}
 	return k.call(ctx, method, func(ctx context.Context) error {
 		defer func() {

@@ -1,0 +1,96 @@
+package leaderboard
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/liap-tui/savepoint"
+	"github.com/liap-tui/savepoint/keystore"
+	"github.com/liap-tui/savepoint/project/leaderboard/testdata/release060"
+)
+
+// patchyKeys is a key store in which Get can fail, or return garbage.
+type patchyKeys struct {
+	keystore.Store
+	down, corrupt atomic.Bool
+}
+
+func (k *patchyKeys) Get(ctx context.Context, name string) ([]byte, error) {
+	switch {
+	case k.down.Load():
+		return nil, errors.New("503 Slow Down")
+	case k.corrupt.Load():
+		return []byte("garbage"), nil
+	}
+	return k.Store.Get(ctx, name)
+}
+
+func erasableSetup(t *testing.T) (setup, *patchyKeys) {
+	kind, keys := duelKind, &patchyKeys{Store: keystore.Dir(t.TempDir())}
+	kind.Erasable = true
+	return setup{kind: &kind, options: savepoint.Options{KeyStore: keys}}, keys
+}
+
+func TestKeyStoreOutage_KeepsStoredNames(t *testing.T) {
+	path := tempFile(t)
+	s, keys := erasableSetup(t)
+	l := s.openGames(t, path)
+	count, _, err := release060.Open(l.duels, func(d *duel) release060.Player { return release060.Player(duelWinner(d)) })
+	require.NoError(t, err)
+	l.play("g", "ann")
+	l.ok(nil, count(l.ctx, "g"))
+	l.close()
+
+	keys.down.Store(true)
+	l = s.open(t, path)
+	assert.ErrorIs(t, l.sweep(l.ctx), keystore.ErrNoKey)
+	_, err = l.Top(l.ctx, 3, "")
+	assert.ErrorIs(t, err, keystore.ErrNoKey)
+
+	keys.down.Store(false)
+	assert.Equal(t, "ANN:1", l.shown())
+	l.play("", "sweep")
+	assert.Equal(t, "ANN:1", l.shown())
+}
+
+func TestKeyStoreOutage_Top(t *testing.T) {
+	path := tempFile(t)
+	s, keys := erasableSetup(t)
+	l := s.open(t, path)
+	l.play("g", "ann count")
+	l.close()
+
+	keys.down.Store(true)
+	l = s.open(t, path)
+	_, err := l.Top(l.ctx, 3, "")
+	assert.ErrorIs(t, err, keystore.ErrNoKey)
+
+	keys.down.Store(false)
+	keys.corrupt.Store(true) // That is a fault of the game, which costs only its name.
+	assert.Equal(t, ":1", l.shown())
+}
+
+func TestKeyStoreOutage_RunWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := tempFile(t)
+		s, keys := erasableSetup(t)
+		l := s.openGames(t, path)
+		l.play("g", "ann")
+		l.close()
+
+		keys.down.Store(true)
+		l = s.open(t, path)
+		assert.Empty(t, l.run())
+		keys.down.Store(false)
+		time.Sleep(2 * time.Minute)
+		assert.Equal(t, "ANN:1", l.shown())
+		assert.False(t, l.skipped())
+	})
+}
