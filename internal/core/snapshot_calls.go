@@ -38,7 +38,7 @@ func (db *DB) DeleteSnapshot(ctx context.Context, k *Kind, id string, seq uint64
 		// deleted content back. Its digest lets the next load notice if it computes another state.
 		var m *Machine
 		if m, err = db.acquireIdle(ctx, k, id, false); err == nil {
-			db.forgetKeepingSum(m)
+			db.forgetOrRelease(m)
 			db.Release(m)
 		}
 	}

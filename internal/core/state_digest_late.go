@@ -92,10 +92,10 @@ func (s *lateSums) remove(some []lateSum) {
 }
 
 // needsLateSum reports whether a machine that is being evicted needs an entry in lateSums: this
-// process has written to it, and its head lacks a digest of the latest state. The machine may have
-// been loaded again since that write, as after a recovery or another process's compaction.
+// process has written to it, and its head lacks a digest of the latest state.
 func needsLateSum(m *Machine) bool {
-	if !m.Known || !m.written || !m.Exists() || m.failed.Load() {
+	writtenSinceLoad := m.Known && m.Seq > m.LoadedAt
+	if !writtenSinceLoad || !m.Exists() || m.failed.Load() {
 		return false
 	}
 	return HeadNeedsSum(m.Kind, m.Seq, &m.Head)
@@ -134,21 +134,27 @@ func (db *DB) keepSum(m *Machine, l lateSum, err error) {
 	db.late.add(m.Key, l)
 }
 
-// forgetKeepingSum discards the state of a locked, idle machine, but keeps its digest, as an eviction
-// does. It releases the machine if an application function panics or calls runtime.Goexit.
-func (db *DB) forgetKeepingSum(m *Machine) {
+// ForgetKeepingSum discards the state of a locked, idle machine, but keeps its digest, as an eviction
+// does. It calls application functions.
+func (db *DB) ForgetKeepingSum(m *Machine) {
 	if !needsLateSum(m) {
 		m.Forget()
 		return
 	}
 	db.Cache.leaving.Add(1)
 	defer db.Cache.leaving.Add(-1)
+	l, err := db.sumAndForget(m)
+	db.keepSum(m, l, err)
+	db.keepSums(nil, false) // A batch may be due.
+}
+
+// forgetOrRelease is like ForgetKeepingSum, but releases the machine if an application function
+// panics or calls runtime.Goexit.
+func (db *DB) forgetOrRelease(m *Machine) {
 	_ = db.runOrRelease(m, func() error {
-		l, err := db.sumAndForget(m)
-		db.keepSum(m, l, err)
+		db.ForgetKeepingSum(m)
 		return nil
 	})
-	db.keepSums(nil, false) // A batch may be due.
 }
 
 // storeSumsTask runs StoreSums in the background. It logs an error instead of returning it: the

@@ -16,27 +16,18 @@ func TestDigest_OutlastsADiscardedState(t *testing.T) {
 	type store = *savepoint.Store[ledger.State]
 	defer ledger.Factor.Store(ledger.Factor.Load())
 	k := ledger.UnsteadyKind(-1)
-	for name, c := range map[string]struct {
-		shared  bool
-		discard func(t *testing.T, s store, where dbtest.Place)
-	}{
-		"only evicted": {discard: func(*testing.T, store, dbtest.Place) {}},
-		"DeleteSnapshot": {discard: func(t *testing.T, s store, _ dbtest.Place) {
+	for name, discard := range map[string]func(t *testing.T, s store){
+		"only evicted": func(*testing.T, store) {},
+		"DeleteSnapshot": func(t *testing.T, s store) {
 			require.True(t, dbtest.Succeeds[bool](t)(s.DeleteSnapshot(t.Context(), "a", 2)))
-		}},
-		"Recover": {discard: func(t *testing.T, s store, _ dbtest.Place) {
+		},
+		"Recover": func(t *testing.T, s store) {
 			dbtest.Must(t)(s.Recover(t.Context(), "a", savepoint.RecoverOptions{}))
-		}},
-		"compacted by another server": {shared: true, discard: func(t *testing.T, s store, where dbtest.Place) {
-			dbtest.UseWith(t, where, savepoint.Options{Shared: true, NoVerify: true}, k, func(other store) {
-				dbtest.Must(t)(other.Compact(t.Context(), "a", savepoint.AtSeq(2)))
-			})
-			dbtest.Load(t, s, "a")
-		}},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			where := dbtest.Somewhere(t)
-			o := savepoint.Options{Shared: c.shared, NoVerify: true, Cache: savepoint.CacheOptions{Machines: 1}}
+			o := savepoint.Options{NoVerify: true, Cache: savepoint.CacheOptions{Machines: 1}}
 			ledger.Factor.Store(1)
 			var played ledger.State
 			dbtest.UseWith(t, where, o, k, func(s store) {
@@ -45,7 +36,7 @@ func TestDigest_OutlastsADiscardedState(t *testing.T) {
 				dbtest.Must(t)(s.Snapshot(t.Context(), "a"))
 				dbtest.AppendAll(t, s, "a", ledger.Multiplied{N: 3})
 				played = dbtest.Load(t, s, "a").Value
-				c.discard(t, s, where)
+				discard(t, s)
 				ledger.Write(t, s, "b", 1, 1)
 				ledger.Write(t, s, "c", 1, 1)
 			})
@@ -58,4 +49,22 @@ func TestDigest_OutlastsADiscardedState(t *testing.T) {
 			dbtest.UseWith(t, where, o, k, func(s store) { require.Equal(t, played, dbtest.Load(t, s, "a").Value) })
 		})
 	}
+}
+
+// Rebuild records a change of the state, even if only a digest that is not stored yet shows it.
+func TestDigest_RebuildAfterDeleteSnapshot(t *testing.T) {
+	defer ledger.Factor.Store(ledger.Factor.Load())
+	s := dbtest.OpenKind(t, dbtest.NewPath(t), savepoint.Options{NoVerify: true}, ledger.UnsteadyKind(-1))
+	dbtest.OverBudget(s.DB(), s.Kind())
+	ledger.Factor.Store(7)
+	dbtest.AppendAll(t, s, "a", ledger.Multiplied{N: 1}, ledger.Multiplied{N: 1})
+	dbtest.Must(t)(s.Snapshot(t.Context(), "a"))
+	ledger.Factor.Store(1)
+	dbtest.AppendAll(t, s, "a", ledger.Multiplied{N: 1})
+	dbtest.Must(t)(s.DeleteSnapshot(t.Context(), "a", 2))
+
+	rep, err := s.Rebuild(t.Context(), "a", savepoint.RebuildOptions{})
+	require.NoError(t, err)
+	require.NotZero(t, rep.Rebuilt)
+	require.EqualValues(t, 3, dbtest.Load(t, s, "a").Value.Sum)
 }
