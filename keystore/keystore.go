@@ -85,7 +85,8 @@ type Store interface {
 	// Put stores a key durably, replacing any key with that name. The slice is valid only until Put
 	// returns.
 	Put(ctx context.Context, name string, key []byte) error
-	// Get returns the named key. If there is none, the error matches fs.ErrNotExist.
+	// Get returns the named key. If there is none, the error matches fs.ErrNotExist, and if access is
+	// denied, fs.ErrPermission. A projection takes other errors for an outage, and waits.
 	Get(ctx context.Context, name string) ([]byte, error)
 	// Delete removes a key durably, so that it can no longer be read. It is not an error if there
 	// is none.

@@ -176,7 +176,7 @@ const maxBatch = 100_000
 // fn may modify the records, and may call the database. It must use the context that it is given.
 // If it returns an error or panics, the records are read again and retried one at a time, with
 // pauses that grow from 100 ms to a minute, up to [Options.Tries] times. Transient errors are
-// retried indefinitely: a full disk, a timeout, a network error, a failed call to the key store, a
+// retried indefinitely: a full disk, a timeout, a network error, an outage of the key store, a
 // deadlock or serialization failure from a PostgreSQL driver, and any error that matches
 // ErrUnavailable, ErrInDoubt, ErrBusy or ErrAborted. Wrap [savepoint.ErrUnavailable] to mark any
 // other error as transient. ErrClosed, ErrStopped and a HistoryError end Run without skipping the

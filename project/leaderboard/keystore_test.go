@@ -3,6 +3,8 @@ package leaderboard
 import (
 	"context"
 	"errors"
+	"io/fs"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -16,7 +18,8 @@ import (
 	"github.com/liap-tui/savepoint/project/leaderboard/testdata/release060"
 )
 
-// patchyKeys is a key store in which Get can fail, or return garbage.
+// patchyKeys is a key store in which Get can fail, or return garbage. It refuses the key of the game
+// "secret".
 type patchyKeys struct {
 	keystore.Store
 	down, corrupt atomic.Bool
@@ -26,6 +29,8 @@ func (k *patchyKeys) Get(ctx context.Context, name string) ([]byte, error) {
 	switch {
 	case k.down.Load():
 		return nil, errors.New("503 Slow Down")
+	case strings.Contains(name, "secret"):
+		return nil, fs.ErrPermission
 	case k.corrupt.Load():
 		return []byte("garbage"), nil
 	}
@@ -93,4 +98,30 @@ func TestKeyStoreOutage_RunWaits(t *testing.T) {
 		assert.Equal(t, "ANN:1", l.shown())
 		assert.False(t, l.skipped())
 	})
+}
+
+// A sweep that cannot read the games has to be repeated.
+func TestKeyStoreOutage_SweepFails(t *testing.T) {
+	path := tempFile(t)
+	s, keys := erasableSetup(t)
+	l := s.openGames(t, path)
+	l.play("g", "ann")
+	l.close()
+
+	keys.down.Store(true)
+	l = s.open(t, path)
+	assert.ErrorIs(t, l.sweep(l.ctx), keystore.ErrNoKey)
+}
+
+func TestRefusedKey_HoldsNothingUp(t *testing.T) {
+	path := tempFile(t)
+	s, _ := erasableSetup(t)
+	l := s.openGames(t, path)
+	l.play("secret", "bob")
+	l.play("g", "ann")
+	l.close()
+
+	l = s.open(t, path)
+	assert.Equal(t, "ANN:1", l.catchUp())
+	l.play("secret", "sweep purge")
 }

@@ -44,7 +44,7 @@ func (b *Board) sweep(ctx context.Context) error {
 	var missed []savepoint.Head
 	unreadable := map[string]bool{}
 	for game, err := range b.games.List(ctx, everyGame) {
-		if err != nil && game.ID == "" {
+		if err != nil && (game.ID == "" || !isFaultOfGame(ctx, err)) {
 			return err
 		}
 		if err != nil { // Its time of creation is unknown, so all markers for its ID stay.

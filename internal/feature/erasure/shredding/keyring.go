@@ -392,7 +392,7 @@ func (k *Keyring) has(ctx context.Context, machine string, id record.SecretID) b
 
 // call runs fn, which calls the given method of the key store, and waits at most storeTime for it.
 // fn runs in its own goroutine, because the key store is application code and may block, panic or
-// call runtime.Goexit. Any error other than a missing key is an errs.KeyStoreFailure.
+// call runtime.Goexit. The error is an errs.KeyStoreFailure unless the key is missing or refused.
 func (k *Keyring) call(ctx context.Context, method string, fn func(ctx context.Context) error) (err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, storeTime, fmt.Errorf("the key store's %s did not return within %v", method, storeTime))
 	defer cancel()
@@ -401,7 +401,8 @@ func (k *Keyring) call(ctx context.Context, method string, fn func(ctx context.C
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	}
-	if err == nil || errors.Is(err, fs.ErrNotExist) {
+	refused := errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported)
+	if err == nil || refused || errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return errs.KeyStoreFailure{Err: err}
