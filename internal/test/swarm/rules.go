@@ -342,9 +342,20 @@ func (w *world) rehearse() {
 	if isLoss(err) && w.has("minor") && slices.ContainsFunc(w.Model.names(), w.mayLoseReplays) {
 		return
 	}
+	if isLoss(err) && strings.Contains(err.Error(), "which was rolled back") && slices.ContainsFunc(w.Model.names(), w.hasTwoRules) {
+		return
+	}
 	if !explained || !isDivergence(err) {
 		w.must("Rehearse", err)
 	}
+}
+
+// hasTwoRules reports whether a game has unrecorded moves that the other release has played by its
+// own rule, but under the version of this one.
+func (w *world) hasTwoRules(n name) bool {
+	return w.hidesChange() && slices.ContainsFunc(w.Model[n].Records, func(r record) bool {
+		return w.rescores(&r) && !r.Recorded && r.Version == w.Version
+	})
 }
 
 // isLoss reports whether a rehearsal has found only that replays are lost.
