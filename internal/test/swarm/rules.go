@@ -219,7 +219,15 @@ func (w *world) closeStores(n name) bool {
 	}
 	// Close does not store a result that no digest confirms.
 	unconfirmed := w.finished(r.State) && r.Tick <= max(w.KilledAt, w.Replaced)
-	return byPolicy && r.Version == w.Version && !unconfirmed
+	return byPolicy && r.Version == w.Version && !unconfirmed && !w.hasYetToRecord(n.Kind)
+}
+
+// hasYetToRecord reports whether a kind has begun to record, but may have made no move since. Its
+// note then waits for the first write, and so do the snapshots that earlier runs have left out.
+func (w *world) hasYetToRecord(kind int) bool {
+	return w.on("switched") && w.Recorded && !slices.ContainsFunc(w.Model.names(), func(n name) bool {
+		return n.Kind == kind && slices.ContainsFunc(w.Model[n].Records, func(r record) bool { return r.Recorded })
+	})
 }
 
 // mayLackSnapshot reports whether a game ends with unrecorded moves of another release, which may
