@@ -247,6 +247,28 @@ func TestMigrate_RestoreASecondLife(t *testing.T) {
 	}
 }
 
+// A write by Go may stay in memory under SnapshotOnly, but must not lose the snapshot that keeps a
+// deletion for Restore.
+func TestMigrate_RestoreASecondLifeBegunByGo(t *testing.T) {
+	at, ctx := dbtest.Somewhere(t), t.Context()
+	dbtest.Use(t, at, raceKindV1(savepoint.EventSourced), func(s *savepoint.Store[raceV1]) {
+		dbtest.AppendAll(t, s, "a", lapV1{1})
+		dbtest.Must(t)(s.Snapshot(ctx, "a"))
+		dbtest.Must(t)(s.Delete(ctx, "a"))
+	})
+	k := raceKind(savepoint.SnapshotOnly)
+	k.Snapshot.Events = 0
+	dbtest.Use(t, at, k, func(s *savepoint.Store[race]) {
+		s.Go(ctx, "a", lap{2})
+		require.EqualValues(t, 2, dbtest.Load(t, s, "a").Value.Sum)
+		dbtest.Must(t)(s.Migrate(ctx, savepoint.MigrateOptions{To: v1, Restore: true, TakeBack: true}))
+	})
+	dbtest.Use(t, at, raceKindV1(savepoint.SnapshotOnly), func(s *savepoint.Store[raceV1]) {
+		st, err := s.Load(ctx, "a")
+		require.ErrorIs(t, err, savepoint.ErrDeleted, "%+v", st.Value)
+	})
+}
+
 // TestMigrate_RestoreDamaged corrupts the only state that a machine had in the old version. Restore
 // must not mistake it for a new machine.
 func TestMigrate_RestoreDamaged(t *testing.T) {
