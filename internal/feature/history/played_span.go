@@ -34,7 +34,11 @@ func (c *playedCheck) findSpan(ctx context.Context, seen core.LogVersion) error 
 		return err
 	}
 	c.head = h
-	if c.from, err = c.lastSnapshot(ctx, 0, c.seq, seen); err != nil || c.from == nil {
+	c.from, err = c.lastSnapshot(ctx, 0, c.seq, seen)
+	if err == nil && c.from == nil && c.seq < h.Base {
+		c.from, err = c.beforeFullState(ctx)
+	}
+	if err != nil || c.from == nil {
 		return err
 	}
 	if c.from.Seq == c.seq {
@@ -53,6 +57,18 @@ func (c *playedCheck) findSpan(ctx context.Context, seen core.LogVersion) error 
 		c.Until, c.end = next.Seq, next
 	}
 	return err
+}
+
+// beforeFullState stands in for the snapshots of an earlier log, which SnapshotOnly may prune. It
+// returns one without a state, just before the last record up to c.seq that has a full state, or nil.
+func (c *playedCheck) beforeFullState(ctx context.Context) (from *record.Snapshot, err error) {
+	_, err = c.log.Last(ctx, machinelog.Records(0, c.seq), func(e *machinelog.Entry) bool {
+		if e.Whole() {
+			from = &record.Snapshot{Seq: e.Seq - 1, Shape: e.Record.State.Shape}
+		}
+		return from != nil
+	})
+	return from, err
 }
 
 // firstSnapshot returns the first usable snapshot in [from, to], or nil. Engines seek snapshots only
