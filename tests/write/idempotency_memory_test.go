@@ -97,9 +97,11 @@ func TestKey_RepeatOfAnOlderUpdateOfSeveral(t *testing.T) {
 	assert.EqualValues(t, 3, dbtest.Load(t, s, "b").Seq)
 }
 
-// TestKey_Memory measures the heap, so it must not run in parallel with other tests.
 func TestKey_Memory(t *testing.T) {
 	long.Sweep(t)
+	if ranInOwnProcess(t) {
+		return
+	}
 	const machines, moves = 200, 40
 	used := func(keyed bool) (heap, estimate int64) {
 		s := dbtest.OpenKind(t, savepoint.Memory, savepoint.Options{}, lobby.Kind(0))
