@@ -50,3 +50,56 @@ func TestDigest_ConfirmsALogWithoutSnapshots(t *testing.T) {
 		require.ErrorIs(t, err, savepoint.ErrNoPoint, "played %+v, read %+v", played.Value, past.Value)
 	})
 }
+
+// countingLedger is ledger.State with a field that a later release has added.
+type countingLedger struct {
+	Sum          uint64
+	Count, Moves int
+	Last         string
+}
+
+type countedBooking ledger.Booked
+
+func (e countedBooking) Apply(l *countingLedger, m savepoint.Meta) error {
+	old := ledger.State{Sum: l.Sum, Count: l.Count}
+	err := ledger.Booked(e).Apply(&old, m)
+	*l = countingLedger{old.Sum, old.Count, l.Moves + 1, old.Last}
+	return err
+}
+
+// In such a log, a replay starts before the snapshot from which an added field has counted. The
+// later digests then contradict nothing.
+func TestDigest_AddedFieldInALogWithoutSnapshots(t *testing.T) {
+	type store = *savepoint.Store[ledger.State]
+	where, k, ctx := dbtest.Somewhere(t), ledger.Kind(-1), t.Context()
+	k.Strategy, k.Snapshot = savepoint.SnapshotOnly, savepoint.SnapshotPolicy{Keep: 1}
+	dbtest.Use(t, where, k, func(s store) { ledger.Write(t, s, "a", 1, 1) })
+	k.Strategy, k.Snapshot = savepoint.EventSourced, savepoint.SnapshotPolicy{}
+	dbtest.Use(t, where, k, func(s store) { ledger.Write(t, s, "a", 2, 3) })
+	same := func(d savepoint.Doc) (savepoint.Doc, error) { return d, nil }
+	k.Version = savepoint.V(2, 0, 0)
+	k.Migrations = []savepoint.Migration{{From: savepoint.V(1, 0, 0), To: k.Version, Up: same}}
+	var played savepoint.State[ledger.State]
+	dbtest.Use(t, where, k, func(s store) {
+		ledger.Write(t, s, "a", 4, 4)
+		played = dbtest.Load(t, s, "a")
+		ledger.Write(t, s, "a", 5, 5)
+		dbtest.Must(t)(s.Snapshot(ctx, "a"))
+	})
+
+	wide := savepoint.Kind[countingLedger]{Name: k.Name, Version: k.Version, Migrations: k.Migrations, Strategy: k.Strategy,
+		Events: savepoint.Events[countingLedger]{"booked": countedBooking{}}, Unrecorded: true}
+	dbtest.Use(t, where, wide, func(s *savepoint.Store[countingLedger]) {
+		dbtest.AppendAll(t, s, "a", countedBooking{N: 1})
+		dbtest.Must(t)(s.Delete(ctx, "a"))
+	})
+	wide.Strategy, wide.Snapshot.Keep = savepoint.SnapshotOnly, 1
+	dbtest.Use(t, where, wide, func(s *savepoint.Store[countingLedger]) {
+		dbtest.AppendAll(t, s, "a", countedBooking{N: 1}, countedBooking{N: 2}, countedBooking{N: 3})
+	})
+	dbtest.Use(t, where, wide, func(s *savepoint.Store[countingLedger]) {
+		past, err := s.At(ctx, "a", savepoint.AtSeq(played.Seq))
+		require.NoError(t, err)
+		require.Equal(t, played.Value.Sum, past.Value.Sum)
+	})
+}

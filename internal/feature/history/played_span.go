@@ -60,13 +60,14 @@ func (c *playedCheck) findSpan(ctx context.Context, seen core.LogVersion) error 
 }
 
 // beforeFullState stands in for the snapshots of an earlier log, which SnapshotOnly may prune. It
-// returns one without a state, just before the last record up to c.seq that has a full state, or nil.
+// returns one without a state, just before the last record up to c.seq that has a full state.
+// It returns nil if the shape of that state is unknown, because an added field would then differ.
 func (c *playedCheck) beforeFullState(ctx context.Context) (from *record.Snapshot, err error) {
 	_, err = c.log.Last(ctx, machinelog.Records(0, c.seq), func(e *machinelog.Entry) bool {
-		if e.Whole() {
-			from = &record.Snapshot{Seq: e.Seq - 1, Shape: e.Record.State.Shape}
+		if shape := e.Record.State.Shape; e.Whole() && shape != 0 {
+			from = &record.Snapshot{Seq: e.Seq - 1, Shape: shape}
 		}
-		return from != nil
+		return e.Whole()
 	})
 	return from, err
 }
