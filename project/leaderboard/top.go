@@ -25,7 +25,7 @@ type Standing struct {
 //
 // Players with equal wins are in the order of Store.List. A corrupt score is omitted, and the
 // database reports it like any corrupt machine. Top loads only the best scores, and a game of each
-// for the name, however many players there are. So with erasable games, it can fail while the key
+// for the name, however many players there are. If the games are erasable, Top can fail while the key
 // store is down.
 //
 // A player who wins during the call has the old score or the new one. With savepoint.Options.Shared,

@@ -47,7 +47,7 @@ func (c *playedCheck) passRead(e *machinelog.Entry) error {
 func (c *playedCheck) matchSum(ctx context.Context, e *machinelog.Entry) core.SumMatch {
 	switch {
 	case c.from.State == nil && c.sumAt(e).Shape != c.from.Shape:
-		return core.SumUnknown // A field was added, from a snapshot that is gone; see beforeFullState.
+		return core.SumUnknown // An added field may have started at a pruned snapshot; see beforeFullState.
 	case !c.resumed || e.Seq >= c.read.Seq:
 		return c.log.MatchSum(ctx, e.Seq, c.replay.State, e.Record.Version, c.sumAt(e))
 	case e.Seq == c.read.Agreement.Matched:
