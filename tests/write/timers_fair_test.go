@@ -1,9 +1,12 @@
 package write_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -76,7 +79,9 @@ func TestRunTimers_CatchingUpTakesTurns(t *testing.T) {
 			dbtest.AppendAll(t, s, fmt.Sprint("world ", i), wound{Left: 600, Next: time.Now().Add(-10 * time.Minute), Step: time.Second})
 		}
 		dbtest.AppendAll(t, s, "missed once", wound{Left: 1, Next: time.Now().Add(-time.Second)})
-		dbtest.StartTimers(t, s)
+		ctx, stop := context.WithCancel(t.Context())
+		var timers sync.WaitGroup
+		timers.Go(func() { assert.ErrorIs(t, s.RunTimers(ctx), context.Canceled) })
 		time.Sleep(20 * time.Millisecond)
 		assert.Zero(t, dbtest.Load(t, s, "missed once").Value.Left)
 		due := time.Now().Add(5 * time.Millisecond)
@@ -85,10 +90,16 @@ func TestRunTimers_CatchingUpTakesTurns(t *testing.T) {
 		live := dbtest.Load(t, s, "live")
 		assert.Zero(t, live.Value.Left)
 		assert.WithinDuration(t, due, live.Updated, 2*time.Millisecond)
-		for i := range behind {
-			assert.InDelta(t, 590, dbtest.Load(t, s, fmt.Sprint("world ", i)).Value.Left, 9, "each has had its turns")
-		}
 		assert.Contains(t, timerReasons(db), "overdue: they are catching up")
+
+		// A Load may wait for a commit, during which the other worlds would get more turns.
+		stop()
+		timers.Wait()
+		var turns []int
+		for i := range behind {
+			turns = append(turns, 600-dbtest.Load(t, s, fmt.Sprint("world ", i)).Value.Left)
+		}
+		assert.Greater(t, slices.Min(turns), slices.Max(turns)/2, "each has had its turns")
 	})
 }
 
