@@ -107,8 +107,8 @@ func IsKeyMissing(err error) bool {
 	return errors.Is(err, keystore.ErrNoKey) && errors.Is(err, fs.ErrNotExist)
 }
 
-// IsKeyStoreFailure reports whether err means that a key that may exist could not be read.
-func IsKeyStoreFailure(err error) bool {
+// IsKeyUnreadable reports whether err means that a key that may exist could not be read.
+func IsKeyUnreadable(err error) bool {
 	return errors.Is(err, keystore.ErrNoKey) && !IsKeyMissing(err)
 }
 

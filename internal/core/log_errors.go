@@ -50,6 +50,6 @@ func IsUnreadable(err error) bool {
 // IsOutage reports whether err means that the engine or the key store did not respond. That says
 // nothing about the machine that was being read.
 func IsOutage(err error) bool {
-	noResponse := errors.Is(err, savepoint.ErrUnavailable) || IsKeyStoreFailure(err)
+	noResponse := errors.Is(err, savepoint.ErrUnavailable) || IsKeyUnreadable(err)
 	return noResponse && !MayFallBack(err)
 }

@@ -30,7 +30,7 @@ func (p *plan) addFinished(ctx context.Context, finished []*sampled) (selected [
 			continue
 		}
 		err := p.addLatest(ctx, s.planned, movesPerMachine)
-		if stopsPlan(err) || core.IsKeyStoreFailure(err) {
+		if stopsPlan(err) || core.IsKeyUnreadable(err) {
 			return selected
 		}
 		if err == nil {

@@ -46,7 +46,7 @@ func CheckStart(ctx context.Context, db *core.DB, k *core.Kind) (problems []stri
 		err := parallel.Contain(func() error {
 			return db.Callbacks.Run(func() error { return t.tryLatest(ctx, &r, k, id, len(ids)-i, &work) })
 		})
-		if core.IsOutage(err) || core.IsKeyStoreFailure(err) { // Each further machine might wait for a timeout.
+		if core.IsOutage(err) || core.IsKeyUnreadable(err) { // Each further machine might wait for a timeout.
 			break
 		}
 		p.addUnsteady(t.Outcomes)
