@@ -84,3 +84,40 @@ func TestImport_OrdinaryUpgradeIsNoRollback(t *testing.T) {
 		})
 	}
 }
+
+// TestRestore_ImportedGameThatWasRecreated imports a game that the previous release has deleted, and
+// whose ID the next one has reused. Restore must find the deletion, even without its record.
+func TestRestore_ImportedGameThatWasRecreated(t *testing.T) {
+	for _, compact := range []bool{false, true} {
+		for _, recorded := range []bool{false, true} {
+			t.Run(fmt.Sprintf("compact %t, recorded %t", compact, recorded), func(t *testing.T) {
+				ctx, quiet := t.Context(), sp.Options{Logger: slog.New(slog.DiscardHandler)}
+				newer, previous := jackpotKind(sp.Hybrid, v2), potKind(sp.Hybrid)
+				newer.Unrecorded, previous.Unrecorded = !recorded, !recorded
+				from := shortPath(t)
+				dbtest.WithKind(t, from, quiet, previous, func(old *sp.Store[pot]) {
+					must(old.Append(ctx, "g", bet{N: 1}))
+					must(old.Snapshot(ctx, "g"))
+					must(old.Delete(ctx, "g"))
+				})
+				dbtest.WithKind(t, from, quiet, newer, func(s *sp.Store[jackpot]) { must(s.Append(ctx, "g", richBet{N: 1})) })
+
+				to := reimported(t, from, cli.Kind(newer))
+				if !compact {
+					newer.Strategy, previous.Strategy = sp.SnapshotOnly, sp.SnapshotOnly
+				}
+				dbtest.WithKind(t, to, quiet, newer, func(s *sp.Store[jackpot]) {
+					must(s.Append(ctx, "g", richBet{N: 1}))
+					if compact {
+						must(s.Compact(ctx, "g", sp.Latest()))
+					}
+					require.Empty(t, must(s.Migrate(ctx, sp.MigrateOptions{To: v1, Restore: true, TakeBack: true})).Failed)
+				})
+				dbtest.WithKind(t, to, quiet, previous, func(old *sp.Store[pot]) {
+					_, err := old.Load(ctx, "g")
+					assert.ErrorIs(t, err, sp.ErrDeleted)
+				})
+			})
+		}
+	}
+}

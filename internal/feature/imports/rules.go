@@ -93,14 +93,12 @@ func (d importer) checkStoredPhase() error {
 // every snapshot. The same goes for the first recorded state after unrecorded events.
 func (d importer) dropComputedSnapshots(ctx context.Context, version uint64) error {
 	r := d.r
-	// A rollback needs the snapshot before it.
-	upgrades := r.Reason == record.Migrated && version > d.Head.Version
 	endsReplay := r.Name == record.Replaced || (d.recorded() && !d.Head.Recorded)
 	if !endsReplay || !d.rulesMayDiffer() {
 		return nil
 	}
 	d.DoubtSumsAfter(r.Confirmed)
-	if d.Head.Snapshot <= r.Confirmed || upgrades {
+	if d.Head.Snapshot <= r.Confirmed || d.upgrades(version) {
 		return nil
 	}
 	return d.DropSnapshotsBetween(ctx, r.Confirmed, d.Seq+1)

@@ -29,8 +29,7 @@ func (d importer) importState(env *record.Envelope) error {
 		}
 		return d.Replace(record.Saved, enc)
 	}
-	migrated := env.Reason == record.Migrated
-	if migrated && env.Version > d.Head.Version {
+	if d.upgrades(env.Version) {
 		d.KeepOlder() // does nothing if the export had that snapshot
 	}
 	stored := env.Payload
@@ -48,7 +47,7 @@ func (d importer) importState(env *record.Envelope) error {
 	switch {
 	case gap: // A replay cannot cross the gap, so a snapshot must follow it.
 		reason = record.Restored
-	case !migrated || k.Strategy == savepoint.EventSourced:
+	case env.Reason != record.Migrated || k.Strategy == savepoint.EventSourced:
 		return nil
 	}
 	if !d.verbatim(env.Version) {
@@ -56,6 +55,14 @@ func (d importer) importState(env *record.Envelope) error {
 	}
 	d.StateSnapshot(env.Version, stored, reason, nil)
 	return nil
+}
+
+// upgrades reports whether the record, which holds a full state of the given version, ends the
+// records of an older version. A rollback needs the snapshot before it. A deleted machine gets no
+// migration record, so the record that brings it back counts too.
+func (d importer) upgrades(version uint64) bool {
+	revives := d.Head.Deleted && d.Machine.Kind.Upcasts(d.Head.Version)
+	return version > d.Head.Version && (d.r.Reason == record.Migrated || revives)
 }
 
 // stateOf decodes a state stored by the given version, and also returns its encoding in the current
