@@ -22,14 +22,14 @@ import (
 // "secret".
 type patchyKeys struct {
 	keystore.Store
-	down, corrupt atomic.Bool
+	down, denied, corrupt atomic.Bool
 }
 
 func (k *patchyKeys) Get(ctx context.Context, name string) ([]byte, error) {
 	switch {
 	case k.down.Load():
 		return nil, errors.New("503 Slow Down")
-	case strings.Contains(name, "secret"):
+	case k.denied.Load(), strings.Contains(name, "secret"):
 		return nil, fs.ErrPermission
 	case k.corrupt.Load():
 		return []byte("garbage"), nil
@@ -63,6 +63,36 @@ func TestKeyStoreOutage_KeepsStoredNames(t *testing.T) {
 	assert.Equal(t, "ANN:1", l.shown())
 	l.play("", "sweep")
 	assert.Equal(t, "ANN:1", l.shown())
+}
+
+// A key store that is set up wrongly answers at once, so each game seems to have a fault of its own.
+func TestWrongKeyStore_KeepsStoredNames(t *testing.T) {
+	for name, spoil := range map[string]func(*testing.T, *patchyKeys){
+		"access is denied":  func(_ *testing.T, k *patchyKeys) { k.denied.Store(true) },
+		"it is not mounted": func(t *testing.T, k *patchyKeys) { k.Store = keystore.Dir(t.TempDir()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := tempFile(t)
+			s, keys := erasableSetup(t)
+			l := s.openGames(t, path)
+			count, _, err := release060.Open(l.duels, func(d *duel) release060.Player { return release060.Player(duelWinner(d)) })
+			require.NoError(t, err)
+			l.play("g", "ann")
+			l.ok(nil, count(l.ctx, "g"))
+			l.close()
+
+			wrong, wrongKeys := s, &patchyKeys{Store: keys.Store}
+			spoil(t, wrongKeys)
+			wrong.options.KeyStore = wrongKeys
+			l = wrong.open(t, path)
+			assert.ErrorIs(t, l.sweep(l.ctx), keystore.ErrNoKey)
+			l.close()
+
+			l = s.open(t, path)
+			l.play("", "sweep")
+			assert.Equal(t, "ANN:1", l.shown())
+		})
+	}
 }
 
 func TestKeyStoreOutage_Top(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/threshold"
+	"github.com/liap-tui/savepoint/keystore"
 )
 
 const sweepEvery = 24 * time.Hour
@@ -43,14 +44,18 @@ func (b *Board) sweep(ctx context.Context) error {
 	}
 	var missed []savepoint.Head
 	unreadable := map[string]bool{}
+	var readable int
+	var lastErr error // of the last unreadable game
 	for game, err := range b.games.List(ctx, everyGame) {
 		if err != nil && (game.ID == "" || !isFaultOfGame(ctx, err)) {
 			return err
 		}
 		if err != nil { // Its time of creation is unknown, so all markers for its ID stay.
 			unreadable[game.ID], unreadable[bridge.HashedID(game.ID)] = true, true
+			lastErr = err
 			continue
 		}
+		readable++
 		id := bridge.MarkerID(game.ID, game.Created)
 		counted, marked := unused[id]
 		delete(unused, id)
@@ -59,6 +64,9 @@ func (b *Board) sweep(ctx context.Context) error {
 		if uncounted || mayBeStale {
 			missed = append(missed, game)
 		}
+	}
+	if readable == 0 && errors.Is(lastErr, keystore.ErrNoKey) { // The key store is at fault, not the games.
+		return lastErr
 	}
 	maps.DeleteFunc(unused, func(id string, _ time.Time) bool { return unreadable[id[:strings.LastIndex(id, "@")]] })
 	// Oldest first, so that a player's latest name is found first.
