@@ -350,12 +350,18 @@ func (w *world) rehearse() {
 	if isLoss(err) && w.has("minor") && slices.ContainsFunc(w.Model.names(), w.mayLoseReplays) {
 		return
 	}
-	if isLoss(err) && strings.Contains(err.Error(), "which was rolled back") && slices.ContainsFunc(w.Model.names(), w.hasTwoRules) {
+	if problems, _ := errors.AsType[findings.Problems](err); isLoss(err) && slices.ContainsFunc(problems, w.isOfTwoRules) {
 		return
 	}
 	if !explained || !isDivergence(err) {
 		w.must("Rehearse", err)
 	}
+}
+
+// isOfTwoRules reports whether p is the refusal of a kind that has a game with two rules.
+func (w *world) isOfTwoRules(p findings.Problem) bool {
+	return strings.Contains(p.Err.Error(), "which was rolled back") &&
+		slices.ContainsFunc(w.Model.names(), func(n name) bool { return w.kindName(n.Kind) == p.Kind && w.hasTwoRules(n) })
 }
 
 // hasTwoRules reports whether a game has unrecorded moves that the other release has played by its
