@@ -121,3 +121,31 @@ func TestRestore_ImportedGameThatWasRecreated(t *testing.T) {
 		}
 	}
 }
+
+// The release that imports the game need not have the migration that the writer had.
+func TestRestore_ImportedByThePreviousRelease(t *testing.T) {
+	ctx, quiet := t.Context(), sp.Options{Logger: slog.New(slog.DiscardHandler)}
+	newer, previous := jackpotKind(sp.Hybrid, v2), potKind(sp.Hybrid)
+	newer.Unrecorded, previous.Unrecorded = false, false
+	from := shortPath(t)
+	dbtest.WithKind(t, from, quiet, previous, func(old *sp.Store[pot]) {
+		must(old.Append(ctx, "g", bet{N: 1}))
+		must(old.Snapshot(ctx, "g"))
+		must(old.Delete(ctx, "g"))
+	})
+	dbtest.WithKind(t, from, quiet, newer, func(s *sp.Store[jackpot]) {
+		must(s.Append(ctx, "g", richBet{N: 1}))
+		must(s.Delete(ctx, "g"))
+	})
+	for _, path := range []string{from, reimported(t, from, cli.Kind(previous))} {
+		dbtest.WithKind(t, path, quiet, newer, func(s *sp.Store[jackpot]) {
+			must(s.Append(ctx, "g", richBet{N: 1}))
+			must(s.Compact(ctx, "g", sp.Latest()))
+			require.Empty(t, must(s.Migrate(ctx, sp.MigrateOptions{To: v1, Restore: true, TakeBack: true})).Failed)
+		})
+		dbtest.WithKind(t, path, quiet, previous, func(old *sp.Store[pot]) {
+			_, err := old.Load(ctx, "g")
+			assert.ErrorIs(t, err, sp.ErrDeleted, "original: %t", path == from)
+		})
+	}
+}

@@ -61,8 +61,7 @@ func (d importer) importState(env *record.Envelope) error {
 // records of an older version. A rollback needs the snapshot before it. A deleted machine gets no
 // migration record, so the record that brings it back counts too.
 func (d importer) upgrades(version uint64) bool {
-	revives := d.Head.Deleted && d.Machine.Kind.Upcasts(d.Head.Version)
-	return version > d.Head.Version && (d.r.Reason == record.Migrated || revives)
+	return version > d.Head.Version && (d.r.Reason == record.Migrated || d.Head.Deleted)
 }
 
 // stateOf decodes a state stored by the given version, and also returns its encoding in the current
