@@ -43,55 +43,70 @@ func erasableSetup(t *testing.T) (setup, *patchyKeys) {
 	return setup{kind: &kind, options: savepoint.Options{KeyStore: keys}}, keys
 }
 
-func TestKeyStoreOutage_KeepsStoredNames(t *testing.T) {
+// withStoredNames returns a file in which the previous release has counted two games: Ann has won
+// "g", and Bob "h".
+func withStoredNames(t *testing.T, s setup) string {
 	path := tempFile(t)
-	s, keys := erasableSetup(t)
 	l := s.openGames(t, path)
 	count, _, err := release060.Open(l.duels, func(d *duel) release060.Player { return release060.Player(duelWinner(d)) })
 	require.NoError(t, err)
-	l.play("g", "ann")
-	l.ok(nil, count(l.ctx, "g"))
+	for id, winner := range map[string]string{"g": "ann", "h": "bob"} {
+		l.play(id, winner)
+		l.ok(nil, count(l.ctx, id))
+	}
 	l.close()
+	return path
+}
+
+func TestKeyStoreOutage_KeepsStoredNames(t *testing.T) {
+	s, keys := erasableSetup(t)
+	path := withStoredNames(t, s)
 
 	keys.down.Store(true)
-	l = s.open(t, path)
+	l := s.open(t, path)
 	assert.ErrorIs(t, l.sweep(l.ctx), keystore.ErrNoKey)
-	_, err = l.Top(l.ctx, 3, "")
+	_, err := l.Top(l.ctx, 3, "")
 	assert.ErrorIs(t, err, keystore.ErrNoKey)
 
 	keys.down.Store(false)
-	assert.Equal(t, "ANN:1", l.shown())
+	assert.Contains(t, l.shown(), "ANN:1")
 	l.play("", "sweep")
-	assert.Equal(t, "ANN:1", l.shown())
+	assert.Contains(t, l.shown(), "ANN:1")
 }
 
 // A key store that is set up wrongly answers at once, so each game seems to have a fault of its own.
 func TestWrongKeyStore_KeepsStoredNames(t *testing.T) {
-	for name, spoil := range map[string]func(*testing.T, *patchyKeys){
-		"access is denied":  func(_ *testing.T, k *patchyKeys) { k.denied.Store(true) },
-		"it is not mounted": func(t *testing.T, k *patchyKeys) { k.Store = keystore.Dir(t.TempDir()) },
+	for name, c := range map[string]struct {
+		do         func(league)
+		removesBob bool
+	}{
+		"new game": {func(l league) { l.ok(l.duels.Append(l.ctx, "new", duelWon{})) }, false},
+		"erase":    {func(l league) { l.ok(nil, l.Erase(l.ctx, "bob")) }, true},
+		"purge":    {func(l league) { l.play("h", "purge") }, true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			path := tempFile(t)
-			s, keys := erasableSetup(t)
-			l := s.openGames(t, path)
-			count, _, err := release060.Open(l.duels, func(d *duel) release060.Player { return release060.Player(duelWinner(d)) })
-			require.NoError(t, err)
-			l.play("g", "ann")
-			l.ok(nil, count(l.ctx, "g"))
-			l.close()
+		for _, fault := range []string{"denied", "not mounted"} {
+			t.Run(name+", "+fault, func(t *testing.T) {
+				s, keys := erasableSetup(t)
+				path := withStoredNames(t, s)
+				wrong := s
+				wrong.options.KeyStore = keystore.Dir(t.TempDir())
+				if fault == "denied" {
+					keys.denied.Store(true)
+					wrong = s
+				}
+				l := wrong.open(t, path)
+				c.do(l)
+				l.play("", "sweep")
+				assert.Equal(t, !c.removesBob, strings.Contains(l.stored(), "BOB"))
+				l.close()
 
-			wrong, wrongKeys := s, &patchyKeys{Store: keys.Store}
-			spoil(t, wrongKeys)
-			wrong.options.KeyStore = wrongKeys
-			l = wrong.open(t, path)
-			assert.ErrorIs(t, l.sweep(l.ctx), keystore.ErrNoKey)
-			l.close()
-
-			l = s.open(t, path)
-			l.play("", "sweep")
-			assert.Equal(t, "ANN:1", l.shown())
-		})
+				keys.denied.Store(false)
+				l = s.open(t, path)
+				l.play("", "sweep")
+				assert.Contains(t, l.shown(), "ANN:1")
+				assert.NotRegexp(t, "ANN|BOB", l.stored())
+			})
+		}
 	}
 }
 
@@ -154,4 +169,17 @@ func TestRefusedKey_HoldsNothingUp(t *testing.T) {
 	l = s.open(t, path)
 	assert.Equal(t, "ANN:1", l.catchUp())
 	l.play("secret", "sweep purge")
+}
+
+func TestRefusedKey_OfTheOnlyGame(t *testing.T) {
+	s, _ := erasableSetup(t)
+	path := tempFile(t)
+	l := s.open(t, path)
+	l.play("secret", "pass")
+	l.play("ann@example.org", "ann count purge")
+	l.close()
+
+	l = s.open(t, path)
+	l.play("", "sweep")
+	assert.NotContains(t, l.stored(), "example.org")
 }

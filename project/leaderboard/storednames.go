@@ -2,12 +2,14 @@ package leaderboard
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/keystore"
 )
 
 // Earlier releases have stored each player's name in the score. This file removes those names. The
@@ -38,7 +40,7 @@ func (b *Board) removeName(ctx context.Context, scoreID string) error {
 		if has, err := b.hasName(ctx, scoreID); !has { // Another call has removed it.
 			return err
 		}
-		return b.tidyScores(ctx)
+		return b.tidyScores(ctx, scoreID)
 	})
 }
 
@@ -52,7 +54,7 @@ func (b *Board) sourcesOfNamed(ctx context.Context, scoreID string) (found []sou
 	err = exclusively(ctx, b.tidying, func() error {
 		has, err := b.hasName(ctx, scoreID)
 		if _, known := b.named[scoreID]; has && !known {
-			b.named, err = b.findNamed(ctx, func(context.Context, string, []source) error { return nil })
+			b.named, _, err = b.findNamed(ctx, func(context.Context, string, []source) error { return nil })
 		}
 		found = b.named[scoreID]
 		return err
@@ -60,13 +62,13 @@ func (b *Board) sourcesOfNamed(ctx context.Context, scoreID string) (found []sou
 	return found, err
 }
 
-// findNamed returns the sources of the scores that have a stored name, by ID. It passes each stored
-// list of sources to visit.
-func (b *Board) findNamed(ctx context.Context, visit func(context.Context, string, []source) error) (map[string][]source, error) {
+// findNamed returns the sources of the scores that have a stored name, by ID, and the games that it
+// could not search for lack of their keys. It passes each stored list of sources to visit.
+func (b *Board) findNamed(ctx context.Context, visit func(context.Context, string, []source) error) (map[string][]source, gameSet, error) {
 	named := map[string][]source{}
 	for head, err := range b.scores.List(ctx, savepoint.ListOptions{}) {
 		if err != nil && head.ID == "" {
-			return nil, err
+			return nil, nil, err
 		}
 		score, err := b.scores.Load(ctx, head.ID)
 		if err == nil && strings.HasPrefix(head.ID, sourcesPrefix) {
@@ -75,28 +77,56 @@ func (b *Board) findNamed(ctx context.Context, visit func(context.Context, strin
 			named[head.ID] = nil
 		}
 		if err != nil && !isFaultOfGame(ctx, err) {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	if len(named) == 0 {
-		return nil, nil
+		return nil, nil, nil
 	}
 	var games []savepoint.Head
+	withoutKey := gameSet{}
 	for game, err := range b.games.List(ctx, everyGame) {
-		if err != nil && (game.ID == "" || !isFaultOfGame(ctx, err)) {
-			return nil, err
-		}
-		if err == nil {
+		switch {
+		case err == nil:
 			games = append(games, game)
+		case game.ID == "" || !isFaultOfGame(ctx, err):
+			return nil, nil, err
+		case errors.Is(err, keystore.ErrNoKey):
+			withoutKey.add(game.ID)
 		}
 	}
 	slices.SortFunc(games, func(x, y savepoint.Head) int { return y.Updated.Compare(x.Updated) })
 	for _, game := range games {
 		if err := b.findSources(ctx, game.ID, named); err != nil && !isFaultOfGame(ctx, err) {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	return named, nil
+	return named, withoutKey, nil
+}
+
+// spareWinners removes the winners of some games from named, unless they have a source or are the
+// score with the ID except.
+func (b *Board) spareWinners(ctx context.Context, named map[string][]source, games gameSet, except string) error {
+	if len(games) == 0 {
+		return nil
+	}
+	markers, err := b.listMarkers(ctx)
+	if err != nil {
+		return err
+	}
+	for id := range markers {
+		if !games.hasMarker(id) {
+			continue
+		}
+		marker, err := b.markers.Load(ctx, id)
+		if err != nil && !isFaultOfGame(ctx, err) {
+			return err
+		}
+		if winner := marker.Value.Winner; winner != except && len(named[winner]) == 0 {
+			delete(named, winner)
+		}
+	}
+	return nil
 }
 
 // replaceNames stores the result of findNamed instead of the names.

@@ -14,7 +14,6 @@ import (
 	"github.com/liap-tui/savepoint/internal/bridge"
 	"github.com/liap-tui/savepoint/internal/pace"
 	"github.com/liap-tui/savepoint/internal/threshold"
-	"github.com/liap-tui/savepoint/keystore"
 )
 
 const sweepEvery = 24 * time.Hour
@@ -43,19 +42,15 @@ func (b *Board) sweep(ctx context.Context) error {
 		return err
 	}
 	var missed []savepoint.Head
-	unreadable := map[string]bool{}
-	var readable int
-	var lastErr error // of the last unreadable game
+	unreadable := gameSet{}
 	for game, err := range b.games.List(ctx, everyGame) {
 		if err != nil && (game.ID == "" || !isFaultOfGame(ctx, err)) {
 			return err
 		}
 		if err != nil { // Its time of creation is unknown, so all markers for its ID stay.
-			unreadable[game.ID], unreadable[bridge.HashedID(game.ID)] = true, true
-			lastErr = err
+			unreadable.add(game.ID)
 			continue
 		}
-		readable++
 		id := bridge.MarkerID(game.ID, game.Created)
 		counted, marked := unused[id]
 		delete(unused, id)
@@ -65,10 +60,7 @@ func (b *Board) sweep(ctx context.Context) error {
 			missed = append(missed, game)
 		}
 	}
-	if readable == 0 && errors.Is(lastErr, keystore.ErrNoKey) { // The key store is at fault, not the games.
-		return lastErr
-	}
-	maps.DeleteFunc(unused, func(id string, _ time.Time) bool { return unreadable[id[:strings.LastIndex(id, "@")]] })
+	maps.DeleteFunc(unused, func(id string, _ time.Time) bool { return unreadable.hasMarker(id) })
 	// Oldest first, so that a player's latest name is found first.
 	slices.SortFunc(missed, func(x, y savepoint.Head) int { return x.Updated.Compare(y.Updated) })
 	var ids []string
@@ -78,13 +70,21 @@ func (b *Board) sweep(ctx context.Context) error {
 	if err := b.updateScoresOrSkip(ctx, ids...); err != nil {
 		return err
 	}
-	if err := exclusively(ctx, b.tidying, func() error { return b.tidyScores(ctx) }); err != nil {
+	if err := exclusively(ctx, b.tidying, func() error { return b.tidyScores(ctx, "") }); err != nil {
 		return err
 	}
 	return b.retireMarkers(ctx, slices.Sorted(maps.Keys(unused)))
 }
 
 var everyGame = savepoint.ListOptions{Deleted: true}
+
+// A gameSet holds games whose heads cannot be read, so that only their IDs are known.
+type gameSet map[string]bool
+
+func (s gameSet) add(id string) { s[id], s[bridge.HashedID(id)] = true, true }
+
+// hasMarker reports whether a marker, which must not be retired, is for the ID of one of the games.
+func (s gameSet) hasMarker(id string) bool { return s[id[:strings.LastIndex(id, "@")]] }
 
 // listMarkers returns the time of each marker's last change, by ID. The time is zero if the marker
 // is unreadable. Retired markers are omitted.
