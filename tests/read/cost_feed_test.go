@@ -1,6 +1,7 @@
 package read_test
 
 import (
+	"context"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/test/faulty"
+	"github.com/liap-tui/savepoint/project"
 	"github.com/liap-tui/savepoint/tests/internal/dbtest"
 	"github.com/liap-tui/savepoint/tests/internal/hoard"
 )
@@ -48,4 +50,28 @@ func TestFeed_AsksForWhatFitsAPage(t *testing.T) {
 	}
 	assert.LessOrEqual(t, asked.Load(), int64(2*large))
 	assert.Less(t, calls.Load(), int64(large+small/100), "small records have long pages again")
+}
+
+func TestFeed_RetryHasTheSamePage(t *testing.T) {
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	db := dbtest.Open(t, savepoint.Memory, nil)
+	s, err := savepoint.Register(db, hoard.Kind())
+	require.NoError(t, err)
+	for range 20 {
+		dbtest.AppendAll(t, s, "small", hoard.Dug{N: 1})
+	}
+	for _, id := range []string{"a", "b"} {
+		dbtest.AppendAll(t, s, id, hoard.Dug{Name: strings.Repeat("x", 900<<10)})
+	}
+	var sizes []int
+	err = project.Run(ctx, db, "p", func(_ context.Context, records []savepoint.AnyRecord) error {
+		if sizes = append(sizes, len(records)); len(sizes) == 1 {
+			return savepoint.ErrBusy
+		}
+		stop()
+		return nil
+	}, nil)
+	require.ErrorIs(t, err, context.Canceled)
+	assert.Equal(t, []int{22, 22}, sizes)
 }
