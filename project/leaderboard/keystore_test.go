@@ -75,39 +75,43 @@ func TestKeyStoreOutage_KeepsStoredNames(t *testing.T) {
 }
 
 // A key store that is set up wrongly answers at once, so each game seems to have a fault of its own.
-func TestWrongKeyStore_KeepsStoredNames(t *testing.T) {
-	for name, c := range map[string]struct {
-		do         func(league)
-		removesBob bool
-	}{
-		"new game": {func(l league) { l.ok(l.duels.Append(l.ctx, "new", duelWon{})) }, false},
-		"erase":    {func(l league) { l.ok(nil, l.Erase(l.ctx, "bob")) }, true},
-		"purge":    {func(l league) { l.play("h", "purge") }, true},
+func TestWrongKeyStore_CostsNoName(t *testing.T) {
+	for name, do := range map[string]func(league){
+		"new game": func(l league) { l.ok(l.duels.Append(l.ctx, "new", duelWon{})) },
+		"erase":    func(l league) { l.ok(nil, l.Erase(l.ctx, "bob")) },
+		"purge":    func(l league) { l.play("h", "purge") },
 	} {
 		for _, fault := range []string{"denied", "not mounted"} {
 			t.Run(name+", "+fault, func(t *testing.T) {
 				s, keys := erasableSetup(t)
 				path := withStoredNames(t, s)
 				wrong := s
-				wrong.options.KeyStore = keystore.Dir(t.TempDir())
 				if fault == "denied" {
 					keys.denied.Store(true)
-					wrong = s
+				} else {
+					wrong.options.KeyStore = keystore.Dir(t.TempDir())
 				}
 				l := wrong.open(t, path)
-				c.do(l)
+				do(l)
 				l.play("", "sweep")
-				assert.Equal(t, !c.removesBob, strings.Contains(l.stored(), "BOB"))
+				assert.NotRegexp(t, "ANN|BOB", l.stored(), "a missing key may have been erased")
 				l.close()
 
 				keys.denied.Store(false)
-				l = s.open(t, path)
-				l.play("", "sweep")
-				assert.Contains(t, l.shown(), "ANN:1")
-				assert.NotRegexp(t, "ANN|BOB", l.stored())
+				assert.Contains(t, s.open(t, path).shown(), "ANN:1")
 			})
 		}
 	}
+}
+
+func TestWrongKeyStore_TopBeforeTheFirstSweep(t *testing.T) {
+	s, keys := erasableSetup(t)
+	path := withStoredNames(t, s)
+	keys.denied.Store(true)
+	l := s.open(t, path)
+	assert.Equal(t, ":1 :1", l.shown())
+	keys.denied.Store(false)
+	assert.Contains(t, l.shown(), "ANN:1")
 }
 
 func TestKeyStoreOutage_Top(t *testing.T) {

@@ -106,14 +106,9 @@ func (b *Board) winnerIn(ctx context.Context, s source) (Player, error) {
 }
 
 // tidyScores removes the sources whose games were purged, because their IDs may be personal data,
-// and the names that an earlier release has stored. A name stays while only games without a key may
-// have it, because the key store may be set up wrongly, but never the name in the score with the ID
-// urgent. The caller holds b.tidying.
-func (b *Board) tidyScores(ctx context.Context, urgent string) error {
-	named, withoutKey, err := b.findNamed(ctx, b.dropPurgedSources)
-	if err == nil {
-		err = b.spareWinners(ctx, named, withoutKey, urgent)
-	}
+// and the names that an earlier release has stored. The caller holds b.tidying.
+func (b *Board) tidyScores(ctx context.Context) error {
+	named, err := b.findNamed(ctx, b.dropPurgedSources)
 	if err != nil || len(named) == 0 {
 		return err
 	}

@@ -2,14 +2,12 @@ package leaderboard
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/internal/bridge"
-	"github.com/liap-tui/savepoint/keystore"
 )
 
 // Earlier releases have stored each player's name in the score. This file removes those names. The
@@ -40,7 +38,7 @@ func (b *Board) removeName(ctx context.Context, scoreID string) error {
 		if has, err := b.hasName(ctx, scoreID); !has { // Another call has removed it.
 			return err
 		}
-		return b.tidyScores(ctx, scoreID)
+		return b.tidyScores(ctx)
 	})
 }
 
@@ -54,7 +52,7 @@ func (b *Board) sourcesOfNamed(ctx context.Context, scoreID string) (found []sou
 	err = exclusively(ctx, b.tidying, func() error {
 		has, err := b.hasName(ctx, scoreID)
 		if _, known := b.named[scoreID]; has && !known {
-			b.named, _, err = b.findNamed(ctx, func(context.Context, string, []source) error { return nil })
+			b.named, err = b.findNamed(ctx, func(context.Context, string, []source) error { return nil })
 		}
 		found = b.named[scoreID]
 		return err
@@ -62,13 +60,13 @@ func (b *Board) sourcesOfNamed(ctx context.Context, scoreID string) (found []sou
 	return found, err
 }
 
-// findNamed returns the sources of the scores that have a stored name, by ID, and the games that it
-// could not search for lack of their keys. It passes each stored list of sources to visit.
-func (b *Board) findNamed(ctx context.Context, visit func(context.Context, string, []source) error) (map[string][]source, gameSet, error) {
+// findNamed returns the sources of the scores that have a stored name, by ID. It passes each stored
+// list of sources to visit.
+func (b *Board) findNamed(ctx context.Context, visit func(context.Context, string, []source) error) (map[string][]source, error) {
 	named := map[string][]source{}
 	for head, err := range b.scores.List(ctx, savepoint.ListOptions{}) {
 		if err != nil && head.ID == "" {
-			return nil, nil, err
+			return nil, err
 		}
 		score, err := b.scores.Load(ctx, head.ID)
 		if err == nil && strings.HasPrefix(head.ID, sourcesPrefix) {
@@ -77,53 +75,58 @@ func (b *Board) findNamed(ctx context.Context, visit func(context.Context, strin
 			named[head.ID] = nil
 		}
 		if err != nil && !isFaultOfGame(ctx, err) {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	if len(named) == 0 {
-		return nil, nil, nil
+		return nil, nil
 	}
 	var games []savepoint.Head
-	withoutKey := gameSet{}
+	unreadable := gameSet{}
 	for game, err := range b.games.List(ctx, everyGame) {
 		switch {
 		case err == nil:
 			games = append(games, game)
-		case game.ID == "" || !isFaultOfGame(ctx, err):
-			return nil, nil, err
-		case errors.Is(err, keystore.ErrNoKey):
-			withoutKey.add(game.ID)
+		case game.ID != "" && isFaultOfGame(ctx, err):
+			unreadable.add(game.ID)
+		default:
+			return nil, err
 		}
 	}
 	slices.SortFunc(games, func(x, y savepoint.Head) int { return y.Updated.Compare(x.Updated) })
 	for _, game := range games {
 		if err := b.findSources(ctx, game.ID, named); err != nil && !isFaultOfGame(ctx, err) {
-			return nil, nil, err
+			return nil, err
 		}
 	}
-	return named, withoutKey, nil
+	if err := b.sourcesFromMarkers(ctx, unreadable, named); err != nil {
+		return nil, err
+	}
+	return named, nil
 }
 
-// spareWinners removes the winners of some games from named, unless they have a source or are the
-// score with the ID except.
-func (b *Board) spareWinners(ctx context.Context, named map[string][]source, games gameSet, except string) error {
+// sourcesFromMarkers is like findSources for unreadable games, whose markers name only the last
+// winner. They may become readable again, as when the key store was denied or not mounted.
+func (b *Board) sourcesFromMarkers(ctx context.Context, games gameSet, named map[string][]source) error {
 	if len(games) == 0 {
 		return nil
 	}
-	markers, err := b.listMarkers(ctx)
+	counted, err := b.listMarkers(ctx)
 	if err != nil {
 		return err
 	}
-	for id := range markers {
-		if !games.hasMarker(id) {
+	latestFirst := func(x, y string) int { return counted[y].Compare(counted[x]) }
+	for _, id := range slices.SortedFunc(maps.Keys(counted), latestFirst) {
+		game, created := games.ofMarker(id)
+		if game == "" {
 			continue
 		}
 		marker, err := b.markers.Load(ctx, id)
 		if err != nil && !isFaultOfGame(ctx, err) {
 			return err
 		}
-		if winner := marker.Value.Winner; winner != except && len(named[winner]) == 0 {
-			delete(named, winner)
+		if found, ok := named[marker.Value.Winner]; ok && len(found) < maxSources {
+			named[marker.Value.Winner] = append(found, source{game, created, marker.Value.Seq})
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -60,7 +61,10 @@ func (b *Board) sweep(ctx context.Context) error {
 			missed = append(missed, game)
 		}
 	}
-	maps.DeleteFunc(unused, func(id string, _ time.Time) bool { return unreadable.hasMarker(id) })
+	maps.DeleteFunc(unused, func(id string, _ time.Time) bool {
+		game, _ := unreadable.ofMarker(id)
+		return game != ""
+	})
 	// Oldest first, so that a player's latest name is found first.
 	slices.SortFunc(missed, func(x, y savepoint.Head) int { return x.Updated.Compare(y.Updated) })
 	var ids []string
@@ -70,7 +74,7 @@ func (b *Board) sweep(ctx context.Context) error {
 	if err := b.updateScoresOrSkip(ctx, ids...); err != nil {
 		return err
 	}
-	if err := exclusively(ctx, b.tidying, func() error { return b.tidyScores(ctx, "") }); err != nil {
+	if err := exclusively(ctx, b.tidying, func() error { return b.tidyScores(ctx) }); err != nil {
 		return err
 	}
 	return b.retireMarkers(ctx, slices.Sorted(maps.Keys(unused)))
@@ -79,12 +83,18 @@ func (b *Board) sweep(ctx context.Context) error {
 var everyGame = savepoint.ListOptions{Deleted: true}
 
 // A gameSet holds games whose heads cannot be read, so that only their IDs are known.
-type gameSet map[string]bool
+// The keys are the forms that an ID can have in a [bridge.MarkerID].
+type gameSet map[string]string
 
-func (s gameSet) add(id string) { s[id], s[bridge.HashedID(id)] = true, true }
+func (s gameSet) add(id string) { s[id], s[bridge.HashedID(id)] = id, id }
 
-// hasMarker reports whether a marker, which must not be retired, is for the ID of one of the games.
-func (s gameSet) hasMarker(id string) bool { return s[id[:strings.LastIndex(id, "@")]] }
+// ofMarker returns the ID of the game in s that a marker is for, or "", and the time of creation
+// that the marker states, in microseconds.
+func (s gameSet) ofMarker(id string) (game string, created int64) {
+	game, micros, _ := strings.CutLast(id, "@")
+	created, _ = strconv.ParseInt(micros, 10, 64)
+	return s[game], created
+}
 
 // listMarkers returns the time of each marker's last change, by ID. The time is zero if the marker
 // is unreadable. Retired markers are omitted.
