@@ -187,3 +187,19 @@ func TestRefusedKey_OfTheOnlyGame(t *testing.T) {
 	l.play("", "sweep")
 	assert.NotContains(t, l.stored(), "example.org")
 }
+
+func TestRefusedKey_KeepsNoPurgedSource(t *testing.T) {
+	s, keys := erasableSetup(t)
+	allowed, path := s, tempFile(t)
+	allowed.options.KeyStore = keys.Store
+	l := allowed.open(t, path)
+	l.play("secret", "ann count")
+	l.play("ann@example.org", "ann count")
+	l.close()
+
+	l = s.open(t, path)
+	l.play("ann@example.org", "purge sweep")
+	assert.NotContains(t, l.stored(), "example.org")
+	l.close()
+	assert.Equal(t, "ANN:2", allowed.open(t, path).shown())
+}

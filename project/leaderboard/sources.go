@@ -122,6 +122,14 @@ func (b *Board) dropPurgedSources(ctx context.Context, listID string, sources []
 		ids = append(ids, s.Game)
 	}
 	games, err := b.inner.Tips(ctx, b.games.Kind(), ids)
+	if err != nil && isFaultOfGame(ctx, err) && len(sources) > 1 { // One unreadable game must not keep the others.
+		for one := range slices.Chunk(sources, 1) {
+			if err := b.dropPurgedSources(ctx, listID, one); err != nil && !isFaultOfGame(ctx, err) {
+				return err
+			}
+		}
+		return nil
+	}
 	purged := slices.DeleteFunc(sources, func(s source) bool { return games[s.Game].Created.UnixMicro() == s.Created })
 	if err != nil || len(purged) == 0 {
 		return err
