@@ -291,6 +291,7 @@ func (w *world) awaitProjections() {
 				return nil
 			}
 			done, err := w.db.ParsePosition(ctx, b.Position)
+			done = max(done, w.lastStoredRow(b))
 			if stats := w.db.Stats().Feeds[name]; err == nil && (stats.Pos < done || stats.Stopped) {
 				err = fmt.Errorf("it has not saved position %d: %+v", done, stats)
 			}
@@ -300,6 +301,19 @@ func (w *world) awaitProjections() {
 			return err
 		})
 	}
+}
+
+// lastStoredRow returns the highest position among the rows whose records are still in the feed.
+// After allowRepeats it is beyond the book's Position, until the projection has read them again.
+func (w *world) lastStoredRow(b book) (pos uint64) {
+	for _, r := range b.Rows {
+		n, m := r.game(), w.Model[r.game()]
+		stored := m != nil && r.Seq > max(m.First, m.MaxBase) && r.Seq <= m.seq() && m.place(n, r.Seq) == r.place()
+		if stored && m.record(r.Seq).Tick > w.Replaced {
+			pos = max(pos, r.Pos)
+		}
+	}
+	return pos
 }
 
 // warnPassed is part of the report that a projection may have missed records that Unarchive restores.
