@@ -350,7 +350,8 @@ func (w *world) rehearse() {
 	if isLoss(err) && w.has("minor") && slices.ContainsFunc(w.Model.names(), w.mayLoseReplays) {
 		return
 	}
-	if problems, _ := errors.AsType[findings.Problems](err); isLoss(err) && slices.ContainsFunc(problems, w.isOfTwoRules) {
+	problems, _ := errors.AsType[findings.Problems](err)
+	if isLoss(err) && !slices.ContainsFunc(problems, func(p findings.Problem) bool { return !w.isOfTwoRules(p) }) {
 		return
 	}
 	if !explained || !isDivergence(err) {
