@@ -140,11 +140,14 @@ func (w *world) checkCorrupt(n name, mirrored bool) {
 			st.Value.Extra = m.record(seq).State.Extra
 		}
 	}
-	unreadable := func(err error) bool {
-		return isAny(err, sp.ErrQuarantined, sp.ErrCorrupt) || (isAny(err, sp.ErrNewer, sp.ErrProgram) && w.cannotReplay(m, m.First))
+	// Only a snapshot confirms the last moves of a minor version that was rolled back.
+	withdrawn := w.on("minor") && !w.Updated && m.last().ByUpdate && !m.last().hasState()
+	unreadable := func(seq uint64, err error) bool {
+		return isAny(err, sp.ErrQuarantined, sp.ErrCorrupt) || (isAny(err, sp.ErrNewer, sp.ErrProgram) && w.cannotReplay(m, m.First)) ||
+			(withdrawn && seq == m.seq() && errors.Is(err, sp.ErrProgram))
 	}
 	st, err := s.load(n.ID)
-	if (mirrored && m.missing() == nil) || !unreadable(err) {
+	if (mirrored && m.missing() == nil) || !unreadable(m.seq(), err) {
 		w.expect("Load of a corrupt game", m.missing(), err)
 	}
 	if err == nil {
@@ -154,7 +157,7 @@ func (w *world) checkCorrupt(n name, mirrored bool) {
 	for seq := m.First; seq <= m.seq(); seq++ {
 		st, err := s.at(n.ID, sp.AtSeq(seq))
 		gone := seq < m.Base && isAny(err, sp.ErrCompacted, sp.ErrNoPoint)
-		if gone || unreadable(err) || w.unreadable(n, seq, err) {
+		if gone || unreadable(seq, err) || w.unreadable(n, seq, err) {
 			continue
 		}
 		w.must("At of a corrupt game", err)
