@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -141,10 +142,10 @@ func (w *world) checkCorrupt(n name, mirrored bool) {
 		}
 	}
 	// Only a snapshot confirms the last moves of a minor version that was rolled back.
-	withdrawn := w.on("minor") && !w.Updated && m.last().ByUpdate && !m.last().hasState()
+	withdrawn := !mirrored && w.on("minor") && !w.Updated && m.last().ByUpdate && !m.last().hasState()
 	unreadable := func(seq uint64, err error) bool {
 		return isAny(err, sp.ErrQuarantined, sp.ErrCorrupt) || (isAny(err, sp.ErrNewer, sp.ErrProgram) && w.cannotReplay(m, m.First)) ||
-			(withdrawn && seq == m.seq() && errors.Is(err, sp.ErrProgram))
+			(withdrawn && seq == m.seq() && errors.Is(err, sp.ErrProgram) && strings.Contains(err.Error(), "has played its last moves"))
 	}
 	st, err := s.load(n.ID)
 	if (mirrored && m.missing() == nil) || !unreadable(m.seq(), err) {

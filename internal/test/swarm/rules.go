@@ -180,7 +180,7 @@ func (s *setup) mayRefuseAt(m *machine, seq uint64) bool {
 	stripped := slices.ContainsFunc(later, func(r record) bool { return r.Stripped })
 	from := m.replayStart(seq)
 	foreign := slices.ContainsFunc(m.Records[from-m.First:], func(r record) bool { return r.Foreign })
-	foreign = foreign || (seq > 0 && seq <= m.seq() && m.restoresMoves(seq) && m.hasForeign()) // They precede from.
+	foreign = foreign || (seq > m.First && seq <= m.seq() && m.restoresMoves(seq) && m.hasForeign()) // They precede from.
 	return foreign || s.cannotReplay(m, from) || dropped || stripped
 }
 
