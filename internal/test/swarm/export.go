@@ -61,7 +61,7 @@ func (w *world) opExport(name) {
 		}
 		m.exported()
 		// An import declares other rules only for unrecorded moves; see docs/CAVEATS.md.
-		if w.wentBack() && slices.ContainsFunc(m.Records, func(r record) bool { return r.Recorded && w.rescores(&r) }) {
+		if w.wentBack() && slices.ContainsFunc(m.Records, func(r record) bool { return w.contradicts(&r) }) {
 			w.Undeclared = true
 		}
 		w.Model[n] = m

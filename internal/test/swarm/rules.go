@@ -38,6 +38,11 @@ func (s *setup) rescores(r *record) bool {
 	return r.Move.Name == "double" && r.ByUpdate != s.Updated
 }
 
+// contradicts reports whether the release's rule for a recorded move gives another score, or fails.
+func (s *setup) contradicts(r *record) bool {
+	return r.Recorded && (s.rescores(r) || (r.Move.Name == "dare" && s.rejects(r.Move)))
+}
+
 // hasForeign reports whether a release has met moves of a game that follow the rules of the other.
 func (m *machine) hasForeign() bool {
 	return m != nil && slices.ContainsFunc(m.Records, func(r record) bool { return r.Foreign })
@@ -52,7 +57,7 @@ func (s *setup) meetsUndeclared() bool { return s.hidesChange() || s.Undeclared 
 // mayDiverge reports whether the library may report that a replay of a game differs.
 func (s *setup) mayDiverge(m *machine) bool {
 	return m != nil && slices.ContainsFunc(m.Records, func(r record) bool {
-		return s.rescores(&r) && (s.hidesChange() || (s.Undeclared && r.Recorded))
+		return (s.hidesChange() && s.rescores(&r)) || (s.Undeclared && s.contradicts(&r))
 	})
 }
 
