@@ -82,16 +82,9 @@ func (b *Board) findNamed(ctx context.Context, visit func(context.Context, strin
 		return nil, nil
 	}
 	var games []savepoint.Head
-	unreadable := gameSet{}
-	for game, err := range b.games.List(ctx, everyGame) {
-		switch {
-		case err == nil:
-			games = append(games, game)
-		case game.ID != "" && isFaultOfGame(ctx, err):
-			unreadable.add(game.ID)
-		default:
-			return nil, err
-		}
+	unreadable, err := b.listGames(ctx, func(game savepoint.Head) { games = append(games, game) })
+	if err != nil {
+		return nil, err
 	}
 	slices.SortFunc(games, func(x, y savepoint.Head) int { return y.Updated.Compare(x.Updated) })
 	for _, game := range games {

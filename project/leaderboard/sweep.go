@@ -43,15 +43,7 @@ func (b *Board) sweep(ctx context.Context) error {
 		return err
 	}
 	var missed []savepoint.Head
-	unreadable := gameSet{}
-	for game, err := range b.games.List(ctx, everyGame) {
-		if err != nil && (game.ID == "" || !isFaultOfGame(ctx, err)) {
-			return err
-		}
-		if err != nil { // Its time of creation is unknown, so all markers for its ID stay.
-			unreadable.add(game.ID)
-			continue
-		}
+	unreadable, err := b.listGames(ctx, func(game savepoint.Head) {
 		id := bridge.MarkerID(game.ID, game.Created)
 		counted, marked := unused[id]
 		delete(unused, id)
@@ -60,7 +52,11 @@ func (b *Board) sweep(ctx context.Context) error {
 		if uncounted || mayBeStale {
 			missed = append(missed, game)
 		}
+	})
+	if err != nil {
+		return err
 	}
+	// An unreadable game has no known time of creation, so all markers for its ID stay.
 	maps.DeleteFunc(unused, func(id string, _ time.Time) bool {
 		game, _ := unreadable.ofMarker(id)
 		return game != ""
@@ -81,6 +77,23 @@ func (b *Board) sweep(ctx context.Context) error {
 }
 
 var everyGame = savepoint.ListOptions{Deleted: true}
+
+// listGames passes the head of each readable game to visit, even if the game is deleted, and returns
+// the other games.
+func (b *Board) listGames(ctx context.Context, visit func(savepoint.Head)) (gameSet, error) {
+	unreadable := gameSet{}
+	for game, err := range b.games.List(ctx, everyGame) {
+		switch {
+		case err == nil:
+			visit(game)
+		case game.ID != "" && isFaultOfGame(ctx, err):
+			unreadable.add(game.ID)
+		default:
+			return nil, err
+		}
+	}
+	return unreadable, nil
+}
 
 // A gameSet holds games whose heads cannot be read, so that only their IDs are known.
 // The keys are the forms that an ID can have in a [bridge.MarkerID].
