@@ -50,10 +50,10 @@ func withStoredNames(t *testing.T, s setup) string {
 	l := s.openGames(t, path)
 	count, _, err := release060.Open(l.duels, func(d *duel) release060.Player { return release060.Player(duelWinner(d)) })
 	require.NoError(t, err)
-	for id, winner := range map[string]string{"g": "ann", "h": "bob"} {
-		l.play(id, winner)
-		l.ok(nil, count(l.ctx, id))
-	}
+	l.play("g", "ann")
+	l.ok(nil, count(l.ctx, "g"))
+	l.play("h", "bob")
+	l.ok(nil, count(l.ctx, "h"))
 	l.close()
 	return path
 }
@@ -69,9 +69,9 @@ func TestKeyStoreOutage_KeepsStoredNames(t *testing.T) {
 	assert.ErrorIs(t, err, keystore.ErrNoKey)
 
 	keys.down.Store(false)
-	assert.Contains(t, l.shown(), "ANN:1")
+	assert.ElementsMatch(t, []string{"ANN:1", "BOB:1"}, strings.Fields(l.shown()))
 	l.play("", "sweep")
-	assert.Contains(t, l.shown(), "ANN:1")
+	assert.ElementsMatch(t, []string{"ANN:1", "BOB:1"}, strings.Fields(l.shown()))
 }
 
 // A key store that is set up wrongly answers at once, so each game seems to have a fault of its own.
@@ -111,7 +111,7 @@ func TestWrongKeyStore_TopBeforeTheFirstSweep(t *testing.T) {
 	l := s.open(t, path)
 	assert.Equal(t, ":1 :1", l.shown())
 	keys.denied.Store(false)
-	assert.Contains(t, l.shown(), "ANN:1")
+	assert.ElementsMatch(t, []string{"ANN:1", "BOB:1"}, strings.Fields(l.shown()))
 }
 
 func TestKeyStoreOutage_Top(t *testing.T) {
