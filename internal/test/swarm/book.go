@@ -87,8 +87,7 @@ func (w *world) audit(b book, exact bool) error {
 			w.fail("a projection counts a record twice", "%+v", r)
 		}
 		rows[r.place()] = r
-		exists := m != nil && r.Seq > m.First && r.Seq <= m.seq() && m.place(n, r.Seq) == r.place()
-		if exact && !exists && !wasPurged {
+		if exact && !m.hasRecordOf(r) && !wasPurged {
 			return fmt.Errorf("it keeps %+v, which is not in the database", r)
 		}
 	}
@@ -123,4 +122,9 @@ func (w *world) audit(b book, exact bool) error {
 		}
 	}
 	return nil
+}
+
+// hasRecordOf reports whether a row is for a record of the game, which may be nil.
+func (m *machine) hasRecordOf(r row) bool {
+	return m != nil && r.Seq > m.First && r.Seq <= m.seq() && m.place(r.game(), r.Seq) == r.place()
 }

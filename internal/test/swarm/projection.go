@@ -307,9 +307,8 @@ func (w *world) awaitProjections() {
 // After allowRepeats it is beyond the book's Position, until the projection has read them again.
 func (w *world) lastStoredRow(b book) (pos uint64) {
 	for _, r := range b.Rows {
-		n, m := r.game(), w.Model[r.game()]
-		stored := m != nil && r.Seq > max(m.First, m.MaxBase) && r.Seq <= m.seq() && m.place(n, r.Seq) == r.place()
-		if stored && m.record(r.Seq).Tick > w.Replaced {
+		m := w.Model[r.game()]
+		if m.hasRecordOf(r) && r.Seq > m.MaxBase && m.record(r.Seq).Tick > w.Replaced {
 			pos = max(pos, r.Pos)
 		}
 	}

@@ -185,7 +185,8 @@ func (s *setup) mayRefuseAt(m *machine, seq uint64) bool {
 	stripped := slices.ContainsFunc(later, func(r record) bool { return r.Stripped })
 	from := m.replayStart(seq)
 	foreign := slices.ContainsFunc(m.Records[from-m.First:], func(r record) bool { return r.Foreign })
-	foreign = foreign || (seq > m.First && seq <= m.seq() && m.restoresMoves(seq) && m.hasForeign()) // They precede from.
+	// A rollback with Restore may have copied moves from before that start.
+	foreign = foreign || (seq > m.First && seq <= m.seq() && m.restoresMoves(seq) && m.hasForeign())
 	return foreign || s.cannotReplay(m, from) || dropped || stripped
 }
 
