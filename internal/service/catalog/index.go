@@ -89,6 +89,11 @@ func (ix *index) scan(ctx context.Context) error {
 // reread reads the heads of some machines, and of those that were passed to reportMissing. It
 // reports whether any of them does not exist. ids may be unsorted and contain duplicates.
 func (ix *index) reread(ctx context.Context, ids []string) (vanished bool, err error) {
+	return ix.rereadEach(ctx, ids, func(*heads.Stored) {})
+}
+
+// rereadEach is like reread, and also calls fn for each machine. fn must not call the engine.
+func (ix *index) rereadEach(ctx context.Context, ids []string, fn func(*heads.Stored)) (vanished bool, err error) {
 	defer ix.beginReading()()
 	ix.mu.Lock()
 	ids, ix.missing = append(ix.missing, ids...), nil
@@ -102,6 +107,7 @@ func (ix *index) reread(ctx context.Context, ids []string) (vanished bool, err e
 			}
 			y.Yield()
 			ix.read(m)
+			fn(m)
 			vanished = vanished || m.Missing()
 		}
 	}

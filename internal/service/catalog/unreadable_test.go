@@ -50,6 +50,14 @@ func TestUnreadable_NotOffsetByFinishedMember(t *testing.T) {
 	}
 }
 
+// Another process finishes a machine before each count, and reopens it afterwards.
+func TestUnreadable_NotOffsetByReopenedMember(t *testing.T) {
+	f := withUnreadable(t, config{shared: true}, "waiting")
+	f.onCounts = func() { f.write("good", &game{phase: "over"}) }
+	f.onCounted = func() { f.write("good", waiting("ann")) }
+	assert.Contains(t, f.list(lobby), "bad")
+}
+
 // Moves in other machines do not make a list report an unreadable machine that is finished.
 func TestUnreadable_OmittedWhileOthersPlay(t *testing.T) {
 	f := withUnreadable(t, config{shared: true}, "over")
