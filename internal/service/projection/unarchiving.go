@@ -13,8 +13,9 @@ import (
 //
 // An engine may keep a marker in the feed only for the latest of a machine's removed records.
 // Segments are restored from the last to the first, so the first step removes that marker, although
-// earlier records are still missing. While the log starts at Base, the feed therefore treats the
-// record at Pos as their marker.
+// earlier records are still missing. While the log starts at Base, the feed therefore reports the
+// record at Pos as the latest removed one. A marker and a record cannot share a position, because a
+// reader that saves it after the first would skip the second.
 type Cut struct {
 	Number uint64 // of the machine
 	Base   uint64
