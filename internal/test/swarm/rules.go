@@ -184,9 +184,12 @@ func (s *setup) mayRefuseAt(m *machine, seq uint64) bool {
 	// An export does not say which types a redacting release lacked; see docs/CAVEATS.md.
 	stripped := slices.ContainsFunc(later, func(r record) bool { return r.Stripped })
 	from := m.replayStart(seq)
-	foreign := slices.ContainsFunc(m.Records[from-m.First:], func(r record) bool { return r.Foreign })
-	// A rollback with Restore may have copied moves from before that start.
-	foreign = foreign || (seq > m.First && seq <= m.seq() && m.restoresMoves(seq) && m.hasForeign())
+	copied := from
+	for at := seq; at > m.First && at <= m.seq() && m.restoresMoves(at); { // Restore copies earlier moves.
+		at = m.record(m.lastState(at)).From
+		copied = min(copied, m.replayStart(at))
+	}
+	foreign := slices.ContainsFunc(m.Records[copied-m.First:], func(r record) bool { return r.Foreign })
 	return foreign || s.cannotReplay(m, from) || dropped || stripped
 }
 
