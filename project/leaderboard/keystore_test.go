@@ -98,7 +98,9 @@ func TestWrongKeyStore_CostsNoName(t *testing.T) {
 				l.close()
 
 				keys.denied.Store(false)
-				assert.Contains(t, s.open(t, path).shown(), "ANN:1")
+				shown := s.open(t, path).shown()
+				assert.Contains(t, shown, "ANN:1")
+				assert.Equal(t, name == "new game", strings.Contains(shown, "BOB:1"), shown)
 			})
 		}
 	}
