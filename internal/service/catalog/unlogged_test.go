@@ -41,6 +41,18 @@ func TestPlaySet_WriteWithoutRecord(t *testing.T) {
 			f.writeOutsideFeed("member0000", &game{phase: "over"})
 			f.onCounted = func() { f.write("member0000", waiting("bob")) }
 		},
+		"a game finishes without a record, and its ID is reused once its head has been read": func(f *fake) {
+			f.writeOutsideFeed("wanted", waiting("ann"))
+			f.writeOutsideFeed("member0000", &game{phase: "over"})
+			f.onHead = func(id string) error {
+				if id == "member0001" {
+					f.write("member0000", nil)
+					f.write("member0000", waiting("bob"))
+					f.write("member0000", waiting("bob"))
+				}
+				return nil
+			}
+		},
 		"a game is finished only during each count": func(f *fake) {
 			f.writeOutsideFeed("wanted", waiting("ann"))
 			f.onCounts = func() { f.write("member0000", &game{phase: "over"}) }

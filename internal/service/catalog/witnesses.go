@@ -93,7 +93,7 @@ func (w witnesses) follow(ctx context.Context, k *Kind, before, after uint64) ([
 func (w witnesses) verify(ctx context.Context, s *playSet, before, after uint64) error {
 	k := s.kind
 	unproven := maps.Clone(w)
-	moved := map[string]bool{} // the head does not show what followed the seq in w
+	moved := map[string]uint64{} // the positions of the heads that do not show what followed the seq in w
 	_, err := s.rereadEach(ctx, slices.AppendSeq(s.ids(), maps.Keys(w)), func(h *heads.Stored) {
 		m, ok := w[h.ID]
 		if !ok || h.Err != nil {
@@ -104,7 +104,7 @@ func (w witnesses) verify(ctx context.Context, s *playSet, before, after uint64)
 		case inPlay && h.Raw.Pos <= before, inPlay && same && h.Raw.Seq <= m.seq+1:
 			delete(unproven, h.ID)
 		case same:
-			moved[strings.Clone(h.ID)] = true
+			moved[strings.Clone(h.ID)] = h.Raw.Pos
 		}
 	})
 	if err != nil {
@@ -116,7 +116,8 @@ func (w witnesses) verify(ctx context.Context, s *playSet, before, after uint64)
 			return err
 		}
 		if _, err := k.readFeed(ctx, after, last, func(id string, r engine.Record) {
-			if moved[id] && r.Seq == w[id].seq+1 { // Its next write came after the census.
+			// Its next write came after the census. A record beyond the head may be a new machine's.
+			if r.Seq == w[id].seq+1 && r.Pos <= moved[id] {
 				delete(unproven, id)
 			}
 		}); err != nil {
