@@ -29,6 +29,51 @@ func sameInStoredFields(k *core.Kind, payload []byte, decoded, replayed any) boo
 	return errors.Join(errStored, errFull, errOther) == nil && dropLacked(stored, full, other) && codec.Equal(full, other)
 }
 
+// differsInUnmigrated reports whether the encoded states migrated and replayed differ in a value that
+// the migrations have left as it is in payload, the older form of migrated. Any other value may
+// belong to a field that was added after payload was stored.
+func differsInUnmigrated(payload, migrated, replayed []byte) bool {
+	stored, errStored := codec.Document(payload)
+	full, errFull := codec.Document(migrated)
+	other, errOther := codec.Document(replayed)
+	return errors.Join(errStored, errFull, errOther) == nil && differsInKept(stored, full, other)
+}
+
+// differsInKept reports whether the document other lacks a value that stored and full share.
+func differsInKept(stored, full, other any) bool {
+	switch full := full.(type) {
+	case map[string]any:
+		return differsInKeptEntries(stored, full, other)
+	case map[int64]any:
+		return differsInKeptEntries(stored, full, other)
+	case map[uint64]any:
+		return differsInKeptEntries(stored, full, other)
+	case []any:
+		stored, isList := stored.([]any)
+		other, _ := other.([]any)
+		if !isList || len(stored) != len(full) {
+			return false
+		}
+		differs := len(other) != len(full)
+		for i := 0; !differs && i < len(full); i++ {
+			differs = differsInKept(stored[i], full[i], other[i])
+		}
+		return differs
+	}
+	return codec.Equal(stored, full) && !codec.Equal(full, other)
+}
+
+func differsInKeptEntries[K comparable](storedDoc any, full map[K]any, otherDoc any) bool {
+	stored, _ := storedDoc.(map[K]any)
+	other, _ := otherDoc.(map[K]any)
+	for key, was := range stored {
+		if value, kept := full[key]; kept && differsInKept(was, value, other[key]) {
+			return true
+		}
+	}
+	return false
+}
+
 // lacksOnlyTypes is like sameInStoredFields, for a payload that has nil in place of some values of
 // registered types.
 func lacksOnlyTypes(k *core.Kind, payload []byte, decoded, replayed any) bool {

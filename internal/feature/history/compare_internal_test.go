@@ -22,3 +22,26 @@ func TestDropTypes(t *testing.T) {
 		assert.Equal(t, c.want, dropTypes(c.stored, c.doc), name)
 	}
 }
+
+func TestDiffersInKept(t *testing.T) {
+	type fields = map[string]any
+	const one, two = int64(1), int64(2)
+	for name, c := range map[string]struct {
+		stored, full, other any
+		want                bool
+	}{
+		"equal":           {fields{"A": one}, fields{"A": one}, fields{"A": one}, false},
+		"kept field":      {fields{"A": one}, fields{"A": one, "B": one}, fields{"A": two, "B": one}, true},
+		"added field":     {fields{"A": one}, fields{"A": one, "B": one}, fields{"A": one, "B": two}, false},
+		"omitted field":   {fields{}, fields{}, fields{"B": two}, false},
+		"migrated value":  {fields{"A": one}, fields{"A": two}, fields{"A": one}, false},
+		"signed key":      {map[int64]any{1: one}, map[int64]any{1: one}, map[int64]any{}, true},
+		"unsigned key":    {map[uint64]any{1: one}, map[uint64]any{1: one}, map[uint64]any{1: two}, true},
+		"element":         {[]any{one, one}, []any{two, one}, []any{two, two}, true},
+		"length":          {[]any{one}, []any{one}, nil, true},
+		"migrated length": {[]any{one}, []any{one, two}, []any{two}, false},
+		"migrated type":   {one, []any{}, []any{two}, false},
+	} {
+		assert.Equal(t, c.want, differsInKept(c.stored, c.full, c.other), name)
+	}
+}

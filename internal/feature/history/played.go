@@ -176,6 +176,7 @@ type playedCheck struct {
 	before record.StateSum // of the state at Until, if a nondeterministic event follows
 
 	replay  core.Replay
+	began   uint64            // the seq of the stored state from which the replay has started
 	sources map[uint64][]byte // by seq, the states from which later records were made
 	resumed bool              // the replay has a copy of read's state, and passes the records up to it
 	// matched is the latest record so far after which the replay had the state that was played.
@@ -299,6 +300,7 @@ func (c *playedCheck) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.began = max(c.from.Seq, whole)
 	c.resumed = c.resume(firstApplied)
 	switch {
 	case whole > 0:
@@ -340,6 +342,11 @@ func (c *playedCheck) compareRecord(ctx context.Context, e *machinelog.Entry) {
 		default:
 			c.compareStates(source, st, r.State, env.State.Shape)
 		}
+	case copied && c.sources[source] != nil && c.migratedFromSameStart(ctx, source, env):
+		st, err := k.Decode(c.sources[source])
+		if err == nil && differsInUnmigrated(env.Payload, k.EncodeOrNil(r.State), c.sources[source]) {
+			c.compareStates(source, st, r.State, env.State.Shape)
+		}
 	case r.FirstApplied > 0:
 		match := c.matchSum(ctx, e)
 		if match == core.SumDiffers || !c.head.DoubtfulSums {
@@ -357,6 +364,17 @@ func (c *playedCheck) compareRecord(ctx context.Context, e *machinelog.Entry) {
 	if _, needed := c.sources[e.Seq]; needed && r.FirstApplied > 0 {
 		c.sources[e.Seq] = k.EncodeOrNil(r.State)
 	}
+}
+
+// migratedFromSameStart reports whether env upgrades the state after record source, and has computed
+// that state from the same stored one as the replay. From another one, an added field may differ.
+func (c *playedCheck) migratedFromSameStart(ctx context.Context, source uint64, env *record.Envelope) bool {
+	if env.Reason != record.Migrated {
+		return false
+	}
+	kept, _ := c.log.Snapshot(ctx, source) // See Draft.KeepOlder. Without it there is no evidence.
+	var tail record.StateTail
+	return kept != nil && kept.Version < env.Version && tail.Parse(kept.State) == nil && tail.Seq == c.began
 }
 
 // compareRecorded ends the span before the recorded event e, whose state is the last one that
