@@ -2,12 +2,16 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"reflect"
+	"runtime"
 	"slices"
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/document"
 	"github.com/liap-tui/savepoint/internal/bridge"
+	"github.com/liap-tui/savepoint/internal/errs"
+	"github.com/liap-tui/savepoint/internal/run/parallel"
 	"github.com/liap-tui/savepoint/internal/service/kindnote"
 )
 
@@ -44,4 +48,44 @@ func (e *exporter) hasOnlyType(kind string, note *kindnote.Note, event string, t
 	}
 	shape := kindnote.ShapeOf(t)
 	return !slices.ContainsFunc(note.Shapes, func(s kindnote.Shape) bool { return s.Event == event && s.Text != shape })
+}
+
+// checkReplays fails if the application refuses to load a machine because of a changed rule. No line
+// has the digest that shows the change, so an import would take the new rule's states for the played
+// ones. Call it after the last record is read, because DB.Events migrates those of a registered kind.
+func (e *exporter) checkReplays(ctx context.Context) error {
+	registered := map[string]bool{}
+	replayed := slices.DeleteFunc(e.total.replayed, func(m machineName) bool {
+		if _, tried := registered[m.kind]; !tried {
+			registered[m.kind] = e.register(ctx, m.kind)
+		}
+		return !registered[m.kind]
+	})
+	var contradicted []machineName
+	load := func(i int) (savepoint.Head, error) {
+		head, _, err := storedAt(ctx, e.d.DB, replayed[i].kind, replayed[i].id, savepoint.Latest())
+		return head, err
+	}
+	err := parallel.Do(ctx, runtime.GOMAXPROCS(0), len(replayed), load, func(i int, _ savepoint.Head, err error) error {
+		if errors.Is(err, errs.ErrContradicted) { // No other failure shows a changed rule.
+			contradicted = append(contradicted, replayed[i])
+		}
+		return ctx.Err()
+	})
+	if err != nil || contradicted == nil {
+		return err
+	}
+	return problemsf(`the export is incomplete, because it lacks the latest state of %s, which this binary's rules may not give as it was played: `+
+		`keep the old rule in a branch on Meta.Version, or run "recover -accept-replays", and export again`, countAndName(contradicted))
+}
+
+// register registers one of the application's kinds, and reports whether that is possible. An export
+// must also work with a binary that lacks the kind, or that does not fit the file.
+func (e *exporter) register(ctx context.Context, kind string) bool {
+	k := e.c.kindOf(ctx, e.d.DB, kind)
+	if k == nil {
+		return false
+	}
+	_, err := k.register(e.d.DB)
+	return err == nil
 }

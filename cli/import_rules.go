@@ -128,14 +128,23 @@ const maxNamed = 3
 
 // named counts the machines that match, and names the first ones. It returns "" if there are none.
 func (i *importer) named(matches func(*importedMachine) bool) string {
-	var names []string
+	var found []machineName
 	for name, m := range i.seen {
 		if matches(m) {
-			names = append(names, term.Printable(name.kind+"/"+name.id))
+			found = append(found, name)
 		}
 	}
-	if len(names) == 0 {
+	if len(found) == 0 {
 		return ""
+	}
+	return countAndName(found)
+}
+
+// countAndName counts machines, and names the first ones.
+func countAndName(all []machineName) string {
+	var names []string
+	for _, name := range all {
+		names = append(names, term.Printable(name.kind+"/"+name.id))
 	}
 	count := term.Count(len(names), "machine")
 	slices.Sort(names)
