@@ -2,6 +2,7 @@ package history
 
 import (
 	"errors"
+	"reflect"
 
 	"github.com/liap-tui/savepoint/internal/codec"
 	"github.com/liap-tui/savepoint/internal/core"
@@ -39,7 +40,7 @@ func differsInUnmigrated(payload, migrated, replayed []byte) bool {
 	return errors.Join(errStored, errFull, errOther) == nil && differsInKept(stored, full, other)
 }
 
-// differsInKept reports whether the document other lacks a value that stored and full share.
+// differsInKept reports whether the document other lacks a nonzero value that stored and full share.
 func differsInKept(stored, full, other any) bool {
 	switch full := full.(type) {
 	case map[string]any:
@@ -60,7 +61,8 @@ func differsInKept(stored, full, other any) bool {
 		}
 		return differs
 	}
-	return codec.Equal(stored, full) && !codec.Equal(full, other)
+	// A zero often stays zero in a migration that rescales or resets its field.
+	return full != nil && !reflect.ValueOf(full).IsZero() && codec.Equal(stored, full) && !codec.Equal(full, other)
 }
 
 func differsInKeptEntries[K comparable](storedDoc any, full map[K]any, otherDoc any) bool {

@@ -34,6 +34,7 @@ func TestDiffersInKept(t *testing.T) {
 		"kept field":      {fields{"A": one}, fields{"A": one, "B": one}, fields{"A": two, "B": one}, true},
 		"added field":     {fields{"A": one}, fields{"A": one, "B": one}, fields{"A": one, "B": two}, false},
 		"omitted field":   {fields{}, fields{}, fields{"B": two}, false},
+		"zero":            {fields{"A": 0.0, "B": nil}, fields{"A": 0.0, "B": nil}, fields{"A": 1e-17, "B": one}, false},
 		"migrated value":  {fields{"A": one}, fields{"A": two}, fields{"A": one}, false},
 		"signed key":      {map[int64]any{1: one}, map[int64]any{1: one}, map[int64]any{}, true},
 		"unsigned key":    {map[uint64]any{1: one}, map[uint64]any{1: one}, map[uint64]any{1: two}, true},
