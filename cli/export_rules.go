@@ -50,9 +50,9 @@ func (e *exporter) hasOnlyType(kind string, note *kindnote.Note, event string, t
 	return !slices.ContainsFunc(note.Shapes, func(s kindnote.Shape) bool { return s.Event == event && s.Text != shape })
 }
 
-// checkReplays fails if the application refuses to load a machine because of a changed rule. No line
-// has the digest that shows the change, so an import would take the new rule's states for the played
-// ones. Call it after the last record is read, because DB.Events migrates those of a registered kind.
+// checkReplays fails if a digest contradicts the state that the application loads for a machine. No
+// line has that digest, so an import would take the new rule's states for the played ones.
+// Call it after the last record is read, because DB.Events migrates those of a registered kind.
 func (e *exporter) checkReplays(ctx context.Context) error {
 	registered := map[string]bool{}
 	replayed := slices.DeleteFunc(e.total.replayed, func(m machineName) bool {
@@ -67,7 +67,7 @@ func (e *exporter) checkReplays(ctx context.Context) error {
 		return head, err
 	}
 	err := parallel.Do(ctx, runtime.GOMAXPROCS(0), len(replayed), load, func(i int, _ savepoint.Head, err error) error {
-		if errors.Is(err, errs.ErrContradicted) { // No other failure shows a changed rule.
+		if errors.Is(err, errs.ErrContradicted) { // An import notices a move that Apply rejects.
 			contradicted = append(contradicted, replayed[i])
 		}
 		return ctx.Err()

@@ -60,3 +60,28 @@ func TestRules_ExportOfARunningGame(t *testing.T) {
 	status, _, notes := dartsCommand(t, "", []string{"export", from}, changed)
 	assert.Zero(t, status, notes)
 }
+
+// TestRules_ExportDuringARollback has last moves of a version that is newer than the binary.
+func TestRules_ExportDuringARollback(t *testing.T) {
+	t.Parallel()
+	path := dartsPath(t)
+	serveDarts(t, path, firstDarts, nil, func(s *savepoint.Store[darts]) { throwDarts(t, s, "g", 3, throw{}) })
+	serveDarts(t, path, dartsKind(1, versionedThrow{}), nil, func(s *savepoint.Store[darts]) {
+		dbtest.AppendAll(t, s, "g", versionedThrow{})
+		status, _, notes := dartsCommand(t, "", []string{"rollback", path, "-yes"}, firstDarts)
+		require.Zero(t, status, notes)
+		dbtest.AppendAll(t, s, "g", versionedThrow{})
+		status, _, notes = dartsCommand(t, "", []string{"export", path}, firstDarts)
+		assert.Zero(t, status, notes)
+	})
+}
+
+// versionedThrow keeps the old rule in a branch.
+type versionedThrow throw
+
+func (e versionedThrow) Apply(g *darts, m savepoint.Meta) error {
+	if m.Version.Compare(savepoint.V(1, 1, 0)) < 0 {
+		return throw(e).Apply(g, m)
+	}
+	return tenfoldThrow(e).Apply(g, m)
+}
