@@ -375,12 +375,13 @@ func (w *world) isOfTwoRules(p findings.Problem) bool {
 		slices.ContainsFunc(w.Model.names(), func(n name) bool { return w.kindName(n.Kind) == p.Kind && w.hasTwoRules(n) })
 }
 
-// hasTwoRules reports whether a game has unrecorded moves that the other release has played by its
-// own rule, but under the version of this one.
+// hasTwoRules reports whether a game has an unrecorded move that the other release has played by its
+// own rule, and that move or an earlier one has the version of this release. The difference also
+// speaks against the states before it that nothing has confirmed.
 func (w *world) hasTwoRules(n name) bool {
-	return w.hidesChange() && slices.ContainsFunc(w.Model[n].Records, func(r record) bool {
-		return w.rescores(&r) && !r.Recorded && r.Version == w.Version
-	})
+	records := w.Model[n].Records
+	own := slices.IndexFunc(records, func(r record) bool { return r.Name == "move" && !r.Recorded && r.Version == w.Version })
+	return w.hidesChange() && own >= 0 && slices.ContainsFunc(records[own:], func(r record) bool { return w.rescores(&r) && !r.Recorded })
 }
 
 // isLoss reports whether a rehearsal has found only that replays are lost.
