@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -257,7 +258,7 @@ func (a tappedArchive) Get(ctx context.Context, kind, id string, to uint64, dige
 func TestRun_PassesWhileUnarchiveFetchesASegment(t *testing.T) {
 	sweptOrNot(t, func(t *testing.T, sweep func(*savepoint.DB)) {
 		var between func()
-		db, s, last := twoSegments(t, sweep, &between)
+		db, s, last := threeSegments(t, sweep, &between)
 		var p *probe
 		between = func() {
 			p = launch(t, db, accepting, nil)
@@ -270,13 +271,13 @@ func TestRun_PassesWhileUnarchiveFetchesASegment(t *testing.T) {
 	})
 }
 
-// twoSegments archives the events 2 and 4 of a fork in a segment each. Unarchive calls between
-// before it fetches the older one.
-func twoSegments(t *testing.T, sweep func(*savepoint.DB), between *func()) (db *savepoint.DB, s *savepoint.Store[Score], last uint64) {
+// threeSegments archives the start of a fork and its events 2 and 4 in a segment each. Unarchive
+// fetches one segment ahead, so it calls between when it has restored only the latest.
+func threeSegments(t *testing.T, sweep func(*savepoint.DB), between *func()) (db *savepoint.DB, s *savepoint.Store[Score], last uint64) {
 	gets, armed := 0, false
 	tapped := tappedArchive{archive.Dir(t.TempDir()), func() {
 		if armed {
-			if gets++; gets == 2 {
+			if gets++; gets == 3 {
 				(*between)()
 			}
 		}
@@ -285,6 +286,7 @@ func twoSegments(t *testing.T, sweep func(*savepoint.DB), between *func()) (db *
 	s = must(savepoint.Register(db, scoreKind()))
 	add(t, s, "a", 0, 1)
 	must(s.Fork(t.Context(), "a", savepoint.Latest(), "fork"))
+	must(s.Compact(t.Context(), "fork", savepoint.Latest()))
 	add(t, s, "fork", 2)
 	must(s.Compact(t.Context(), "fork", savepoint.Latest()))
 	add(t, s, "a", 3)
@@ -299,7 +301,7 @@ func twoSegments(t *testing.T, sweep func(*savepoint.DB), between *func()) (db *
 func TestRun_RewoundWhileUnarchiveFetchesASegment(t *testing.T) {
 	sweptOrNot(t, func(t *testing.T, sweep func(*savepoint.DB)) {
 		var between func()
-		db, s, last := twoSegments(t, sweep, &between)
+		db, s, last := threeSegments(t, sweep, &between)
 		old := launch(t, db, accepting, nil)
 		reach(t, db, "p", last)
 		old.stop()
@@ -311,11 +313,9 @@ func TestRun_RewoundWhileUnarchiveFetchesASegment(t *testing.T) {
 			require.NoError(t, db.SaveFeedPos(t.Context(), "p", 0))
 			o := accepting
 			o.Batch = 1
-			o.Aside = func(r savepoint.AnyRecord, _ error) error {
-				if r.Pos == last { // It stands for the older segment.
-					close(waiting)
-					<-restored
-				}
+			pause := sync.OnceFunc(func() { close(waiting); <-restored })
+			o.Aside = func(savepoint.AnyRecord, error) error {
+				pause()
 				return nil
 			}
 			p = launch(t, db, o, nil)
@@ -328,4 +328,60 @@ func TestRun_RewoundWhileUnarchiveFetchesASegment(t *testing.T) {
 			assert.ElementsMatch(t, upTo(5), scored(p), "no loss is reported")
 		}
 	})
+}
+
+// An Unarchive that stops between two segments costs no reader a restored record. Only a reader that
+// lacks the earlier ones is told of them.
+func TestRun_InterruptedUnarchive(t *testing.T) {
+	sweptOrNot(t, func(t *testing.T, sweep func(*savepoint.DB)) {
+		for _, batch := range []int{1, 256} {
+			for _, hasRead := range []bool{false, true} {
+				a := &spoiledArchive{Archive: archive.Dir(t.TempDir())}
+				db := openWith(t, filepath.Join(t.TempDir(), "scores.db"), savepoint.Options{Archive: a})
+				s := must(savepoint.Register(db, scoreKind()))
+				add(t, s, "a", 0, 1)
+				must(s.Fork(t.Context(), "a", savepoint.Latest(), "fork"))
+				archived := add(t, s, "fork", 2)
+				must(s.Compact(t.Context(), "fork", savepoint.Latest()))
+				add(t, s, "a", 3)
+				last := add(t, s, "fork", 4, 5)
+				must(s.Compact(t.Context(), "fork", savepoint.Latest()))
+				sweep(db)
+
+				a.spoils = true
+				rep, err := s.Unarchive(t.Context(), "fork")
+				require.ErrorIs(t, err, savepoint.ErrCorrupt)
+				require.Equal(t, 1, rep.Segments)
+				assert.Equal(t, 2, a.gets, "each segment is fetched once")
+
+				want, reports := []int{0, 1, 3, 4, 5}, 1
+				if hasRead {
+					require.NoError(t, db.SaveFeedPos(t.Context(), "p", archived))
+					want, reports = []int{3, 4, 5}, 0
+				}
+				p := launch(t, db, project.Options{Batch: batch, Aside: accepting.Aside}, nil)
+				reach(t, db, "p", last)
+				p.stop()
+				assert.Equal(t, want, scored(p))
+				assert.Len(t, p.setAside(), reports)
+			}
+		}
+	})
+}
+
+// A spoiledArchive returns a wrong digest with each segment but the first, once spoils is set.
+type spoiledArchive struct {
+	archive.Archive
+	spoils bool
+	gets   int
+}
+
+func (a *spoiledArchive) Get(ctx context.Context, kind, id string, to uint64, digest string) (*archive.Segment, error) {
+	s, err := a.Archive.Get(ctx, kind, id, to, digest)
+	if a.spoils && err == nil {
+		if a.gets++; a.gets > 1 {
+			s.Digest = ""
+		}
+	}
+	return s, err
 }

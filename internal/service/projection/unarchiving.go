@@ -13,13 +13,14 @@ import (
 //
 // An engine may keep a marker in the feed only for the latest of a machine's removed records.
 // Segments are restored from the last to the first, so the first step removes that marker, although
-// earlier records are still missing. While the log starts at Base, the feed therefore reports the
-// record at Pos as the latest removed one. A marker and a record cannot share a position, because a
-// reader that saves it after the first would skip the second.
+// earlier records are still missing. While the log starts at Base, the feed therefore puts a marker
+// at the position Archived. If that is unknown, it reports the record at Pos as the latest removed one.
+// A marker cannot share that position, because a reader that saves it would skip the record.
 type Cut struct {
-	Number uint64 // of the machine
-	Base   uint64
-	Pos    uint64 // of the first record of the segment that follows Base
+	Number   uint64 // of the machine
+	Base     uint64
+	Pos      uint64 // of the first record of the segment that follows Base
+	Archived uint64 // the position of record Base, or 0 if its segment was unreadable
 }
 
 var cutsNote = notes.Declare[[]Cut](notes.Spec{Name: record.NoteUnarchiving, What: "the list of unfinished calls of Unarchive", IfCorrupt: notes.Discard,
@@ -59,10 +60,7 @@ func (r *Registry) StoredCuts(ctx context.Context) ([]Cut, error) {
 // AddCut must be called before a segment is restored that follows another one.
 func (r *Registry) AddCut(ctx context.Context, c Cut) error {
 	return r.updateCuts(ctx, func(all []Cut) []Cut {
-		if slices.Contains(all, c) {
-			return all
-		}
-		return append(all, c)
+		return append(slices.DeleteFunc(all, func(old Cut) bool { return old.Number == c.Number && old.Base == c.Base }), c)
 	})
 }
 

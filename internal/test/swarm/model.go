@@ -59,7 +59,6 @@ type machine struct {
 	Discarded    bool // that Restore has discarded moves, and so has restarted the clock
 	BaseUnknown  bool // Base may have moved; it is read from the database at the next start
 	FloorUnknown bool // the archive may have lost or gained segments
-	Halfway      bool // an interrupted Unarchive may have left the log at Base
 }
 
 // A record is a record of a game together with everything that holds after it.

@@ -126,40 +126,18 @@ func (w *world) checkQueries() {
 	limited, cancel := context.WithTimeout(ctx, w.env.waitLimit)
 	defer cancel()
 	var fed []sp.AnyRecord
-	told := false
 	for r, err := range w.db.Feed(limited, 0) {
 		if errors.Is(err, sp.ErrCompacted) { // The projections check these reports; see audit.
-			told = true
-		} else {
-			w.must("Feed", err)
-			fed = append(fed, r)
+			continue
 		}
+		w.must("Feed", err)
+		fed = append(fed, r)
 		if r.Pos >= all[len(all)-1].Pos {
 			break
 		}
 	}
-	if told {
-		fed = w.withCuts(fed, all)
-	}
 	w.checkRecords("Feed", fed, everything)
 	w.use("feed")
-}
-
-// withCuts adds to the records of the feed those of all at which an Unarchive has stopped. The feed
-// reports them as still removed; see docs/CAVEATS.md.
-func (w *world) withCuts(fed, all []sp.AnyRecord) []sp.AnyRecord {
-	for _, r := range all {
-		if r.Kind == tallyKind.Name || r.Kind == arenaKind.Name {
-			continue
-		}
-		if m := w.Model[w.nameOf(&r.Meta)]; m.Halfway && r.Seq == m.Base+1 {
-			i, found := slices.BinarySearchFunc(fed, r.Pos, func(r sp.AnyRecord, pos uint64) int { return cmp.Compare(r.Pos, pos) })
-			if !found {
-				fed = slices.Insert(fed, i, r)
-			}
-		}
-	}
-	return fed
 }
 
 // query returns all pages of a query.
