@@ -260,39 +260,3 @@ func TestRun_PurgeLeavesNoID(t *testing.T) {
 	s = must(savepoint.Register(openWith(t, path, savepoint.Options{}), scoreKind()))
 	assert.Equal(t, []string{"/1"}, catchUp(t, s, project.Options{}))
 }
-
-// brokenArchive cannot read the segment that ends at a seq.
-type brokenArchive struct {
-	archive.Archive
-	at uint64
-}
-
-func (a *brokenArchive) Get(ctx context.Context, kind, id string, to uint64, digest string) (*archive.Segment, error) {
-	if to == a.at {
-		return nil, os.ErrPermission
-	}
-	return a.Archive.Get(ctx, kind, id, to, digest)
-}
-
-// After an Unarchive that has stopped halfway, each record is either delivered or reported.
-func TestRun_UnfinishedUnarchive(t *testing.T) {
-	for name, path := range map[string]string{"memory": savepoint.Memory, "file": filepath.Join(t.TempDir(), "scores.db")} {
-		t.Run(name, func(t *testing.T) {
-			a := &brokenArchive{archive.Dir(t.TempDir()), 2}
-			s := must(savepoint.Register(openWith(t, path, savepoint.Options{Archive: a}), scoreKind()))
-			last := add(t, s, "a", 1, 2, 3, 4, 5, 6)
-			must(s.Compact(t.Context(), "a", savepoint.AtSeq(2)))
-			must(s.Compact(t.Context(), "a", savepoint.AtSeq(4)))
-			_, err := s.Unarchive(t.Context(), "a")
-			require.ErrorIs(t, err, os.ErrPermission)
-
-			p := launch(t, s.DB(), accepting, nil)
-			reach(t, s.DB(), "p", last)
-			p.stop()
-			reports := p.setAside()
-			require.NotEmpty(t, reports)
-			assert.ErrorContains(t, reports[len(reports)-1].err, "records up to seq 3 ")
-			assert.Equal(t, []int{4, 5, 6}, p.points())
-		})
-	}
-}

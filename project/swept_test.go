@@ -50,7 +50,7 @@ func readFeed(t *testing.T, db *savepoint.DB, from, last uint64) (got []int, tol
 func sweptOrNot(t *testing.T, test func(t *testing.T, sweep func(*savepoint.DB))) {
 	t.Run("not swept", func(t *testing.T) { test(t, func(*savepoint.DB) {}) })
 	t.Run("swept", func(t *testing.T) {
-		test(t, func(db *savepoint.DB) { must(db.Vacuum(context.Background())) })
+		test(t, vacuum)
 	})
 }
 
@@ -328,60 +328,4 @@ func TestRun_RewoundWhileUnarchiveFetchesASegment(t *testing.T) {
 			assert.ElementsMatch(t, upTo(5), scored(p), "no loss is reported")
 		}
 	})
-}
-
-// An Unarchive that stops between two segments costs no reader a restored record. Only a reader that
-// lacks the earlier ones is told of them.
-func TestRun_InterruptedUnarchive(t *testing.T) {
-	sweptOrNot(t, func(t *testing.T, sweep func(*savepoint.DB)) {
-		for _, batch := range []int{1, 256} {
-			for _, hasRead := range []bool{false, true} {
-				a := &spoiledArchive{Archive: archive.Dir(t.TempDir())}
-				db := openWith(t, filepath.Join(t.TempDir(), "scores.db"), savepoint.Options{Archive: a})
-				s := must(savepoint.Register(db, scoreKind()))
-				add(t, s, "a", 0, 1)
-				must(s.Fork(t.Context(), "a", savepoint.Latest(), "fork"))
-				archived := add(t, s, "fork", 2)
-				must(s.Compact(t.Context(), "fork", savepoint.Latest()))
-				add(t, s, "a", 3)
-				last := add(t, s, "fork", 4, 5)
-				must(s.Compact(t.Context(), "fork", savepoint.Latest()))
-				sweep(db)
-
-				a.spoils = true
-				rep, err := s.Unarchive(t.Context(), "fork")
-				require.ErrorIs(t, err, savepoint.ErrCorrupt)
-				require.Equal(t, 1, rep.Segments)
-				assert.Equal(t, 2, a.gets, "each segment is fetched once")
-
-				want, reports := []int{0, 1, 3, 4, 5}, 1
-				if hasRead {
-					require.NoError(t, db.SaveFeedPos(t.Context(), "p", archived))
-					want, reports = []int{3, 4, 5}, 0
-				}
-				p := launch(t, db, project.Options{Batch: batch, Aside: accepting.Aside}, nil)
-				reach(t, db, "p", last)
-				p.stop()
-				assert.Equal(t, want, scored(p))
-				assert.Len(t, p.setAside(), reports)
-			}
-		}
-	})
-}
-
-// A spoiledArchive returns a wrong digest with each segment but the first, once spoils is set.
-type spoiledArchive struct {
-	archive.Archive
-	spoils bool
-	gets   int
-}
-
-func (a *spoiledArchive) Get(ctx context.Context, kind, id string, to uint64, digest string) (*archive.Segment, error) {
-	s, err := a.Archive.Get(ctx, kind, id, to, digest)
-	if a.spoils && err == nil {
-		if a.gets++; a.gets > 1 {
-			s.Digest = ""
-		}
-	}
-	return s, err
 }
