@@ -139,3 +139,22 @@ func TestUnarchive_CompactionWhileItFetchesAhead(t *testing.T) {
 	must(f.s.Unarchive(t.Context(), "fork"))
 	assert.Equal(t, upTo(7), scored(f.project(t, 256)))
 }
+
+// A projection has skipped the older segment, and has stopped at the record that stands for it.
+func TestRun_StoppedBeforeARepeatedUnarchive(t *testing.T) {
+	f := newSplitFork(t, vacuum)
+	f.stopHalfway(t, func(_, _ *archive.Segment) error { return os.ErrPermission })
+	require.ErrorIs(t, launch(t, f.s.DB(), project.Options{Batch: 1}, nil).wait(), savepoint.ErrCompacted)
+	f.onOlder = nil
+	must(f.s.Unarchive(t.Context(), "fork"))
+	assert.NotZero(t, f.s.DB().Stats().Feeds["p"].Losses)
+}
+
+func TestRun_OlderSegmentIsMissingForAWhile(t *testing.T) {
+	f := newSplitFork(t, vacuum)
+	f.stopHalfway(t, spoilBase)
+	f.onOlder = func(_, _ *archive.Segment) error { return archive.ErrNotFound }
+	_, err := f.s.Unarchive(t.Context(), "fork")
+	require.ErrorIs(t, err, savepoint.ErrNotFound)
+	assert.Len(t, f.project(t, 256).setAside(), 1)
+}

@@ -28,7 +28,7 @@ func (r *Reader) markCuts(ctx context.Context, after, upTo uint64) error {
 	}
 	cuts, err := readCuts(ctx)
 	for _, cut := range cuts {
-		pos := cmp.Or(cut.Archived, cut.Pos)
+		pos := cut.Marker()
 		if pos <= after || pos > upTo {
 			continue
 		}

@@ -18,7 +18,7 @@ import (
 // does not find out until it reaches the marker. Restoring the records removes the marker, so
 // without ReportPassed the loss would go unnoticed.
 type Restoration struct {
-	Next   uint64            // the position of the first record restored so far, or 0
+	Next   uint64            // the position of the first record restored so far, or of an earlier call's marker, or 0
 	lowest map[string]uint64 // the lowest position at which ReportPassed has found each projection
 }
 
@@ -33,7 +33,7 @@ func (r *Registry) ReportPassed(ctx context.Context, feed engine.Engine, m Machi
 	if err != nil {
 		return err
 	}
-	if state.Next == 0 {
+	if state.lowest == nil {
 		state.lowest = maps.Clone(positions)
 	}
 	last := max(records[len(records)-1].Pos, state.Next)

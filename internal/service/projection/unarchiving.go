@@ -1,6 +1,7 @@
 package projection
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -22,6 +23,9 @@ type Cut struct {
 	Pos      uint64 // of the first record of the segment that follows Base
 	Archived uint64 // the position of record Base, or 0 if its segment was unreadable
 }
+
+// Marker returns the position at which the feed reports the cut.
+func (c Cut) Marker() uint64 { return cmp.Or(c.Archived, c.Pos) }
 
 var cutsNote = notes.Declare[[]Cut](notes.Spec{Name: record.NoteUnarchiving, What: "the list of unfinished calls of Unarchive", IfCorrupt: notes.Discard,
 	Effect: "repeat any Unarchive that has failed before you start a new projection"})
@@ -55,6 +59,17 @@ func (r *Registry) Cuts(ctx context.Context) ([]Cut, error) {
 // StoredCuts is like Cuts, but always reads the note.
 func (r *Registry) StoredCuts(ctx context.Context) ([]Cut, error) {
 	return cutsNote.Read(ctx, r.env.Notes)
+}
+
+// CutAt returns the stored cut of a machine at a base, or the zero Cut.
+func (r *Registry) CutAt(ctx context.Context, number, base uint64) (Cut, error) {
+	all, err := r.StoredCuts(ctx)
+	for _, c := range all {
+		if c.Number == number && c.Base == base {
+			return c, err
+		}
+	}
+	return Cut{}, err
 }
 
 // AddCut must be called before a segment is restored that follows another one.
