@@ -4,6 +4,7 @@ package project_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,6 +15,9 @@ import (
 
 	"github.com/liap-tui/savepoint"
 	"github.com/liap-tui/savepoint/archive"
+	"github.com/liap-tui/savepoint/engine"
+	"github.com/liap-tui/savepoint/engine/memory"
+	"github.com/liap-tui/savepoint/internal/test/faulty"
 	"github.com/liap-tui/savepoint/project"
 )
 
@@ -157,4 +161,37 @@ func TestRun_OlderSegmentIsMissingForAWhile(t *testing.T) {
 	_, err := f.s.Unarchive(t.Context(), "fork")
 	require.ErrorIs(t, err, savepoint.ErrNotFound)
 	assert.Len(t, f.project(t, 256).setAside(), 1)
+}
+
+// A compaction makes Unarchive start again. The projection has read the new segment by then.
+func TestRun_UpToDateWhenUnarchiveStartsAgain(t *testing.T) {
+	e := faulty.WrapMemory(memory.New(), faulty.Fault{Feed: func(c faulty.Feed) (uint64, error) {
+		c.Limit = 0 // An omitted marker must not count.
+		yield := c.Yield
+		c.Yield = func(r engine.Record) error {
+			if errors.Is(r.Err, engine.ErrTrimmed) { // as after a sweep
+				return nil
+			}
+			return yield(r)
+		}
+		return c.Run()
+	}})
+	db := openWith(t, "scores", savepoint.Options{Engine: e, Archive: archive.Dir(t.TempDir())})
+	s := must(savepoint.Register(db, scoreKind()))
+	launch(t, db, project.Options{}, nil)
+	playAndArchive := func() {
+		reach(t, db, "p", add(t, s, "a", 1))
+		must(s.Compact(t.Context(), "a", savepoint.Latest()))
+	}
+	playAndArchive()
+	interrupted := false
+	e.Inject(onCalls(func(_ context.Context, call string) error {
+		if call == "read archived" && !interrupted {
+			interrupted = true
+			playAndArchive()
+		}
+		return nil
+	}))
+	assert.Equal(t, 2, must(s.Unarchive(t.Context(), "a")).Segments)
+	assert.Zero(t, db.Stats().Feeds["p"].Losses)
 }
