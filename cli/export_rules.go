@@ -52,7 +52,7 @@ func (e *exporter) hasOnlyType(kind string, note *kindnote.Note, event string, t
 
 // checkReplays fails if a digest contradicts the state that the application loads for a machine. No
 // line has that digest, so an import would take the new rule's states for the played ones.
-// Call it after the last record is read, because DB.Events migrates those of a registered kind.
+// Call it after the last record is read, because DB.Events migrates the records of a registered kind.
 func (e *exporter) checkReplays(ctx context.Context) error {
 	registered := map[string]bool{}
 	replayed := slices.DeleteFunc(e.total.replayed, func(m machineName) bool {
